@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use rand::RngExt as _;
 use splitbrain_reports::record::{Effect, Event, FaultRecord, FaultStep, TargetFailure};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -19,8 +20,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, MAX_WAIT, ResolvedFault,
-    Resource, Skip, catch_up,
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT, ResolvedFault,
+    Resource, Selector, Skip, catch_up,
 };
 use crate::faults::schedule::{Condition, End, FaultPlan, FollowRule, PlannedFault, Start};
 use crate::store::GroupId;
@@ -86,8 +87,8 @@ impl Injector {
             let reserved = Vec::new();
             let over = is_over.clone();
             let before = ClusterStatus::default();
-            tasks
-                .spawn(FaultTask { shared, over, fault, rng, reserved, before, after, turn }.run());
+            let group = None;
+            tasks.spawn(FaultTask { shared, over, fault, rng, reserved, group, before, after, turn }.run());
         }
         Injection { tasks, over }
     }
@@ -130,10 +131,11 @@ impl SharedState {
     fn reserve(
         &self,
         resource: Resource,
+        group: Option<GroupId>,
         choose: impl FnOnce(&ClusterView) -> Result<ResolvedFault, Skip>,
     ) -> Result<ResolvedFault, Skip> {
         let mut faulted = self.faulted.lock().expect("no holder of this lock panics");
-        let view = self.view(resource, &faulted);
+        let view = self.view(resource, group, &faulted);
         let fault = choose(&view)?;
         if let Some(node) = fault.reserves.iter().find(|node| view.faulted.contains(node)) {
             return Err(Skip::wait(format!("{node} is under another fault")));
@@ -149,16 +151,20 @@ impl SharedState {
         }
     }
 
-    fn view(&self, resource: Resource, faulted: &BTreeSet<(Resource, NodeId)>) -> ClusterView {
+    fn view(&self, resource: Resource, group: Option<GroupId>, faulted: &BTreeSet<(Resource, NodeId)>) -> ClusterView {
         let status = self.injector.status.borrow();
-        let leader = status.leader(GroupId::DEFAULT);
+        let leader = group.and_then(|group| status.leader(group));
         let nodes: Vec<NodeId> = status.nodes().collect();
-        let follows = |node: &NodeId| Some(*node) != leader && status.answers(*node);
+        let follows = |node: &NodeId| Some(*node) != leader && group.is_some_and(|group| status.replica(*node, group).is_some());
+        let groups = status.members().into_iter();
+        let groups = groups.map(|(group, members)| (group, GroupView { members, leader: status.leader(group) }));
         let faulted = faulted.iter().filter(|(other, _)| *other == resource);
         ClusterView {
             followers: nodes.iter().copied().filter(follows).collect(),
             nodes,
             leaders: self.injector.testbed.leaders(),
+            groups: groups.collect(),
+            group,
             leader,
             spares: self.injector.testbed.spares(),
             faulted: faulted.map(|(_, node)| *node).collect(),
@@ -191,6 +197,8 @@ struct FaultTask {
     rng: Stream,
     /// The nodes that this fault has reserved.
     reserved: Vec<NodeId>,
+    /// The group in which the victims are chosen by their role, once it is known.
+    group: Option<GroupId>,
     /// The status of the nodes just before the injection.
     before: ClusterStatus,
     /// Becomes true, or is closed, when the previous fault of the plan allows this one to start.
@@ -285,6 +293,7 @@ impl FaultTask {
             }
             Start::When { condition, from, at_most } => {
                 self.sleep_until(from.duration()).await?;
+                self.choose_group();
                 let baseline = Baseline { all: 0, by_victims: 0 };
                 let deadline = tokio::time::Instant::now() + at_most.duration();
                 if !self.wait_for_condition(deadline, &condition, &[], &baseline).await? {
@@ -343,12 +352,30 @@ impl FaultTask {
         }
     }
 
+    /// Chooses the group to which the roles of the fault refer: the current owner of its key, or else
+    /// once a random group that owns a key. A fault without a role has none in a sharded store.
+    fn choose_group(&mut self) {
+        let owners = self.shared.injector.status.borrow().owners();
+        let role = self.fault.fault.role();
+        self.group = match (owners, role.as_ref().and_then(Selector::key)) {
+            (None, _) => Some(GroupId::DEFAULT),
+            (Some(owners), Some(key)) => owners.of(key),
+            (Some(owners), None) if self.group.is_none() && role.as_ref().is_some_and(Selector::is_role) => {
+                let groups = owners.groups();
+                let index = self.rng.random_range(0..groups.len().max(1));
+                groups.into_iter().nth(index)
+            }
+            (Some(_), None) => self.group,
+        };
+    }
+
     /// Tries once to choose and reserve the victims. Uses the `otherwise` node, if there is one,
     /// instead of waiting.
     fn reserve(&mut self) -> Result<ResolvedFault, Skip> {
+        self.choose_group();
         let PlannedFault { fault, otherwise, keep, .. } = &self.fault;
         let rng = &mut self.rng;
-        self.shared.reserve(fault.needs().resource(), |view| {
+        self.shared.reserve(fault.needs().resource(), self.group, |view| {
             let resolved = match (fault.resolve(view, rng), otherwise) {
                 (Err(skip), Some(node)) if skip.wait => {
                     fault.resolve(&view.clone().with_fallback(*node), rng)
@@ -460,9 +487,14 @@ impl FaultTask {
             }
         }
         let status = self.shared.injector.status.borrow();
-        let leaders = status.leaders(GroupId::DEFAULT).map(|(node, _)| node);
-        let hit: BTreeSet<NodeId> = leaders.filter(|node| fault.victims.contains(node)).collect();
-        record.leaders = record.leaders.iter().copied().chain(hit).collect();
+        record.group = self.group.filter(|group| !group.is_default());
+        for &victim in &fault.victims {
+            let led = status.led_by(victim);
+            record.leaders.extend((!led.is_empty()).then_some(victim));
+            if led.iter().any(|group| !group.is_default()) {
+                record.led.insert(victim, led);
+            }
+        }
     }
 
     /// Sustains a fault until it is time to heal or the followed leader changes.
@@ -495,7 +527,7 @@ impl FaultTask {
     async fn leader_moved(&self, victims: &[NodeId]) {
         let mut status = self.shared.injector.status.clone();
         let moved = |status: &ClusterStatus| {
-            status.leader(GroupId::DEFAULT).is_some_and(|leader| !victims.contains(&leader))
+            self.group.and_then(|group| status.leader(group)).is_some_and(|leader| !victims.contains(&leader))
         };
         match self.fault.follow {
             Some(FollowRule::Leader) if status.wait_for(moved).await.is_ok() => {}
@@ -576,8 +608,16 @@ impl FaultTask {
         // A victim may be a sidecar. Its node then counts as hit, although it may still be the
         // leader.
         let hit = self.shared.owners(victims);
-        let other = || status.leaders(GroupId::DEFAULT).any(|(node, _)| !hit.contains(&node));
-        leader_is.is_none_or(|node| status.leader(GroupId::DEFAULT) == Some(node))
+        let has_other = |group| status.leaders(group).any(|(node, _)| !hit.contains(&node));
+        let other = || match self.group {
+            Some(group) => has_other(group),
+            None => hit.iter().flat_map(|node| self.before.led_by(*node)).all(has_other),
+        };
+        let leads = |node| {
+            let groups = self.group.map_or_else(|| status.groups(), |group| [group].into());
+            groups.into_iter().any(|group| status.leader(group) == Some(node))
+        };
+        leader_is.is_none_or(leads)
             && enough((self.shared.injector.acknowledged)(None), baseline.all, acknowledged)
             && enough(
                 self.shared.acknowledged(victims),

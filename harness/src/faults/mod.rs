@@ -45,7 +45,7 @@ pub use needs::{Feature, Needs, Refusal, Resource, VictimKinds};
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
 pub use selector::Selector;
-pub use view::{ClusterView, Skip};
+pub use view::{ClusterView, GroupView, Skip};
 
 /// How long a fault waits for a leader, or for the heal of another fault, before it is skipped. It
 /// is longer than an election with default timeouts, and than a restart on a busy machine.

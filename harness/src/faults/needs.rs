@@ -167,6 +167,9 @@ impl Feature {
             {
                 Some(format!("it has no single leader (`leaders: {}`)", target.leaders.name()))
             }
+            Feature::Promote | Feature::Membership | Feature::SpareNode if target.is_sharded() => {
+                Some("it is sharded, and this fault cannot name a group".to_string())
+            }
             // Without a shared log, a node that lost its data need not wait for the others.
             Feature::Positions if !target.leaders.is_one() => None,
             Feature::Leader => {
@@ -190,7 +193,7 @@ impl AnyFault {
             return Some(Refusal { reason, help });
         }
         let needs_leader = self.targets_leader()
-            || self.selector() == Some(Selector::Follower)
+            || self.role().is_some_and(|role| role.is_role() || role == Selector::Leaders)
             || schedule.needs_leader();
         let reason = Feature::Leader.missing_from(target).filter(|_| needs_leader)?;
         let help = match self.form() {

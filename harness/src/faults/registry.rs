@@ -159,7 +159,15 @@ impl AnyFault {
 
     /// Returns whether the victims depend on which node is the leader.
     pub fn targets_leader(&self) -> bool {
-        self.selector() == Some(Selector::Leader) || self.needs().has(Feature::Leader)
+        self.role().is_some_and(|role| role.is_leader()) || self.needs().has(Feature::Leader)
+    }
+
+    /// Returns the selector on which the victims depend, even if it does not select them.
+    pub fn role(&self) -> Option<Selector> {
+        match self {
+            AnyFault::Partition(partition) => partition.role(),
+            other => other.selector(),
+        }
     }
 
     /// Returns the parameters as a JSON object.

@@ -1,10 +1,11 @@
 //! Selectors, which choose the victims of a fault by role, by name or at random.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
 use rand::seq::{IndexedRandom, SliceRandom};
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::operation::{Key, NodeId};
 use splitbrain_workloads::seed::Stream;
 
 use super::{ClusterView, Problem, Skip};
@@ -14,13 +15,22 @@ use crate::config::as_text;
 const KEYWORDS: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
 
 /// The victims of a fault: `leader`, `follower`, `random`, `minority`, `majority`, `all`, a node
-/// such as `n2`, or `region eu`.
+/// such as `n2`, or `region eu`. In a sharded store also `leader of KEY`, `follower of KEY`,
+/// `group of KEY` and `leaders`; `leader` and `follower` then refer to a random group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
     /// The leader at the time of injection.
     Leader,
     /// A random follower at the time of injection.
     Follower,
+    /// The leader of the group that owns a key.
+    LeaderOf(Key),
+    /// A random follower of the group that owns a key.
+    FollowerOf(Key),
+    /// All nodes of the group that owns a key.
+    GroupOf(Key),
+    /// The leaders of all groups.
+    Leaders,
     /// A random node, chosen when the plan is made.
     Random,
     /// A random largest minority, chosen at the time of injection.
@@ -39,6 +49,24 @@ impl Selector {
     /// The two selectors that choose a node by its role.
     pub(super) const ROLES: [Selector; 2] = [Selector::Leader, Selector::Follower];
 
+    /// Returns the key whose owner decides the victims.
+    pub fn key(&self) -> Option<&Key> {
+        match self {
+            Selector::LeaderOf(key) | Selector::FollowerOf(key) | Selector::GroupOf(key) => Some(key),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this selects the leader of one group.
+    pub fn is_leader(&self) -> bool {
+        matches!(self, Selector::Leader | Selector::LeaderOf(_))
+    }
+
+    /// Returns whether this selects the leader or a follower of one group.
+    pub fn is_role(&self) -> bool {
+        self.is_leader() || matches!(self, Selector::Follower | Selector::FollowerOf(_))
+    }
+
     /// Replaces [`Selector::Random`] with a random node.
     pub fn draw(&mut self, nodes: u16, rng: &mut Stream) {
         let all: Vec<NodeId> = NodeId::first(nodes).collect();
@@ -49,16 +77,31 @@ impl Selector {
         }
     }
 
-    /// Returns the selected nodes: at least one, and none that another fault has reserved.
+    /// Returns the selected nodes: at least one, and none that another fault has reserved. The
+    /// roles in `view` must be those in the group of [`Selector::key`].
     ///
     /// # Errors
     ///
     /// [`Skip`] if no node has the role, or the nodes are reserved.
     pub fn pick(&self, view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
         match self {
-            Selector::Leader => Ok(vec![view.free_leader()?]),
-            Selector::Follower if view.followers.is_empty() => Err(Skip::wait("no node follows")),
-            Selector::Follower => one_of(&view.followers, view, rng),
+            Selector::Leader | Selector::LeaderOf(_) => Ok(vec![view.free_leader()?]),
+            Selector::Follower | Selector::FollowerOf(_) => match view.followers.is_empty() {
+                true => Err(Skip::wait("no node follows")),
+                false => one_of(&view.followers, view, rng),
+            },
+            Selector::GroupOf(key) => match view.group.and_then(|group| view.groups.get(&group)) {
+                Some(group) => view.all_free(group.members.iter().copied()),
+                None => Err(Skip::wait(format!("no node is known to hold {key}"))),
+            },
+            Selector::Leaders => {
+                let leaders: BTreeSet<NodeId> =
+                    view.groups.values().filter_map(|group| group.leader).collect();
+                match leaders.is_empty() {
+                    true => Err(Skip::wait("no node leads")),
+                    false => view.all_free(leaders),
+                }
+            }
             Selector::Random => one_of(&view.nodes, view, rng),
             Selector::Minority => some_free(&view.nodes, minority(view.nodes.len()), view, rng),
             Selector::Majority => some_free(&view.nodes, view.nodes.len() / 2 + 1, view, rng),
@@ -80,7 +123,7 @@ impl Selector {
     pub fn is_many(&self) -> bool {
         matches!(
             self,
-            Selector::Minority | Selector::Majority | Selector::All | Selector::Region(_)
+            Selector::Minority | Selector::Majority | Selector::All | Selector::Region(_) | Selector::GroupOf(_) | Selector::Leaders
         )
     }
 
@@ -89,7 +132,7 @@ impl Selector {
         if let Selector::Node(node) = self {
             return unknown_node(*node, nodes, keys, &format!("or name a role: {KEYWORDS}"));
         }
-        let no_follower = *self == Selector::Follower && nodes == 1;
+        let no_follower = self.is_role() && !self.is_leader() && nodes == 1;
         let no_minority = *self == Selector::Minority && nodes < 3;
         let lost = format!("a cluster of {nodes} cannot lose a node and keep a majority");
         Problem::found(&[
@@ -157,6 +200,10 @@ impl fmt::Display for Selector {
         match self {
             Selector::Leader => f.write_str("leader"),
             Selector::Follower => f.write_str("follower"),
+            Selector::LeaderOf(key) => write!(f, "leader of {key}"),
+            Selector::FollowerOf(key) => write!(f, "follower of {key}"),
+            Selector::GroupOf(key) => write!(f, "group of {key}"),
+            Selector::Leaders => f.write_str("leaders"),
             Selector::Random => f.write_str("random"),
             Selector::Minority => f.write_str("minority"),
             Selector::Majority => f.write_str("majority"),
@@ -171,7 +218,19 @@ impl FromStr for Selector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if let Some((role, key)) = text.split_once(" of ") {
+            let is_key = !key.is_empty() && !key.contains(char::is_whitespace);
+            return match role {
+                "leader" if is_key => Ok(Selector::LeaderOf(Key::new(key))),
+                "follower" if is_key => Ok(Selector::FollowerOf(Key::new(key))),
+                "group" if is_key => Ok(Selector::GroupOf(Key::new(key))),
+                _ => Err(format!(
+                    "expected `leader of KEY`, `follower of KEY` or `group of KEY`, got `{text}`"
+                )),
+            };
+        }
         match text {
+            "leaders" => Ok(Selector::Leaders),
             "leader" => Ok(Selector::Leader),
             "follower" => Ok(Selector::Follower),
             "random" => Ok(Selector::Random),
@@ -190,7 +249,7 @@ impl FromStr for Selector {
 
 as_text!(Selector, {
     "anyOf": [
-        { "enum": ["leader", "follower", "random", "minority", "majority", "all"] },
-        { "type": "string", "pattern": "^(n[1-9][0-9]*|region .+)$" },
+        { "enum": ["leader", "follower", "random", "minority", "majority", "all", "leaders"] },
+        { "type": "string", "pattern": "^(n[1-9][0-9]*|region .+|(leader|follower|group) of [^ ]+)$" },
     ],
 });

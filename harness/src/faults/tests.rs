@@ -17,6 +17,8 @@ fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
     ClusterView {
         nodes: NodeId::first(nodes).collect(),
         leaders: splitbrain_reports::record::Leaders::One,
+        groups: BTreeMap::new(),
+        group: None,
         leader,
         followers: NodeId::first(nodes).filter(|node| Some(*node) != leader).collect(),
         spares: Vec::new(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_reports::record::Leaders;
+use splitbrain_reports::record::{GroupId, Leaders};
 use splitbrain_workloads::operation::NodeId;
 
 use super::ResolvedFault;
@@ -16,6 +16,10 @@ pub struct ClusterView {
     pub nodes: Vec<NodeId>,
     /// How many leaders the store has.
     pub leaders: Leaders,
+    /// All groups. A store that is not sharded has one.
+    pub groups: BTreeMap<GroupId, GroupView>,
+    /// The group to which `leader` and `followers` refer, if there is one.
+    pub group: Option<GroupId>,
     /// The leader, if it is known.
     pub leader: Option<NodeId>,
     /// The followers, sorted.
@@ -28,13 +32,27 @@ pub struct ClusterView {
     pub regions: BTreeMap<String, Vec<NodeId>>,
 }
 
+/// The nodes of one group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupView {
+    /// The nodes that have a replica, sorted.
+    pub members: Vec<NodeId>,
+    /// The leader, if it is known.
+    pub leader: Option<NodeId>,
+}
+
 impl KeepRule {
     /// Returns whether this rule still holds if `fault` is added to the active faults.
     pub(crate) fn allows(self, view: &ClusterView, fault: &ResolvedFault) -> bool {
         match self {
             KeepRule::Majority => {
                 let hit: BTreeSet<&NodeId> = view.faulted.iter().chain(&fault.victims).collect();
-                hit.len() <= minority(view.nodes.len())
+                // A group of one or two nodes cannot keep its majority, and would never be hit.
+                let keeps = |GroupView { members, .. }: &GroupView| {
+                    let lost = members.iter().filter(|node| hit.contains(node)).count();
+                    lost <= minority(members.len()).max(1)
+                };
+                hit.len() <= minority(view.nodes.len()) && view.groups.values().all(keeps)
             }
         }
     }
@@ -44,8 +62,11 @@ impl ClusterView {
     /// Creates the view of a healthy cluster that `n1` leads, for validation.
     pub fn healthy(nodes: u16) -> ClusterView {
         let nodes: Vec<NodeId> = NodeId::first(nodes).collect();
+        let group = GroupView { members: nodes.clone(), leader: nodes.first().copied() };
         ClusterView {
             leaders: Leaders::One,
+            groups: [(GroupId::DEFAULT, group)].into(),
+            group: Some(GroupId::DEFAULT),
             leader: nodes.first().copied(),
             followers: nodes.iter().copied().skip(1).collect(),
             spares: nodes.last().map(|last| NodeId(last.0 + 1)).into_iter().collect(),

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::recorder::Recorder;
 use crate::store::{Client, Target, Topology};
 use crate::testbed::network::ClientProxy;
+use crate::testbed::status::Owners;
 
 /// The shortest timeout of an unrecorded operation. A suite may test a shorter one; these do not.
 const DIRECT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
@@ -25,6 +26,8 @@ pub(super) struct ClientPool {
     target: Arc<Target>,
     topology: Arc<Topology>,
     pub recorder: Arc<Recorder>,
+    /// The owners of the keys, if the store is sharded.
+    pub owners: Option<Arc<Owners>>,
     /// The timeout of an operation.
     timeout: Duration,
     next: AtomicU32,
@@ -43,6 +46,7 @@ impl ClientPool {
             target,
             topology,
             recorder,
+            owners: None,
             timeout,
             next: AtomicU32::new(0),
             bypassed: Mutex::default(),
@@ -96,6 +100,11 @@ impl Worker {
         self.id
     }
 
+    /// Returns the node of this client.
+    pub(super) fn node(&self) -> NodeId {
+        self.proxy.node()
+    }
+
     /// Executes and records one of the final reads. A watch or a poll is continued until it returns
     /// nothing new, and the result is the last outcome.
     pub(super) async fn final_read(&mut self, op: &Op) -> Outcome {
@@ -108,8 +117,20 @@ impl Worker {
         }
     }
 
+    /// Records a final local read without sending it, because the status of the node shows that it
+    /// has no replica of the key.
+    pub(super) fn skip_final_read(&self, op: &Op) -> Outcome {
+        let (node, outcome) = (self.proxy.node(), Outcome::Fail(Reason::new(Reason::NO_REPLICA)));
+        self.pool.recorder.invoke(self.id, node, true, Micros(0), op);
+        self.pool.recorder.complete(self.id, node, op, &outcome);
+        outcome
+    }
+
     /// Executes and records one operation. `waited` is the time for which its arrival was queued.
     pub(super) async fn call(&mut self, op: &Op, is_final: bool, waited: Micros) -> Outcome {
+        if let Some(owners) = self.pool.owners.as_ref().filter(|_| !is_final) {
+            op.keys().into_iter().for_each(|key| owners.request(key));
+        }
         let recorder = &self.pool.recorder;
         let node = self.proxy.node();
         recorder.invoke(self.id, node, is_final, waited, op);

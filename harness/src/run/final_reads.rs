@@ -1,7 +1,8 @@
 //! The final reads, which record the state of the healed cluster.
 //!
 //! Each linearizable read is sent until one node has answered it, the leader first; with many leaders
-//! or none, it is sent to every node. Then every node gets each local read.
+//! or none, it is sent to every node. Then every node gets each local read, or in a sharded
+//! store the nodes of the key's group.
 //!
 //! Both parts have a time limit, so a silent store does not hold up the run. The evidence
 //! requires an answer to each read. If the run waited for convergence, the local reads are already
@@ -63,6 +64,7 @@ impl Run<'_> {
 
         if !nodes.is_empty() {
             let reads = self.plan.workload.final_operations();
+            self.refresh_owners(&reads).await;
             // Each node serves watches from its own history, so each is asked.
             if reads.iter().all(|read| matches!(read, Op::Watch { .. })) {
                 return self.read_at_each(&nodes, &reads).await.map(drop);
@@ -170,8 +172,22 @@ impl Run<'_> {
         let pending = || pending.lock().expect("no holder of this lock panics");
         let mut answers = Answers::new();
         'reads: while let Some(index) = { pending().pop_front() } {
+            let read = &reads[index];
+            let (leader, is_elsewhere) = {
+                let status = self.cluster.status();
+                let status = status.borrow();
+                let key = read.keys().first().copied().filter(|_| status.owners().is_some());
+                let is_elsewhere = key.is_some_and(|key| status.is_no_replica(nodes[0], key));
+                (key.and_then(|key| status.leader_of(key)), is_elsewhere && read.is_local())
+            };
+            // In a sharded store, the leader depends on the key.
+            let first = by_node.iter().position(|worker| Some(worker.node()) == leader);
+            by_node.rotate_left(first.unwrap_or(0));
             for _ in nodes {
-                let outcome = by_node[0].final_read(&reads[index]).await;
+                let outcome = match is_elsewhere {
+                    true => by_node[0].skip_final_read(read),
+                    false => by_node[0].final_read(read).await,
+                };
                 // After an invalid answer the run cannot pass, so there is nothing to wait for.
                 if matches!(outcome, Outcome::Ok(_))
                     || outcome.is_no_replica()

@@ -1,9 +1,10 @@
-//! The final write: a healed cluster must accept a write again.
+//! The final write: a healed cluster must accept a write again, and a sharded one in every group.
 //!
 //! It comes after the final reads, because a write can repair the damage that they are to find, and it is not
 //! part of the history. The workload chooses the operations, so the store gets only keys and requests
 //! of a kind that it has served before.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splitbrain_reports::record::{FinalWrite, Leaders};
@@ -16,6 +17,10 @@ use crate::testbed::clock::micros;
 
 /// The pause after an attempt that wrote nothing.
 pub(super) const PAUSE: Duration = Duration::from_millis(20);
+
+/// The number of accepted writes for each group after which the remaining groups are taken to get none.
+/// If writes are spread evenly, one of 16 groups is missed once in 10^7 runs.
+const WRITES_PER_GROUP: usize = 20;
 
 impl Run<'_> {
     /// Tries a write: at every node if each promises to accept writes on its own, and else at any.
@@ -37,36 +42,54 @@ impl Run<'_> {
     }
 
     /// Returns a write for a workload that has no operation left, such as a full set.
-    fn spare_write(&self) -> Option<Op> {
-        let write = Op::Write { key: Key::new("final-write"), value: Value(1) };
+    /// `accepted` varies the key, so that the writes reach all groups.
+    fn spare_write(&self, accepted: usize) -> Option<Op> {
+        let suffix = if accepted == 0 { String::new() } else { format!("-{accepted}") };
+        let write = Op::Write { key: Key::new(format!("final-write{suffix}")), value: Value(1) };
         self.plan.workload.kinds().contains(&OpKind::Write).then_some(write)
     }
 
     /// Sends the next operations of the workload, to one node after the other, until a write takes
-    /// effect. It gives up after the run's `liveness`, or [`SETTLE_BOUND`], but not before every node
+    /// effect in every group that owns a key. It gives up after the run's `liveness`, or [`SETTLE_BOUND`], but not before every node
     /// was tried.
     async fn write_at_any(&self, nodes: &[NodeId]) -> FinalWrite {
         let generator = || self.generator.lock().expect("a generator does not panic");
         let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());
         let began = Instant::now();
         let mut id = self.clients.next_id();
-        let mut refusals = Vec::new();
+        let status = self.cluster.status();
+        let owners = status.borrow().owners();
+        let mut pending = owners.as_ref().map_or([GroupId::DEFAULT].into(), |owners| owners.groups());
+        let mut writes_left = WRITES_PER_GROUP * pending.len().max(1);
+        let mut refusals: Vec<(BTreeSet<GroupId>, String)> = Vec::new();
         // Reads that time out can use up the bound, so after any failure every node gets a write.
-        let is_over = |failures: usize, refusals: usize| {
-            began.elapsed() >= bound && (failures == 0 || refusals >= nodes.len())
+        let is_over = |has_failed: bool, refusals: usize| {
+            began.elapsed() >= bound && (!has_failed || refusals >= nodes.len())
                 || began.elapsed() >= bound + SETTLE_BOUND
         };
-        let mut failures = 0;
-        while !is_over(failures, refusals.len()) {
+        let mut failures = BTreeMap::<Option<GroupId>, usize>::new();
+        let mut accepted = 0;
+        while !is_over(!failures.is_empty(), refusals.len()) && (writes_left > 0 || !refusals.is_empty()) {
             let generated = generator().next(id);
-            let Some(op) = generated.clone().or_else(|| self.spare_write()) else {
+            let Some(op) = generated.clone().or_else(|| self.spare_write(accepted)) else {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());
             };
             // A watch could use up the bound.
             if !op.wait().is_zero() {
                 continue;
             }
-            let node = nodes[failures % nodes.len()];
+            if op.keys().iter().any(|key| status.borrow().owner(key).is_none()) {
+                self.refresh_owners(std::slice::from_ref(&op)).await;
+            }
+            let groups: BTreeSet<GroupId> = match &owners {
+                Some(owners) => op.keys().into_iter().filter_map(|key| owners.of(key)).collect(),
+                None => pending.clone(),
+            };
+            // `nodes` begins with the leader, unless that depends on the key.
+            let leader = owners.as_ref().and_then(|_| status.borrow().leader_of(op.key()));
+            let first = nodes.iter().position(|node| Some(*node) == leader).unwrap_or(0);
+            let group = groups.first().copied();
+            let node = nodes[(first + failures.get(&group).unwrap_or(&0)) % nodes.len()];
             let mut client = self.clients.direct(node);
             let outcome = client.call(&op).await;
             if generated.is_some() {
@@ -78,20 +101,31 @@ impl Run<'_> {
             let is_write = !op.is_read() && !outcome.is_unmet_condition();
             match &outcome {
                 Outcome::Ok(_) if is_write => {
-                    return FinalWrite::Accepted { node, after: micros(began.elapsed()) };
+                    pending = &pending - &groups;
+                    if pending.is_empty() {
+                        return FinalWrite::Accepted { node, after: micros(began.elapsed()) };
+                    }
+                    refusals.retain(|(groups, _)| !groups.is_disjoint(&pending));
+                    (accepted, writes_left) = (accepted + 1, writes_left.saturating_sub(1));
                 }
                 Outcome::Ok(_) => {}
                 Outcome::Fail(reason) | Outcome::Info(reason) => {
-                    refusals.extend(is_write.then(|| format!("`{op}` at {node}: {reason}")));
-                    failures += 1;
+                    if let Some(group) = groups.intersection(&pending).next().filter(|_| is_write) {
+                        let refusal = format!("`{op}`{} at {node}: {reason}", group.suffix());
+                        refusals.push((groups.clone(), refusal));
+                    }
+                    *failures.entry(group).or_default() += 1;
                     id = self.clients.next_id();
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            if owners.is_none() || !refusals.is_empty() {
+                tokio::time::sleep(PAUSE).await;
+            }
         }
+        let place = pending.first().map_or(String::new(), |group| group.suffix());
         match refusals.pop() {
-            Some(last) => FinalWrite::Refused { tried_for: micros(began.elapsed()), last },
-            None => FinalWrite::Skipped("the workload came to no write in time".to_string()),
+            Some((_, last)) => FinalWrite::Refused { tried_for: micros(began.elapsed()), last },
+            None => FinalWrite::Skipped(format!("the workload came to no write{place} in time")),
         }
     }
 }

@@ -20,6 +20,7 @@ pub mod job;
 mod live_check;
 mod load;
 pub mod machine;
+mod owners;
 mod phases;
 pub mod pool;
 mod preflight;
@@ -144,7 +145,8 @@ async fn begin(
     );
     let run = started.await.map(|cluster| {
         let timeout = plan.timeout.duration();
-        let clients = ClientPool::new(target.clone(), cluster.topology(), recorder, timeout);
+        let mut clients = ClientPool::new(target.clone(), cluster.topology(), recorder, timeout);
+        clients.owners = cluster.status().borrow().owners();
         let (cluster, clients, events) = (Arc::new(cluster), Arc::new(clients), events.clone());
         let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
         Run { plan, target, clock, events, directory, interrupt, cluster, clients, generator }

@@ -314,8 +314,18 @@ impl Run<'_> {
 
 /// Returns a note on the leaders of a cluster that did not become ready, and the next step.
 fn leaders_seen(status: &ClusterStatus) -> String {
-    let leaders: Vec<String> =
-        status.leaders(GroupId::DEFAULT).map(|(node, _)| node.to_string()).collect();
+    let group = status.groups().into_iter().find(|group| !status.is_group_ready(*group));
+    let group = group.unwrap_or(GroupId::DEFAULT);
+    let leaders: Vec<String> = status.leaders(group).map(|(node, _)| node.to_string()).collect();
+    if !group.is_default() {
+        let says = status.replicas(group).map(|(node, replica)| {
+            let leader = replica.leader.map_or("no node".to_string(), |leader| leader.to_string());
+            let epoch = replica.epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
+            format!("{node} names {leader} as the leader{epoch}")
+        });
+        let says = says.collect::<Vec<_>>().join(", ");
+        return format!("= note: in group {group}, {says}\n  = help: see the logs in nodes/ of the run");
+    }
     let (seen, help) = match &leaders[..] {
         [] => (
             "no node says that it leads".to_string(),
@@ -324,7 +334,7 @@ fn leaders_seen(status: &ClusterStatus) -> String {
         [leader] => (format!("only {leader} says that it leads"), "see"),
         _ => (
             format!("{} nodes say that they lead: {}", leaders.len(), leaders.join(", ")),
-            "if every node accepts writes, add `leaders: many` to the description; otherwise see",
+            "if every node accepts writes, add `leaders: many` to the description; if the store is sharded, `group` and `owner`; otherwise see",
         ),
     };
     format!("= note: {seen}\n  = help: {help} the logs in nodes/ of the run")

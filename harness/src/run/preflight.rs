@@ -32,6 +32,7 @@ impl Run<'_> {
         if let Some(diagnosis) = self.target.diagnose_status(&topology, false, BOUND).await {
             bail!("{diagnosis}\n  = help: docs/targets.md explains the keys of a description");
         }
+        self.await_owners().await?;
         self.try_pointers().await?;
         let kinds = self.plan.workload.kinds();
         if !kinds.contains(&OpKind::Read) || !kinds.contains(&OpKind::Write) {

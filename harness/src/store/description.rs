@@ -114,6 +114,13 @@ pub struct Description {
     pub ready: Option<Request>,
     /// The request that returns a node's status.
     pub status: Option<Request>,
+    /// A pointer into the status of a sharded store: the name of the replica's group.
+    pub group: Option<String>,
+    /// A pointer into the status: the list of replicas, if a node is in several groups. The pointers
+    /// to groups, roles and positions are then relative to each item.
+    pub replicas: Option<String>,
+    /// The request that returns the group that owns `{key}`.
+    pub owner: Option<Request>,
     /// A pointer into the status: the leader's name, number, address or `id`.
     pub leader: Option<String>,
     /// A pointer into the status: the node's role, such as `leader`, `primary` or `candidate`.
@@ -375,6 +382,11 @@ impl Description {
         self.leader.is_some() || self.role.is_some()
     }
 
+    /// Returns whether the keys are divided among groups, each with its own leader.
+    pub fn is_sharded(&self) -> bool {
+        self.group.is_some()
+    }
+
     /// Returns whether clock faults go through libfaketime.
     pub fn uses_faketime(&self) -> bool {
         self.clock.as_deref() == Some("libfaketime")
@@ -441,7 +453,8 @@ impl Description {
             for pointer in [leader, role, epoch, applied, committed, lag] {
                 *pointer = None;
             }
-            whole.promote = None;
+            (whole.promote, whole.owner) = (None, None);
+            (whole.group, whole.replicas) = (None, None);
         }
         if whole.leaders == Leaders::Many
             && let Some(ordinary) = whole.consistency.get("linearizable").cloned()

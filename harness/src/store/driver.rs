@@ -158,15 +158,16 @@ impl Driver {
         }
     }
 
-    /// Sends a request without parameters, such as `status`. The error quotes an unsuccessful
+    /// Sends a request that is no operation, such as `status`. The error quotes an unsuccessful
     /// answer.
     pub(super) async fn query(
         &self,
         address: SocketAddr,
         what: &str,
+        parameters: Json,
         limit: Duration,
     ) -> Result<Response, RequestError> {
-        let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
+        let Some(answer) = self.exchange(address, json!({ what: parameters }), limit).await else {
             return Err(match self.process.exit_status() {
                 Some(status) => RequestError::Permanent(format!("the driver has ended ({status})")),
                 None => RequestError::Transient("the driver did not answer".to_string()),

@@ -66,6 +66,7 @@ fn scope(path: &[&str]) -> Scope {
         | ["services", _, "run"] => Scope::Node(&[]),
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "remove", key, ..] => of_operator(key, &["timeout-ms", "member"]),
+        ["owner", key, ..] => of_operator(key, &["timeout-ms", "key"]),
         ["ready" | "status" | "promote", key, ..]
         | ["after" | "after-each", _, key, ..]
         | ["services", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),

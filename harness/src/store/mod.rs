@@ -38,7 +38,8 @@ use thiserror::Error;
 
 pub use catalog::{kinds, kinds_of, open};
 pub use launcher::{Child, Launcher};
-pub use status::{GroupId, NodeStatus, Position, Replica};
+pub use splitbrain_reports::record::GroupId;
+pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
 pub use topology::{Endpoints, PASSWORD_VARIABLE, Sidecar, Topology};
 

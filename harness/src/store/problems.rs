@@ -85,6 +85,7 @@ impl NameChecker<'_> {
             }
         };
         self.check_keys(&mut add);
+        self.check_groups(&mut add);
         self.check_answers(&mut add);
         keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
             self.unknown_in(text, scope).into_iter().for_each(|what| add(path, what));
@@ -192,11 +193,26 @@ impl NameChecker<'_> {
         }
     }
 
+    /// Checks that the keys of a sharded store come together.
+    fn check_groups(&self, add: &mut impl FnMut(&[&str], String)) {
+        let Description { group, replicas, owner, .. } = self.description;
+        for (key, is_given) in [("replicas", replicas.is_some()), ("owner", owner.is_some())] {
+            if is_given && group.is_none() {
+                add(&[key], format!("`{key}` needs `group`, a pointer to the group of a replica"));
+            }
+        }
+        if group.is_some() && owner.as_ref().is_none_or(|owner| owner.kinds().is_empty()) {
+            add(&["group"], "`group` needs `owner`, a request for the group of `{key}`".into());
+        }
+    }
+
     /// Checks that each request has one kind, and that pointers have the form of RFC 6901.
     fn check_answers(&self, add: &mut impl FnMut(&[&str], String)) {
         let description = self.description;
         let mut pointers = vec![
             (vec!["id"], &description.id),
+            (vec!["group"], &description.group),
+            (vec!["replicas"], &description.replicas),
             (vec!["leader"], &description.leader),
             (vec!["role"], &description.role),
             (vec!["epoch"], &description.epoch),
@@ -209,6 +225,7 @@ impl NameChecker<'_> {
             (vec!["time"], &description.time),
             (vec!["running"], &description.running),
         ];
+        pointers.extend(description.owner.iter().map(|owner| (vec!["owner", "group"], &owner.group)));
         let http: Vec<(String, &Request)> =
             description.http.iter().map(|(kind, request)| (kind.to_string(), request)).collect();
         let Description { ready, status, promote, login, .. } = description;

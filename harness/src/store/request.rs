@@ -83,6 +83,8 @@ pub struct Request {
     pub context: Option<String>,
     /// A pointer to the fencing token of a lock.
     pub token: Option<String>,
+    /// A pointer to the group in the answer to `owner`; `/group` by default.
+    pub group: Option<String>,
     /// A pointer to the holder of a lock.
     pub holder: Option<String>,
     /// A pointer to the results of a transaction's steps, the events of a watch or the messages of a

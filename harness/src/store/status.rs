@@ -1,22 +1,13 @@
 //! The status that a node reports: one replica for each replication group that it takes part in.
 
-use splitbrain_reports::record::Role;
+use splitbrain_reports::record::{GroupId, Role};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
-
-/// A replication group: the replicas that share one log, such as a Raft group or a shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct GroupId(pub u32);
-
-impl GroupId {
-    /// The only group of an unsharded store. No description can define another one yet.
-    pub const DEFAULT: GroupId = GroupId(0);
-}
 
 /// A node's answer to a status request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// The replicas on the node, at most one per group.
+    /// The replicas on the node, at most one per group. A router or a controller has none.
     pub replicas: Vec<Replica>,
 }
 

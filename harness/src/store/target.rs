@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use splitbrain_reports::record::{Leaders, Role};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{Capability, NodeId};
+use splitbrain_workloads::operation::{Capability, Key, NodeId};
 
 use super::clock::{ClockControl, NodeClock};
 use super::description::{Description, VARS_FILE, to_json};
@@ -124,6 +124,19 @@ impl Target {
         member: Option<NodeId>,
         limit: Duration,
     ) -> Result<Response, RequestError> {
+        self.ask_about(None, request, topology, node, member, limit).await
+    }
+
+    /// Like [`ask`](Target::ask), with a value for `{key}`.
+    async fn ask_about(
+        &self,
+        key: Option<&Key>,
+        request: &Request,
+        topology: &Topology,
+        node: NodeId,
+        member: Option<NodeId>,
+        limit: Duration,
+    ) -> Result<Response, RequestError> {
         use RequestError::{Permanent, Transient};
         let names = Names { topology, node, spec: &self.spec, member };
         let endpoints = &topology.nodes[&node];
@@ -134,7 +147,8 @@ impl Target {
         let (answer, success) = if let Some(command) = &request.command {
             let commands =
                 topology.commands.as_ref().ok_or(Permanent("no command can be run".into()))?;
-            let words = names.words(command).map_err(Permanent)?;
+            let command = key.map_or(command.clone(), |key| command.replace("{key}", key.as_str()));
+            let words = names.words(&command).map_err(Permanent)?;
             program_of(&words[0]).map_err(|missing| Permanent(secret::masked(&missing.what)))?;
             let ended = commands.run(&words, limit).await;
             let (status, text) = ended.map_err(|error| Transient(format!("{error:#}")))?;
@@ -142,7 +156,8 @@ impl Target {
         } else if let Some(operation) = &request.driver {
             let driver =
                 topology.driver.as_ref().ok_or(Permanent("the target has no `driver`".into()))?;
-            (driver.query(endpoints.client, operation, limit).await?, 200..300)
+            let parameters = key.map_or(json!({}), |key| json!({ "key": key }));
+            (driver.query(endpoints.client, operation, parameters, limit).await?, 200..300)
         } else if request.line().is_none() {
             let connected = tokio::net::TcpStream::connect(endpoints.client);
             let connected = tokio::time::timeout(limit, connected).await;
@@ -161,6 +176,7 @@ impl Target {
         } else {
             let base = self.description.base(endpoints.client);
             let values = |name: &str| match name {
+                "key" => key.map(|key| key.as_str().into()),
                 "timeout-ms" => Some(Json::from(limit.as_millis().max(1) as u64)),
                 name => names.value(name).map(Json::String),
             };
@@ -386,7 +402,33 @@ impl Target {
         let request = request.cloned().unwrap_or_default();
 
         let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
+        if let Some(id) = description.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null()) {
+            topology.learn(template::plain(&id), node);
+        }
+        let items = self.replicas_in(&answer);
+        let replicas = items.iter().filter_map(|item| self.replica(item, topology, node));
+        Some(NodeStatus { replicas: replicas.collect() })
+    }
+
+    /// Returns the part of a status for each replica.
+    fn replicas_in(&self, status: &Response) -> Vec<Response> {
+        let Some(at) = &self.description.replicas else { return vec![status.clone()] };
+        let item = |json| Response { json, ..Response::default() };
+        match status.find(at) {
+            Json::Array(items) => items.into_iter().map(item).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Parses the status of one replica; `None` if the store is sharded and it names no group.
+    fn replica(&self, answer: &Response, topology: &Topology, node: NodeId) -> Option<Replica> {
+        let description = &*self.description;
         let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
+        let group = match part(&description.group) {
+            Some(name) => group_named(&name)?,
+            None => GroupId::DEFAULT,
+        };
+        let last_leader = format!("{LAST_LEADER}{}", group.suffix());
         let number = |at: &Option<String>| {
             let value = template::plain(&part(at)?);
             value.parse::<u64>().ok()
@@ -396,9 +438,6 @@ impl Target {
             let listed = listed.as_array().into_iter().flatten();
             listed.filter_map(|member| topology.node_of(&template::plain(member))).collect()
         };
-        if let Some(id) = part(&description.id).filter(|id| !id.is_null()) {
-            topology.learn(template::plain(&id), node);
-        }
         let named = part(&description.leader).map(|name| topology.node_of(&template::plain(&name)));
         let role = match (part(&description.role), named) {
             (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
@@ -407,7 +446,7 @@ impl Target {
             (None, None) => Role::Up,
         };
         if role == Role::Leader {
-            topology.learn(LAST_LEADER.to_string(), node);
+            topology.learn(last_leader.clone(), node);
         }
         let decimal = |at: &Option<String>| {
             let value = template::plain(&part(at)?).parse::<f64>().ok();
@@ -423,22 +462,37 @@ impl Target {
             _ if description.lag.is_some() && role == Role::Leader => Position::Lag(0),
             _ => Position::Unknown,
         };
-        Some(NodeStatus::from(Replica {
-            group: GroupId::DEFAULT,
+        Some(Replica {
+            group,
             role,
             epoch: number(&description.epoch),
             // If nodes report only their role, assume that they follow the last known leader.
             leader: match named {
                 // A leader need not name itself.
                 Some(leader) => leader.or((role == Role::Leader).then_some(node)),
-                None => topology.node_of(LAST_LEADER).filter(|_| role != Role::Up),
+                None => topology.node_of(&last_leader).filter(|_| role != Role::Up),
             },
             position,
             reported_delay: decimal(&description.seconds_behind)
                 .map(|seconds| Micros((seconds * 1e6) as u64)),
             voters: members(&description.voters),
             learners: members(&description.learners),
-        }))
+        })
+    }
+
+    /// Asks a node which group owns a key, bypassing the proxies. The error quotes its answer.
+    pub async fn owner(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        key: &Key,
+        limit: Duration,
+    ) -> Result<GroupId, String> {
+        let request = self.description.owner.as_ref().ok_or("the target has no `owner`")?;
+        let answer = self.ask_about(Some(key), request, topology, node, None, limit).await?;
+        let at = request.group.as_deref().unwrap_or("/group");
+        let nothing = || format!("`group: {at}` finds nothing in the answer {}", answer.excerpt());
+        group_named(&answer.find(at)).ok_or_else(nothing)
     }
 
     /// Reports a status pointer that matches nothing at any node. After a start timeout (`is_late`),
@@ -459,7 +513,12 @@ impl Target {
             }
         }
         let Some(last) = answers.last() else { return refused };
+        let items: Vec<Response> = answers.iter().flat_map(|all| self.replicas_in(all)).collect();
+        if let (Some(at), []) = (&self.description.replicas, &items[..]) {
+            return Some(format!("`replicas: {at}` finds no replica in the status {}", last.excerpt()));
+        }
         let keys = [
+            ("group", &self.description.group),
             ("leader", leader),
             ("role", role),
             ("epoch", epoch),
@@ -469,7 +528,7 @@ impl Target {
         ];
         let nowhere = keys.into_iter().find_map(|(key, at)| {
             let at = at.as_ref()?;
-            let is_nowhere = answers.iter().all(|answer| answer.find(at).is_null());
+            let is_nowhere = items.iter().all(|item| item.find(at).is_null());
             let what = || format!("`{key}: {at}` finds nothing in the status {}", last.excerpt());
             is_nowhere.then(what)
         });
@@ -545,6 +604,11 @@ impl Target {
             last: Response::default(),
         })
     }
+}
+
+/// Returns the group that a string or a number names; `None` for `null` and the empty string.
+fn group_named(name: &Json) -> Option<GroupId> {
+    Some(GroupId::named(&template::plain(name))).filter(|group| !group.is_default())
 }
 
 /// Extracts the version number from the output of the `version` command.

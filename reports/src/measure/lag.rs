@@ -29,7 +29,7 @@ pub struct Lag {
 pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     let mut lags: BTreeMap<NodeId, Lag> = BTreeMap::new();
     for record in events {
-        let Event::Lag { node, behind, positions, reported } = record.event else { continue };
+        let Event::Lag { node, behind, positions, reported, .. } = record.event else { continue };
         let lag = lags.entry(node).or_default();
         if !load.contains(record.us) {
             continue;
@@ -73,6 +73,7 @@ mod tests {
             us: Micros(us),
             event: Event::Lag {
                 node: NodeId(node),
+                group: Default::default(),
                 behind: Micros(behind),
                 positions,
                 reported: Some(Micros(0)),

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{NodeId, Reason};
+use splitbrain_workloads::operation::{Key, NodeId, Reason};
 
 use super::{
-    Bypass, CheckRecord, DroppedUdp, EarlyViolation, FaultId, FaultRecord, Link, RegionsRecord,
-    ReplicaComparison, RunSetup, StopRecord,
+    Bypass, CheckRecord, DroppedUdp, EarlyViolation, FaultId, FaultRecord, GroupId, Link, RegionsRecord,
+    ReplicaComparison, ReplicaRecord, RunSetup, StopRecord,
 };
 
 /// One line of `events.jsonl`.
@@ -36,7 +36,8 @@ pub enum Event {
         /// The change.
         change: ProcessChange,
     },
-    /// A node reported a different role, epoch or leader than at the previous poll.
+    /// A node reported a different role, epoch or leader than at the previous poll. In a sharded
+    /// store this is the highest role among its replicas, without epoch and leader.
     Role {
         /// The node.
         node: NodeId,
@@ -46,6 +47,20 @@ pub enum Event {
         epoch: Option<u64>,
         /// The node that it considers the leader.
         leader: Option<NodeId>,
+    },
+    /// A node of a sharded store reported other groups or roles than before, or answers again.
+    Replicas {
+        /// The node.
+        node: NodeId,
+        /// All its replicas; none if it holds no data.
+        replicas: Vec<ReplicaRecord>,
+    },
+    /// A sharded store named the owner of a key for the first time, or named another one.
+    Owner {
+        /// The key.
+        key: Key,
+        /// The group that owns it.
+        group: GroupId,
     },
     /// A fault reached its next step.
     Fault {
@@ -67,6 +82,9 @@ pub enum Event {
     Lag {
         /// The node.
         node: NodeId,
+        /// The group in which it lags.
+        #[serde(default, skip_serializing_if = "GroupId::is_default")]
+        group: GroupId,
         /// The age of the oldest committed entry that the node has not applied.
         behind: Micros,
         /// The lag in log positions, in the unit of the store.

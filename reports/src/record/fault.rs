@@ -7,7 +7,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use thiserror::Error;
 
-use super::Link;
+use super::{GroupId, Link};
 
 /// The number of a fault in its plan, from one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -34,6 +34,12 @@ pub struct FaultRecord {
     pub sidecars: BTreeMap<NodeId, String>,
     /// The victims that were leaders when they were hit.
     pub leaders: Vec<NodeId>,
+    /// In a sharded store, the group in which its victims were chosen by their role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<GroupId>,
+    /// In a sharded store, the groups that each victim led when it was hit.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub led: BTreeMap<NodeId, Vec<GroupId>>,
     /// The links that it affected.
     pub links: Vec<Link>,
     /// Its effect on those links.
@@ -80,6 +86,8 @@ impl FaultRecord {
             victims: Vec::new(),
             sidecars: BTreeMap::new(),
             leaders: Vec::new(),
+            group: None,
+            led: BTreeMap::new(),
             links: Vec::new(),
             on_links: OnLinks::default(),
             from_mix: false,

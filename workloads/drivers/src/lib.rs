@@ -136,6 +136,10 @@ pub enum Operation {
     },
     /// Reads the node's status. The target description has pointers into the answer.
     Status {},
+    /// Returns the group of a sharded store that owns a key now: `{"group": "g1"}`.
+    Owner {
+        key: String,
+    },
     /// Performs one-time setup before the first operation, such as creating a table.
     Prepare {},
 }

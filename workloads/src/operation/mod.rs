@@ -315,6 +315,19 @@ impl Op {
         }
     }
 
+    /// Returns all keys that the operation names, possibly with repetitions. A prefix is not a key.
+    pub fn keys(&self) -> Vec<&Key> {
+        match self {
+            Op::List { .. } | Op::Watch { .. } => Vec::new(),
+            Op::Transaction(transaction) => {
+                let steps = transaction.then.iter().chain(&transaction.otherwise).map(Step::key);
+                transaction.conditions.iter().map(|Condition(key, _)| key).chain(steps).collect()
+            }
+            Op::Once { op, .. } => op.keys(),
+            other => vec![other.key()],
+        }
+    }
+
     /// Returns whether this is a read with [`Consistency::Local`].
     pub fn is_local(&self) -> bool {
         matches!(

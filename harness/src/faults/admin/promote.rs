@@ -38,7 +38,7 @@ impl Fault for Promote {
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let help = "name one node or a role: `follower`, `random`";
-        let is_leader = self.node == Selector::Leader;
+        let is_leader = self.node.is_leader();
         Problem::found(&[
             (is_leader, &["node"], "`leader` is already the leader", help),
             (self.node.is_many(), &["node"], &self.node.several("only one can lead"), help),

@@ -14,12 +14,9 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::{ReplayPlan, round_to_millis};
 use crate::config::units::Time;
-use crate::faults::AnyFault;
+use crate::faults::{AnyFault, Selector};
 use crate::suite::fault::FaultSpec;
 use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
-
-/// The selectors whose meaning depends on the state of the cluster or on the seed.
-const ROLES: [&str; 3] = ["leader", "follower", "random"];
 
 /// Rewrites a plan with the recorded victims and times.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
@@ -79,7 +76,7 @@ fn named(fault: &AnyFault, victims: &[NodeId]) -> Option<AnyFault> {
 /// Replaces each role by the victim's name. Returns false unless there is exactly one victim.
 fn name_roles(value: &mut Value, victims: &[NodeId]) -> bool {
     match value {
-        Value::String(word) if ROLES.contains(&word.as_str()) => match victims {
+        Value::String(word) if word.parse().is_ok_and(|selector: Selector| selector.is_role() || selector == Selector::Random) => match victims {
             [victim] => {
                 *value = Value::String(victim.to_string());
                 true

@@ -11,7 +11,6 @@ use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 
 use super::ReplayPlan;
-use crate::faults::Selector;
 use crate::suite::plan::{PlannedFault, PlannedRun, Start};
 
 /// Rewrites a plan with the recorded times. Without recorded events the plan stays unchanged.
@@ -35,7 +34,7 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
 /// Returns the node to hit if no node has the fault's role.
 fn fallback(fault: &PlannedFault, victims: &[NodeId]) -> Option<NodeId> {
     match (fault.fault.selector(), victims) {
-        (Some(Selector::Leader | Selector::Follower), [victim]) => Some(*victim),
+        (Some(selector), [victim]) if selector.is_role() => Some(*victim),
         _ => None,
     }
 }

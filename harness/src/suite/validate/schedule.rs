@@ -86,7 +86,7 @@ fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
 /// Checks that a fault with `otherwise` selects a role, and that the fallback node exists.
 fn check_otherwise(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let Some(node) = spec.schedule.otherwise else { return };
-    if !matches!(spec.fault.selector(), Some(Selector::Leader | Selector::Follower)) {
+    if !spec.fault.selector().is_some_and(|selector| selector.is_role()) {
         let kind = spec.fault.kind();
         let no_role = format!("`otherwise` needs a fault on a role, but this {kind} selects none");
         problems

@@ -1,4 +1,4 @@
-//! Measures the replication lag of the default group in time, from the positions that nodes report.
+//! Measures the replication lag of one group in time, from the positions that nodes report.
 //!
 //! A node has been behind since the leader first reported a commit index that the node has not applied.
 //! Only reports from before the node was asked count, so a slow answer causes no lag. A node that replays
@@ -19,6 +19,7 @@ const RESOLUTION: u64 = 100_000;
 /// The history of positions from which lag is computed.
 #[derive(Default)]
 pub(super) struct LagTracker {
+    group: GroupId,
     /// When the leader first reported each commit index. Sorted by both.
     committed: Vec<(Micros, u64)>,
     /// Until when each node is known to have been up to date.
@@ -30,6 +31,10 @@ pub(super) struct LagTracker {
 }
 
 impl LagTracker {
+    pub(super) fn of(group: GroupId) -> LagTracker {
+        LagTracker { group, ..LagTracker::default() }
+    }
+
     /// Takes in a new sample of `node`, requested at `asked`. Returns an event if its lag has changed.
     pub(super) fn observe(
         &mut self,
@@ -38,7 +43,7 @@ impl LagTracker {
         asked: Micros,
         now: Micros,
     ) -> Option<Event> {
-        let replica = status.replica(node, GroupId::DEFAULT)?;
+        let replica = status.replica(node, self.group)?;
         // A node that loses its leader may stop reporting a position, but it still falls behind.
         self.applied.extend(replica.position.applied().map(|applied| (node, applied)));
         let applied = *self.applied.get(&node)?;
@@ -66,6 +71,7 @@ impl LagTracker {
             (behind.0 / RESOLUTION, replica.reported_delay.map(|delay| delay.0 / RESOLUTION));
         let event = Event::Lag {
             node,
+            group: self.group,
             behind,
             positions: newest.saturating_sub(applied),
             reported: replica.reported_delay,

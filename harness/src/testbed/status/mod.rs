@@ -4,17 +4,20 @@
 //! publishes, so waiting adds no load to the store under test.
 
 mod lag;
+mod owners;
 mod poller;
 pub mod states;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Instant;
 
 use splitbrain_reports::record::Role;
-use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::operation::{Key, NodeId};
 
 use crate::store::{GroupId, NodeStatus, Position, Replica};
 
+pub use owners::Owners;
 pub(super) use poller::StatusPoller;
 
 /// A commit index for each group that reports one.
@@ -24,6 +27,10 @@ pub type CommitIndices = BTreeMap<GroupId, u64>;
 #[derive(Clone, Debug, Default)]
 pub struct ClusterStatus {
     samples: BTreeMap<NodeId, Sample>,
+    /// The groups in each node's last answer, so that a silent node remains a member.
+    hosted: BTreeMap<NodeId, Vec<GroupId>>,
+    /// `None` if the store is not sharded.
+    owners: Option<Arc<Owners>>,
 }
 
 /// The result of one status request.
@@ -45,7 +52,7 @@ impl FromIterator<(NodeId, Option<Replica>)> for ClusterStatus {
             is_spare: false,
         };
         let samples = nodes.into_iter().map(|(node, replica)| (node, sample(replica)));
-        ClusterStatus { samples: samples.collect() }
+        ClusterStatus { samples: samples.collect(), ..ClusterStatus::default() }
     }
 }
 
@@ -86,6 +93,42 @@ impl ClusterStatus {
     /// Returns the groups that have a replica on a node that answers.
     pub fn groups(&self) -> BTreeSet<GroupId> {
         self.all_replicas().map(|(_, replica)| replica.group).collect()
+    }
+
+    /// Returns the owners of the keys, if the store is sharded.
+    pub fn owners(&self) -> Option<Arc<Owners>> {
+        self.owners.clone()
+    }
+
+    /// Returns the group that owns a key; `None` if the store has not named it yet.
+    pub fn owner(&self, key: &Key) -> Option<GroupId> {
+        self.owners.as_ref().map_or(Some(GroupId::DEFAULT), |owners| owners.of(key))
+    }
+
+    /// Returns the leader of the group that owns a key.
+    pub fn leader_of(&self, key: &Key) -> Option<NodeId> {
+        self.leader(self.owner(key)?)
+    }
+
+    /// Returns the nodes of each group by their last answers, including those that are silent now.
+    pub fn members(&self) -> BTreeMap<GroupId, Vec<NodeId>> {
+        let mut members = BTreeMap::<_, Vec<_>>::new();
+        for (node, groups) in &self.hosted {
+            groups.iter().for_each(|group| members.entry(*group).or_default().push(*node));
+        }
+        members
+    }
+
+    /// Returns whether another group than those of a node is known to own a key.
+    pub fn is_no_replica(&self, node: NodeId, key: &Key) -> bool {
+        let known = self.owners.as_ref().and_then(|owners| owners.of(key)).zip(self.hosted.get(&node));
+        known.is_some_and(|(owner, groups)| !groups.contains(&owner))
+    }
+
+    /// Returns the groups that a node claims to lead.
+    pub fn led_by(&self, node: NodeId) -> Vec<GroupId> {
+        let replicas = self.status(node).into_iter().flat_map(|status| &status.replicas);
+        replicas.filter(|replica| replica.role == Role::Leader).map(|replica| replica.group).collect()
     }
 
     /// Returns a node's replica of a group.
@@ -147,13 +190,17 @@ impl ClusterStatus {
     /// Returns whether all nodes answer, and every group either follows one leader in one epoch or
     /// has no roles at all.
     pub fn is_ready(&self) -> bool {
-        let is_ready = |group| match self.leading_replica(group) {
+        self.all_answer() && self.groups().into_iter().all(|group| self.is_group_ready(group))
+    }
+
+    /// Returns whether the replicas of a group that answer follow one leader in one epoch, or have no roles.
+    pub fn is_group_ready(&self, group: GroupId) -> bool {
+        match self.leading_replica(group) {
             Some((node, leader)) => self
                 .replicas(group)
                 .all(|(_, replica)| replica.leader == Some(node) && replica.epoch == leader.epoch),
             None => self.is_leaderless(group),
-        };
-        self.all_answer() && self.groups().into_iter().all(is_ready)
+        }
     }
 
     /// Returns whether the cluster is ready, and every replica is known to have reached its goal.
@@ -185,14 +232,21 @@ impl ClusterStatus {
                     (position, _) => position.has_reached(goals.get(&group).copied()),
                 }
         };
-        self.status(node).is_some_and(|status| status.replicas.iter().all(has_caught_up))
+        match self.status(node).map(|status| &status.replicas[..]) {
+            None => false,
+            // A restarted node may answer before it has opened its replicas.
+            Some([]) => self.has_positions() && before.hosted.get(&node).is_none_or(Vec::is_empty),
+            Some(replicas) => replicas.iter().all(has_caught_up),
+        }
     }
 
     /// Returns the nodes that keep the cluster from settling, each with a reason such as "has no leader".
     pub fn lagging_nodes(&self, goals: &CommitIndices) -> Vec<(NodeId, String)> {
         let why = |node| match self.status(node) {
             Some(status) => {
-                status.replicas.iter().find_map(|replica| self.why_lagging(replica, goals))
+                status.replicas.iter().find_map(|replica| {
+                    Some(self.why_lagging(replica, goals)? + &replica.group.suffix())
+                })
             }
             None => Some("does not answer".to_string()),
         };
@@ -280,13 +334,13 @@ mod tests {
     #[test]
     fn each_group_has_its_own_leader_and_goal() {
         let mut status = cluster([replica(Leader, 1, 1, 9), replica(Follower, 1, 1, 9)]);
-        let (group, second) = (GroupId(1), [replica(Follower, 4, 2, 7), replica(Leader, 4, 2, 9)]);
+        let (group, second) = (GroupId::named("g1"), [replica(Follower, 4, 2, 7), replica(Leader, 4, 2, 9)]);
         for (sample, replica) in status.samples.values_mut().zip(second) {
             sample.status.as_mut().unwrap().replicas.push(Replica { group, ..replica.unwrap() });
         }
         assert_eq!(status.leader(group), Some(NodeId(2)));
         assert!(status.is_ready());
         let lagging = status.lagging_nodes(&status.commit_indices());
-        assert_eq!(lagging, [(NodeId(1), "has applied 7 of 9".to_string())]);
+        assert_eq!(lagging, [(NodeId(1), "has applied 7 of 9 in group g1".to_string())]);
     }
 }

@@ -1,26 +1,27 @@
 //! The only code that asks nodes for their status. It uses their real ports, bypassing the proxies.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use splitbrain_reports::record::{Event, Role};
+use splitbrain_reports::record::{Event, ReplicaRecord, Role};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::lag::LagTracker;
 use super::states::StateTracker;
-use super::{ClusterStatus, Sample};
-use crate::store::{GroupId, Target, Topology};
+use super::{ClusterStatus, Owners, Sample};
+use crate::store::{GroupId, Replica, Target, Topology};
 use crate::testbed::events::EventLog;
 
 /// The time between two samples of a node. Ten samples fit into the shortest election timeout that
 /// works on a busy machine.
-const INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a node may take to answer before it counts as silent. A healthy node needs a few
 /// milliseconds, or some tens on a busy machine.
-const TIMEOUT: Duration = Duration::from_millis(300);
+pub(super) const TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How long to wait for fresh samples. Only a status command that cannot be killed takes this long.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,7 +45,7 @@ impl StatusPoller {
         events: &Arc<EventLog>,
     ) {
         let mut tasks = self.tasks.lock().await;
-        let trackers = Arc::new(Mutex::new((StateTracker::default(), LagTracker::default())));
+        let trackers = Arc::new(Mutex::new((StateTracker::default(), BTreeMap::new())));
         let silent = |node: NodeId| {
             (
                 node,
@@ -52,7 +53,12 @@ impl StatusPoller {
             )
         };
         let nodes = || NodeId::first(target.nodes() + target.spares());
-        self.status.send_replace(ClusterStatus { samples: nodes().map(silent).collect() });
+        let owners = target.description().is_sharded().then(Arc::<Owners>::default);
+        let samples = nodes().map(silent).collect();
+        self.status.send_replace(ClusterStatus { samples, hosted: BTreeMap::new(), owners: owners.clone() });
+        if let Some(owners) = owners {
+            tasks.spawn(owners.poll(target.clone(), topology.clone(), self.watch(), events.clone()));
+        }
         for node in nodes() {
             let (target, topology, events) = (target.clone(), topology.clone(), events.clone());
             let (status, trackers) = (self.status.clone(), trackers.clone());
@@ -60,21 +66,35 @@ impl StatusPoller {
             tasks.spawn(async move {
                 let is_spare = node.0 > target.nodes();
                 let mut last_role = is_spare.then(|| role_event(&ClusterStatus::default(), node));
+                let mut last_replicas = None;
                 loop {
                     refresh.mark_unchanged();
                     let (asked, asked_at) = (Instant::now(), events.now());
                     let answer = target.status(&topology, node, TIMEOUT).await;
                     // Inside the closure, so that the events precede any reaction to the new status.
                     status.send_modify(|status| {
+                        let replicas = answer.iter().flat_map(|answer| &answer.replicas);
+                        let groups: Vec<GroupId> = replicas.map(|replica| replica.group).collect();
+                        if answer.is_some() {
+                            status.hosted.insert(node, groups.clone());
+                        }
                         status.samples.insert(node, Sample { asked, status: answer, is_spare });
                         let role = role_event(status, node);
                         if last_role.as_ref() != Some(&role) {
                             events.emit(last_role.insert(role).clone());
                         }
+                        let replicas = replicas_event(status, node);
+                        if replicas != last_replicas {
+                            replicas.iter().for_each(|event| events.emit(event.clone()));
+                            last_replicas = replicas;
+                        }
                         let (states, lags) =
                             &mut *trackers.lock().expect("no holder of this lock panics");
                         let state = states.observe(status).map(Event::State);
-                        let lag = lags.observe(status, node, asked_at, events.now());
+                        let lag = groups.into_iter().filter_map(|group| {
+                            let lags = lags.entry(group).or_insert_with(|| LagTracker::of(group));
+                            lags.observe(status, node, asked_at, events.now())
+                        });
                         state.into_iter().chain(lag).for_each(|event| events.emit(event));
                     });
                     tokio::time::timeout(INTERVAL, refresh.changed()).await.ok();
@@ -104,12 +124,23 @@ impl StatusPoller {
     }
 }
 
-/// Returns the event for a node's role. Events do not name a group yet, so they cover the default one.
+/// Returns the event for a node's role. In a sharded store that is the highest role of its replicas.
 fn role_event(status: &ClusterStatus, node: NodeId) -> Event {
-    match status.replica(node, GroupId::DEFAULT) {
-        Some(replica) => {
-            Event::Role { node, role: replica.role, epoch: replica.epoch, leader: replica.leader }
-        }
-        None => Event::Role { node, role: Role::Silent, epoch: None, leader: None },
+    if let Some(replica) = status.replica(node, GroupId::DEFAULT) {
+        return Event::Role { node, role: replica.role, epoch: replica.epoch, leader: replica.leader };
     }
+    let role = status.status(node).map_or(Role::Silent, |status| {
+        let has = |role: &Role| status.replicas.iter().any(|replica| replica.role == *role);
+        [Role::Leader, Role::Candidate, Role::Follower].into_iter().find(has).unwrap_or(Role::Up)
+    });
+    Event::Role { node, role, epoch: None, leader: None }
+}
+
+/// Returns the event for the replicas of a node, if the store is sharded and the node answers.
+fn replicas_event(status: &ClusterStatus, node: NodeId) -> Option<Event> {
+    let answer = status.status(node).filter(|_| status.owners.is_some())?;
+    let record = |&Replica { group, role, epoch, leader, .. }: &Replica| ReplicaRecord { group, role, epoch, leader };
+    let mut replicas: Vec<ReplicaRecord> = answer.replicas.iter().map(record).collect();
+    replicas.sort_by_key(|replica| replica.group);
+    Some(Event::Replicas { node, replicas })
 }

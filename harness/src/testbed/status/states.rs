@@ -1,7 +1,7 @@
 //! Abstract cluster states: the coverage signal that guides `splitbrain explore`.
 //!
 //! A state such as `e2 - C-1!x L=` leaves out node names and absolute numbers. It has the number of
-//! elections so far, and for each replica of the default group its role, how far its epoch and its applied
+//! elections so far, and for each replica of the first group its role, how far its epoch and its applied
 //! index are behind, and whether its applied index went back. `-` is a silent node.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ pub(super) struct StateTracker {
 impl StateTracker {
     /// Returns the abstract state of the cluster if it is new in this run.
     pub(super) fn observe(&mut self, status: &ClusterStatus) -> Option<String> {
-        let group = GroupId::DEFAULT;
+        let group = status.members().into_keys().next().unwrap_or(GroupId::DEFAULT);
         let (epoch, committed) = (status.latest_epoch(group), status.commit_index(group));
         if self.first_epoch.is_none() && status.leader(group).is_some() {
             self.first_epoch = epoch;

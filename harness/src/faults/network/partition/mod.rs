@@ -245,6 +245,15 @@ impl Fault for Partition {
 }
 
 impl Partition {
+    /// Returns the selector around which the nodes are separated.
+    pub(crate) fn role(&self) -> Option<Selector> {
+        match &self.form {
+            PartitionForm::Bridge(node) => Some(node.clone()),
+            PartitionForm::LeaderSide(_) => Some(Selector::Leader),
+            _ => self.selector(),
+        }
+    }
+
     /// Returns the victims and the links of one cut, both sorted.
     fn choose_cut(
         &self,
@@ -370,6 +379,12 @@ impl PartitionForm {
             PartitionForm::Isolate(node @ Selector::Region(_)) => {
                 (node.pick(view, rng)?, Layout::Split)
             }
+            PartitionForm::Isolate(group @ Selector::GroupOf(_)) => match group.pick(view, rng)? {
+                all if all.len() == nodes => {
+                    return Err(Skip::now(format!("the {group} has all nodes, so nothing is cut")));
+                }
+                members => (members, Layout::Split),
+            },
             PartitionForm::Isolate(node) | PartitionForm::OneWay(OneWay { node, .. }) => {
                 (node.pick(view, rng)?, Layout::Isolate)
             }
