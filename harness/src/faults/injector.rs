@@ -20,8 +20,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT, ResolvedFault,
-    Resource, Selector, Skip, catch_up,
+    Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT,
+    ResolvedFault, Resource, Selector, Skip, catch_up,
 };
 use crate::faults::schedule::{Condition, End, FaultPlan, FollowRule, PlannedFault, Start};
 use crate::store::GroupId;
@@ -88,7 +88,9 @@ impl Injector {
             let over = is_over.clone();
             let before = ClusterStatus::default();
             let group = None;
-            tasks.spawn(FaultTask { shared, over, fault, rng, reserved, group, before, after, turn }.run());
+            tasks.spawn(
+                FaultTask { shared, over, fault, rng, reserved, group, before, after, turn }.run(),
+            );
         }
         Injection { tasks, over }
     }
@@ -151,13 +153,22 @@ impl SharedState {
         }
     }
 
-    fn view(&self, resource: Resource, group: Option<GroupId>, faulted: &BTreeSet<(Resource, NodeId)>) -> ClusterView {
+    fn view(
+        &self,
+        resource: Resource,
+        group: Option<GroupId>,
+        faulted: &BTreeSet<(Resource, NodeId)>,
+    ) -> ClusterView {
         let status = self.injector.status.borrow();
         let leader = group.and_then(|group| status.leader(group));
         let nodes: Vec<NodeId> = status.nodes().collect();
-        let follows = |node: &NodeId| Some(*node) != leader && group.is_some_and(|group| status.replica(*node, group).is_some());
+        let follows = |node: &NodeId| {
+            Some(*node) != leader
+                && group.is_some_and(|group| status.replica(*node, group).is_some())
+        };
         let groups = status.members().into_iter();
-        let groups = groups.map(|(group, members)| (group, GroupView { members, leader: status.leader(group) }));
+        let groups = groups
+            .map(|(group, members)| (group, GroupView { members, leader: status.leader(group) }));
         let faulted = faulted.iter().filter(|(other, _)| *other == resource);
         ClusterView {
             followers: nodes.iter().copied().filter(follows).collect(),
@@ -360,7 +371,9 @@ impl FaultTask {
         self.group = match (owners, role.as_ref().and_then(Selector::key)) {
             (None, _) => Some(GroupId::DEFAULT),
             (Some(owners), Some(key)) => owners.of(key),
-            (Some(owners), None) if self.group.is_none() && role.as_ref().is_some_and(Selector::is_role) => {
+            (Some(owners), None)
+                if self.group.is_none() && role.as_ref().is_some_and(Selector::is_role) =>
+            {
                 let groups = owners.groups();
                 let index = self.rng.random_range(0..groups.len().max(1));
                 groups.into_iter().nth(index)
@@ -527,7 +540,9 @@ impl FaultTask {
     async fn leader_moved(&self, victims: &[NodeId]) {
         let mut status = self.shared.injector.status.clone();
         let moved = |status: &ClusterStatus| {
-            self.group.and_then(|group| status.leader(group)).is_some_and(|leader| !victims.contains(&leader))
+            self.group
+                .and_then(|group| status.leader(group))
+                .is_some_and(|leader| !victims.contains(&leader))
         };
         match self.fault.follow {
             Some(FollowRule::Leader) if status.wait_for(moved).await.is_ok() => {}

@@ -52,7 +52,9 @@ impl Selector {
     /// Returns the key whose owner decides the victims.
     pub fn key(&self) -> Option<&Key> {
         match self {
-            Selector::LeaderOf(key) | Selector::FollowerOf(key) | Selector::GroupOf(key) => Some(key),
+            Selector::LeaderOf(key) | Selector::FollowerOf(key) | Selector::GroupOf(key) => {
+                Some(key)
+            }
             _ => None,
         }
     }
@@ -123,7 +125,12 @@ impl Selector {
     pub fn is_many(&self) -> bool {
         matches!(
             self,
-            Selector::Minority | Selector::Majority | Selector::All | Selector::Region(_) | Selector::GroupOf(_) | Selector::Leaders
+            Selector::Minority
+                | Selector::Majority
+                | Selector::All
+                | Selector::Region(_)
+                | Selector::GroupOf(_)
+                | Selector::Leaders
         )
     }
 

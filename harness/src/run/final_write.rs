@@ -59,7 +59,8 @@ impl Run<'_> {
         let mut id = self.clients.next_id();
         let status = self.cluster.status();
         let owners = status.borrow().owners();
-        let mut pending = owners.as_ref().map_or([GroupId::DEFAULT].into(), |owners| owners.groups());
+        let mut pending =
+            owners.as_ref().map_or([GroupId::DEFAULT].into(), |owners| owners.groups());
         let mut writes_left = WRITES_PER_GROUP * pending.len().max(1);
         let mut refusals: Vec<(BTreeSet<GroupId>, String)> = Vec::new();
         // Reads that time out can use up the bound, so after any failure every node gets a write.
@@ -69,7 +70,9 @@ impl Run<'_> {
         };
         let mut failures = BTreeMap::<Option<GroupId>, usize>::new();
         let mut accepted = 0;
-        while !is_over(!failures.is_empty(), refusals.len()) && (writes_left > 0 || !refusals.is_empty()) {
+        while !is_over(!failures.is_empty(), refusals.len())
+            && (writes_left > 0 || !refusals.is_empty())
+        {
             let generated = generator().next(id);
             let Some(op) = generated.clone().or_else(|| self.spare_write(accepted)) else {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());

@@ -21,21 +21,27 @@ impl Run<'_> {
     /// ready. A store may create its groups some time after its nodes answer.
     pub(super) async fn await_owners(&self) -> anyhow::Result<()> {
         let Some(owners) = self.cluster.status().borrow().owners() else { return Ok(()) };
-        let roles: Vec<_> = self.plan.faults.iter().filter_map(|fault| fault.fault.role()).collect();
+        let roles: Vec<_> =
+            self.plan.faults.iter().filter_map(|fault| fault.fault.role()).collect();
         let named: Vec<&Key> = roles.iter().filter_map(|role| role.key()).collect();
         named.iter().for_each(|key| owners.watch(key));
         let reads = self.plan.workload.final_operations();
-        let keys: Vec<&Key> = reads.iter().flat_map(Op::keys).take(FIRST_KEYS).chain(named).collect();
+        let keys: Vec<&Key> =
+            reads.iter().flat_map(Op::keys).take(FIRST_KEYS).chain(named).collect();
         let help = "= help: docs/targets.md explains `group`, `replicas` and `owner`";
         let bound = self.target.description().start_timeout_or(BOUND);
         owners.refresh(&keys, bound).await.map_err(|why| anyhow!("{why}\n  {help}"))?;
 
-        let is_ready = |status: &ClusterStatus| status.is_ready() && owners.groups().is_subset(&status.groups());
+        let is_ready = |status: &ClusterStatus| {
+            status.is_ready() && owners.groups().is_subset(&status.groups())
+        };
         let mut status = self.cluster.status();
         tokio::time::timeout(bound, status.wait_for(is_ready)).await.ok();
         let hosted = status.borrow().groups();
         let unknown: BTreeSet<GroupId> = &owners.groups() - &hosted;
-        let names = |groups: &BTreeSet<GroupId>| groups.iter().map(|group| format!("`{group}`")).collect::<Vec<_>>().join(", ");
+        let names = |groups: &BTreeSet<GroupId>| {
+            groups.iter().map(|group| format!("`{group}`")).collect::<Vec<_>>().join(", ")
+        };
         ensure!(
             unknown.is_empty(),
             "`owner` names {}, but the status of the nodes has only {}\n  {help}",

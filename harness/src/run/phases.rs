@@ -324,7 +324,9 @@ fn leaders_seen(status: &ClusterStatus) -> String {
             format!("{node} names {leader} as the leader{epoch}")
         });
         let says = says.collect::<Vec<_>>().join(", ");
-        return format!("= note: in group {group}, {says}\n  = help: see the logs in nodes/ of the run");
+        return format!(
+            "= note: in group {group}, {says}\n  = help: see the logs in nodes/ of the run"
+        );
     }
     let (seen, help) = match &leaders[..] {
         [] => (

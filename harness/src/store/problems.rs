@@ -225,7 +225,8 @@ impl NameChecker<'_> {
             (vec!["time"], &description.time),
             (vec!["running"], &description.running),
         ];
-        pointers.extend(description.owner.iter().map(|owner| (vec!["owner", "group"], &owner.group)));
+        pointers
+            .extend(description.owner.iter().map(|owner| (vec!["owner", "group"], &owner.group)));
         let http: Vec<(String, &Request)> =
             description.http.iter().map(|(kind, request)| (kind.to_string(), request)).collect();
         let Description { ready, status, promote, login, .. } = description;

@@ -402,7 +402,9 @@ impl Target {
         let request = request.cloned().unwrap_or_default();
 
         let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
-        if let Some(id) = description.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null()) {
+        if let Some(id) =
+            description.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null())
+        {
             topology.learn(template::plain(&id), node);
         }
         let items = self.replicas_in(&answer);
@@ -515,7 +517,10 @@ impl Target {
         let Some(last) = answers.last() else { return refused };
         let items: Vec<Response> = answers.iter().flat_map(|all| self.replicas_in(all)).collect();
         if let (Some(at), []) = (&self.description.replicas, &items[..]) {
-            return Some(format!("`replicas: {at}` finds no replica in the status {}", last.excerpt()));
+            return Some(format!(
+                "`replicas: {at}` finds no replica in the status {}",
+                last.excerpt()
+            ));
         }
         let keys = [
             ("group", &self.description.group),

@@ -216,7 +216,13 @@ impl Events {
         let reported = Some(Micros(0));
         self.push(
             us,
-            Event::Lag { node: NodeId(node), group: Default::default(), behind: Micros(behind), positions, reported },
+            Event::Lag {
+                node: NodeId(node),
+                group: Default::default(),
+                behind: Micros(behind),
+                positions,
+                reported,
+            },
         )
     }
 

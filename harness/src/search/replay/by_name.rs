@@ -76,13 +76,19 @@ fn named(fault: &AnyFault, victims: &[NodeId]) -> Option<AnyFault> {
 /// Replaces each role by the victim's name. Returns false unless there is exactly one victim.
 fn name_roles(value: &mut Value, victims: &[NodeId]) -> bool {
     match value {
-        Value::String(word) if word.parse().is_ok_and(|selector: Selector| selector.is_role() || selector == Selector::Random) => match victims {
-            [victim] => {
-                *value = Value::String(victim.to_string());
-                true
+        Value::String(word)
+            if word.parse().is_ok_and(|selector: Selector| {
+                selector.is_role() || selector == Selector::Random
+            }) =>
+        {
+            match victims {
+                [victim] => {
+                    *value = Value::String(victim.to_string());
+                    true
+                }
+                _ => false,
             }
-            _ => false,
-        },
+        }
         Value::Array(values) => values.iter_mut().all(|value| name_roles(value, victims)),
         Value::Object(keys) => keys.values_mut().all(|value| name_roles(value, victims)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => true,

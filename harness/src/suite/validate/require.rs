@@ -122,8 +122,12 @@ fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
         && required.form.as_deref().is_none_or(|form| Some(form) == fault.form());
     is_meant
         && match (required.hits, fault.selector()) {
-            (Some(role), Some(Selector::Leader | Selector::LeaderOf(_))) => role == VictimRole::Leader,
-            (Some(role), Some(Selector::Follower | Selector::FollowerOf(_))) => role != VictimRole::Leader,
+            (Some(role), Some(Selector::Leader | Selector::LeaderOf(_))) => {
+                role == VictimRole::Leader
+            }
+            (Some(role), Some(Selector::Follower | Selector::FollowerOf(_))) => {
+                role != VictimRole::Leader
+            }
             _ => true,
         }
 }

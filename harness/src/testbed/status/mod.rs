@@ -121,14 +121,18 @@ impl ClusterStatus {
 
     /// Returns whether another group than those of a node is known to own a key.
     pub fn is_no_replica(&self, node: NodeId, key: &Key) -> bool {
-        let known = self.owners.as_ref().and_then(|owners| owners.of(key)).zip(self.hosted.get(&node));
+        let known =
+            self.owners.as_ref().and_then(|owners| owners.of(key)).zip(self.hosted.get(&node));
         known.is_some_and(|(owner, groups)| !groups.contains(&owner))
     }
 
     /// Returns the groups that a node claims to lead.
     pub fn led_by(&self, node: NodeId) -> Vec<GroupId> {
         let replicas = self.status(node).into_iter().flat_map(|status| &status.replicas);
-        replicas.filter(|replica| replica.role == Role::Leader).map(|replica| replica.group).collect()
+        replicas
+            .filter(|replica| replica.role == Role::Leader)
+            .map(|replica| replica.group)
+            .collect()
     }
 
     /// Returns a node's replica of a group.
@@ -243,11 +247,9 @@ impl ClusterStatus {
     /// Returns the nodes that keep the cluster from settling, each with a reason such as "has no leader".
     pub fn lagging_nodes(&self, goals: &CommitIndices) -> Vec<(NodeId, String)> {
         let why = |node| match self.status(node) {
-            Some(status) => {
-                status.replicas.iter().find_map(|replica| {
-                    Some(self.why_lagging(replica, goals)? + &replica.group.suffix())
-                })
-            }
+            Some(status) => status.replicas.iter().find_map(|replica| {
+                Some(self.why_lagging(replica, goals)? + &replica.group.suffix())
+            }),
             None => Some("does not answer".to_string()),
         };
         self.nodes().filter_map(|node| Some((node, why(node)?))).collect()
@@ -334,7 +336,8 @@ mod tests {
     #[test]
     fn each_group_has_its_own_leader_and_goal() {
         let mut status = cluster([replica(Leader, 1, 1, 9), replica(Follower, 1, 1, 9)]);
-        let (group, second) = (GroupId::named("g1"), [replica(Follower, 4, 2, 7), replica(Leader, 4, 2, 9)]);
+        let (group, second) =
+            (GroupId::named("g1"), [replica(Follower, 4, 2, 7), replica(Leader, 4, 2, 9)]);
         for (sample, replica) in status.samples.values_mut().zip(second) {
             sample.status.as_mut().unwrap().replicas.push(Replica { group, ..replica.unwrap() });
         }

@@ -55,9 +55,18 @@ impl StatusPoller {
         let nodes = || NodeId::first(target.nodes() + target.spares());
         let owners = target.description().is_sharded().then(Arc::<Owners>::default);
         let samples = nodes().map(silent).collect();
-        self.status.send_replace(ClusterStatus { samples, hosted: BTreeMap::new(), owners: owners.clone() });
+        self.status.send_replace(ClusterStatus {
+            samples,
+            hosted: BTreeMap::new(),
+            owners: owners.clone(),
+        });
         if let Some(owners) = owners {
-            tasks.spawn(owners.poll(target.clone(), topology.clone(), self.watch(), events.clone()));
+            tasks.spawn(owners.poll(
+                target.clone(),
+                topology.clone(),
+                self.watch(),
+                events.clone(),
+            ));
         }
         for node in nodes() {
             let (target, topology, events) = (target.clone(), topology.clone(), events.clone());
@@ -127,7 +136,12 @@ impl StatusPoller {
 /// Returns the event for a node's role. In a sharded store that is the highest role of its replicas.
 fn role_event(status: &ClusterStatus, node: NodeId) -> Event {
     if let Some(replica) = status.replica(node, GroupId::DEFAULT) {
-        return Event::Role { node, role: replica.role, epoch: replica.epoch, leader: replica.leader };
+        return Event::Role {
+            node,
+            role: replica.role,
+            epoch: replica.epoch,
+            leader: replica.leader,
+        };
     }
     let role = status.status(node).map_or(Role::Silent, |status| {
         let has = |role: &Role| status.replicas.iter().any(|replica| replica.role == *role);
@@ -139,7 +153,12 @@ fn role_event(status: &ClusterStatus, node: NodeId) -> Event {
 /// Returns the event for the replicas of a node, if the store is sharded and the node answers.
 fn replicas_event(status: &ClusterStatus, node: NodeId) -> Option<Event> {
     let answer = status.status(node).filter(|_| status.owners.is_some())?;
-    let record = |&Replica { group, role, epoch, leader, .. }: &Replica| ReplicaRecord { group, role, epoch, leader };
+    let record = |&Replica { group, role, epoch, leader, .. }: &Replica| ReplicaRecord {
+        group,
+        role,
+        epoch,
+        leader,
+    };
     let mut replicas: Vec<ReplicaRecord> = answer.replicas.iter().map(record).collect();
     replicas.sort_by_key(|replica| replica.group);
     Some(Event::Replicas { node, replicas })
