@@ -140,9 +140,11 @@ pub struct Description {
     /// A pointer into the status: the replication delay in seconds, for the report and the gate
     /// `lag`.
     pub seconds_behind: Option<String>,
-    /// A pointer into the status: the voting members.
+    /// The request that lists the members, if the status does not.
+    pub members: Option<Request>,
+    /// A pointer into the answer to `members`, or into the status: the voting members.
     pub voters: Option<String>,
-    /// A pointer into the status: the non-voting members.
+    /// A pointer into the same answer: the non-voting members.
     pub learners: Option<String>,
     /// A pointer into the status: a monotonic clock, in microseconds.
     pub running: Option<String>,
@@ -169,8 +171,14 @@ pub struct Description {
     pub promote: Option<Request>,
     /// The request that makes `{member}` a member.
     pub add: Option<Request>,
+    /// The request that gives the learner `{member}` a vote, if the store does not do that by itself.
+    pub promote_learner: Option<Request>,
     /// The request that removes `{member}`.
     pub remove: Option<Request>,
+    /// The exit codes with which a member may end when it is removed.
+    pub exits_when_removed: Vec<i32>,
+    /// Whether a removed member can only join again without its data, as a spare does.
+    pub rejoin_empty: bool,
     /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
     pub disk: Option<String>,
     /// Arguments that make a node read clock offsets from `{file}`, or `libfaketime`.

@@ -22,7 +22,7 @@ use async_trait::async_trait;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::operation::{Op, Outcome, Reason, queue};
+use splitbrain_workloads::operation::{Consistency, Op, Outcome, Reason, queue};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
@@ -215,7 +215,7 @@ impl Driver {
         is_final: bool,
         limit: Duration,
     ) -> Outcome {
-        self.outcome(op, self.answer(address, op, is_final, limit).await)
+        self.outcome(op, self.answer(address, op, is_final, 0, limit).await)
     }
 
     async fn answer(
@@ -223,6 +223,7 @@ impl Driver {
         address: SocketAddr,
         op: &Op,
         is_final: bool,
+        seen: u64,
         limit: Duration,
     ) -> Option<Json> {
         let encoded = queue::encoded(op);
@@ -232,6 +233,9 @@ impl Driver {
             Op::WriteSiblings { key, value, seen } => {
                 let context = Some(&seen.context).filter(|context| !context.is_empty());
                 json!({ "write-siblings": { "key": key, "value": value, "context": context } })
+            }
+            Op::Read { key, consistency: Consistency::Session } => {
+                json!({ "read": { "key": key, "consistency": { "session": seen } } })
             }
             sent => serde_json::to_value(sent).expect("an operation is plain data"),
         };
@@ -251,6 +255,7 @@ impl Driver {
         let text = answer.to_string();
         let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
         take("id");
+        take("seen");
         let is_no_replica = take("no_replica") == Some(Json::Bool(true));
         let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
         let outcome = match ["ok", "failed", "unknown", "malformed"].map(take) {
@@ -284,6 +289,8 @@ pub(super) struct DriverClient {
     pub(super) limit: Duration,
     /// The driver's answer to the last operation.
     pub(super) last: Option<Json>,
+    /// The highest position in this client's answers. Session reads send it back.
+    pub(super) seen: u64,
 }
 
 #[async_trait]
@@ -303,7 +310,9 @@ impl Client for DriverClient {
 
 impl DriverClient {
     async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
-        self.last = self.driver.answer(self.address, op, is_final, self.limit).await;
+        self.last = self.driver.answer(self.address, op, is_final, self.seen, self.limit).await;
+        let seen = self.last.as_ref().and_then(|answer| answer["seen"].as_u64());
+        self.seen = self.seen.max(seen.unwrap_or(0));
         self.driver.outcome(op, self.last.clone())
     }
 }

@@ -65,9 +65,11 @@ fn scope(path: &[&str]) -> Scope {
         | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each", _]
         | ["services", _, "run"] => Scope::Node(&[]),
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
-        ["add" | "remove", key, ..] => of_operator(key, &["timeout-ms", "member"]),
+        ["add" | "promote-learner" | "remove", key, ..] => {
+            of_operator(key, &["timeout-ms", "member"])
+        }
         ["owner", key, ..] => of_operator(key, &["timeout-ms", "key"]),
-        ["ready" | "status" | "promote", key, ..]
+        ["ready" | "status" | "promote" | "members", key, ..]
         | ["after" | "after-each", _, key, ..]
         | ["services", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
         ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {

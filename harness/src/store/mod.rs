@@ -18,6 +18,7 @@ pub(crate) mod http;
 pub(crate) mod keys;
 mod launcher;
 pub(crate) mod like;
+mod members;
 pub(crate) mod merge;
 mod names;
 pub(crate) mod problems;
@@ -33,11 +34,12 @@ pub(crate) mod template;
 mod topology;
 
 use async_trait::async_trait;
-use splitbrain_workloads::operation::{NodeId, Op, Outcome};
+use splitbrain_workloads::operation::{Op, Outcome};
 use thiserror::Error;
 
 pub use catalog::{kinds, kinds_of, open};
 pub use launcher::{Child, Launcher};
+pub use members::{MemberChange, Members};
 pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
@@ -51,15 +53,6 @@ pub struct SetupError {
     pub what: String,
     /// A hint on how to fix it.
     pub help: String,
-}
-
-/// A change of cluster membership.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemberChange {
-    /// Adds this node.
-    Add(NodeId),
-    /// Removes this node.
-    Remove(NodeId),
 }
 
 /// The failure of a probe or an administrative request.

@@ -32,10 +32,6 @@ pub struct Replica {
     pub position: Position,
     /// The replication delay that the store itself reports.
     pub reported_delay: Option<Micros>,
-    /// The voting members; empty if the store does not list them.
-    pub voters: Vec<NodeId>,
-    /// The members that do not vote yet.
-    pub learners: Vec<NodeId>,
 }
 
 impl Replica {
@@ -48,8 +44,6 @@ impl Replica {
             leader: None,
             position: Position::Unknown,
             reported_delay: None,
-            voters: Vec::new(),
-            learners: Vec::new(),
         }
     }
 }

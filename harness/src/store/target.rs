@@ -24,8 +24,8 @@ use super::names::Names;
 use super::program::{output, program_of};
 use super::request::{self, Request, Response};
 use super::{
-    Client, GroupId, MemberChange, NodeStatus, Position, Replica, RequestError, SetupError,
-    Sidecar, Topology,
+    Client, GroupId, MemberChange, Members, NodeStatus, Position, Replica, RequestError,
+    SetupError, Sidecar, Topology,
 };
 use super::{keys, role, shell, template};
 use crate::results::nofollow::Dir;
@@ -156,7 +156,12 @@ impl Target {
         } else if let Some(operation) = &request.driver {
             let driver =
                 topology.driver.as_ref().ok_or(Permanent("the target has no `driver`".into()))?;
-            let parameters = key.map_or(json!({}), |key| json!({ "key": key }));
+            let values = |name: &str| names.value(name).map(Json::String);
+            let mut parameters =
+                template::json(request.body.as_ref().unwrap_or(&json!({})), &values);
+            if let (Some(key), Some(named)) = (key, parameters.as_object_mut()) {
+                named.insert("key".to_string(), json!(key));
+            }
             (driver.query(endpoints.client, operation, parameters, limit).await?, 200..300)
         } else if request.line().is_none() {
             let connected = tokio::net::TcpStream::connect(endpoints.client);
@@ -272,7 +277,7 @@ impl Target {
         let line = match topology.sidecars.get(&node) {
             Some(Sidecar { name, of: None }) => Some(&services[name].run),
             Some(Sidecar { name, .. }) => Some(&sidecars[name]),
-            None if node.0 > self.spec.nodes => spare.as_ref(),
+            None if node.0 > self.spec.nodes || topology.has_rejoined(node) => spare.as_ref(),
             None => run.as_ref(),
         };
         let mut words = Vec::new();
@@ -435,11 +440,6 @@ impl Target {
             let value = template::plain(&part(at)?);
             value.parse::<u64>().ok()
         };
-        let members = |at: &Option<String>| {
-            let listed = part(at).unwrap_or_default();
-            let listed = listed.as_array().into_iter().flatten();
-            listed.filter_map(|member| topology.node_of(&template::plain(member))).collect()
-        };
         let named = part(&description.leader).map(|name| topology.node_of(&template::plain(&name)));
         let role = match (part(&description.role), named) {
             (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
@@ -477,8 +477,6 @@ impl Target {
             position,
             reported_delay: decimal(&description.seconds_behind)
                 .map(|seconds| Micros((seconds * 1e6) as u64)),
-            voters: members(&description.voters),
-            learners: members(&description.learners),
         })
     }
 
@@ -564,12 +562,28 @@ impl Target {
         change: MemberChange,
         limit: Duration,
     ) -> Result<(), String> {
-        let (request, node) = match change {
-            MemberChange::Add(node) => (&self.description.add, node),
-            MemberChange::Remove(node) => (&self.description.remove, node),
+        let Some(request) = change.request(&self.description).1 else {
+            return match change {
+                // The store promotes its learners by itself.
+                MemberChange::Promote(_) => Ok(()),
+                _ => Err("the target cannot change its members".to_string()),
+            };
         };
-        let request = request.as_ref().ok_or("the target cannot change its members")?;
-        self.ask(request, topology, via, Some(node), limit).await.map(drop).map_err(String::from)
+        let answer = self.ask(request, topology, via, Some(change.member()), limit).await;
+        answer.map(drop).map_err(String::from)
+    }
+
+    /// Asks a node for the members of the cluster, bypassing the proxies. The error quotes its answer.
+    pub async fn members(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<Members, String> {
+        let Description { members, status, .. } = &*self.description;
+        let request = members.as_ref().or(status.as_ref()).ok_or("the target has no `members`")?;
+        let answer = self.ask(request, topology, node, None, limit).await?;
+        Members::parse(&answer, &self.description, topology)
     }
 
     /// Tries one step of `after` or `after-each` for a node, and returns its output.
@@ -593,7 +607,7 @@ impl Target {
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = topology.driver.clone() {
-            return Box::new(DriverClient { driver, address, limit, last: None });
+            return Box::new(DriverClient { driver, address, limit, last: None, seen: 0 });
         }
         Box::new(HttpClient {
             description: self.description.clone(),

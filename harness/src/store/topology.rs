@@ -1,6 +1,6 @@
 //! The addresses of a running cluster, which the testbed assigns and templates refer to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{Read, Seek, SeekFrom};
 use std::net::SocketAddr;
@@ -88,6 +88,8 @@ pub struct Topology {
     pub driver: Option<Arc<Driver>>,
     /// Other names of nodes, such as generated IDs, learned from their status.
     pub learned: Mutex<BTreeMap<String, NodeId>>,
+    /// The nodes that were removed and came back without data. They have the command line of a spare.
+    pub rejoined: Mutex<BTreeSet<NodeId>>,
 }
 
 /// The environment variable in which every process of a run finds [`Topology::password`].
@@ -128,6 +130,11 @@ impl Topology {
         let matches =
             |sidecar: &Sidecar| sidecar.name == name && sidecar.of.is_none_or(|of| of == node);
         self.sidecars.iter().find_map(|(id, sidecar)| matches(sidecar).then_some(*id))
+    }
+
+    /// Returns whether a node is in [`Topology::rejoined`].
+    pub(super) fn has_rejoined(&self, node: NodeId) -> bool {
+        self.rejoined.lock().expect("no holder of this lock panics").contains(&node)
     }
 
     /// Records another name of a node.

@@ -15,10 +15,10 @@ use super::host::files::{DataChange, DataDir, FileName, Listing};
 use super::host::{ExitStatus, ProcessInfo, Program, Replacement};
 use super::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network};
 use super::status::ClusterStatus;
-use crate::store::MemberChange;
 use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskControl, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
+use crate::store::{MemberChange, Members};
 
 /// A change to one node. Signals and starts include the node's sidecars.
 #[derive(Clone, Debug)]
@@ -35,6 +35,9 @@ pub enum NodeChange {
     Start,
     /// Start the node, and wait until it is ready.
     Restart,
+    /// Get a node that is not a member ready to be added: start a spare, and restart a removed member
+    /// without its data if the store requires that.
+    Join,
     /// Blame the fault if the node exits with an error from now on, instead of counting a crash.
     ExpectExit,
     /// End [`NodeChange::ExpectExit`], start the node if it has exited, and wait until it is ready.
@@ -102,9 +105,16 @@ pub trait Testbed: Send + Sync {
     /// Asks a node to become the leader. Returns the store's refusal, if any; a failing command is an error.
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>>;
 
-    /// Asks a node for a membership change. The store's answer is ignored, because it can be lost; a
-    /// failing command is an error.
-    async fn change_members(&self, via: NodeId, change: MemberChange) -> anyhow::Result<()>;
+    /// Asks a node for a membership change. Returns the store's refusal, if any; a failing command is an
+    /// error. Neither proves that nothing has changed, because an answer can be lost.
+    async fn change_members(
+        &self,
+        via: NodeId,
+        change: MemberChange,
+    ) -> anyhow::Result<Option<String>>;
+
+    /// Asks a node for the members of the cluster. The error quotes its answer.
+    async fn members(&self, node: NodeId) -> Result<Members, String>;
 
     /// Runs a user's command for a node, and returns its exit code and output.
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)>;

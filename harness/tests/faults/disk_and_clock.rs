@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::store::MemberChange;
 use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
 use splitbrain::store::disk::DiskReport;
 use splitbrain::store::files::{FilePattern, FileRole};
+use splitbrain::store::{MemberChange, Members};
 use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
 use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::files::LocalFiles;
@@ -270,7 +270,11 @@ impl Testbed for StoreNode {
         unreachable!()
     }
 
-    async fn change_members(&self, _: NodeId, _: MemberChange) -> anyhow::Result<()> {
+    async fn change_members(&self, _: NodeId, _: MemberChange) -> anyhow::Result<Option<String>> {
+        unreachable!()
+    }
+
+    async fn members(&self, _: NodeId) -> Result<Members, String> {
         unreachable!()
     }
 

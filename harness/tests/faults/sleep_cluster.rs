@@ -12,7 +12,7 @@ use splitbrain::faults::Injector;
 use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::store::clock::ClockReading;
 use splitbrain::store::disk::DiskReport;
-use splitbrain::store::{MemberChange, Replica};
+use splitbrain::store::{MemberChange, Members, Replica};
 use splitbrain::suite::plan::PlannedRun;
 use splitbrain::testbed::clock::Clock;
 use splitbrain::testbed::events::EventLog;
@@ -129,6 +129,8 @@ impl Testbed for SleepCluster {
             NodeChange::Pause => self.running(node).pause().await?,
             NodeChange::Resume => self.running(node).resume().await?,
             NodeChange::Restart => self.spawn(node).await,
+            NodeChange::Join if self.spares().contains(&node) => self.spawn(node).await,
+            NodeChange::Join => {}
             NodeChange::Data(change) => self.files().change_data(node, change).await?,
             NodeChange::Install(program) => {
                 let program = match program {
@@ -172,15 +174,23 @@ impl Testbed for SleepCluster {
         Ok(None)
     }
 
-    async fn change_members(&self, _via: NodeId, change: MemberChange) -> anyhow::Result<()> {
+    async fn change_members(
+        &self,
+        _via: NodeId,
+        change: MemberChange,
+    ) -> anyhow::Result<Option<String>> {
         if self.applies_changes {
             let mut voters = self.voters.lock().unwrap();
             match change {
-                MemberChange::Add(node) => voters.insert(node),
+                MemberChange::Add(node) | MemberChange::Promote(node) => voters.insert(node),
                 MemberChange::Remove(node) => voters.remove(&node),
             };
         }
-        Ok(())
+        Ok(None)
+    }
+
+    async fn members(&self, _node: NodeId) -> Result<Members, String> {
+        Ok(Members { voters: self.voters.lock().unwrap().clone(), ..Members::default() })
     }
 
     fn spares(&self) -> Vec<NodeId> {
@@ -189,9 +199,7 @@ impl Testbed for SleepCluster {
 
     async fn fresh_status(&self) -> ClusterStatus {
         let (leader, epoch) = *self.leadership.lock().unwrap();
-        let voters: Vec<NodeId> = self.voters.lock().unwrap().iter().copied().collect();
-        let replica = |node| Replica { voters: voters.clone(), ..status(node, leader, epoch) };
-        NodeId::first(3).map(|node| (node, Some(replica(node)))).collect()
+        NodeId::first(3).map(|node| (node, Some(status(node, leader, epoch)))).collect()
     }
 
     async fn replicated_without(&self, _node: NodeId) -> anyhow::Result<()> {
@@ -260,12 +268,7 @@ pub(crate) fn status_led_by(leader: NodeId, epoch: u64) -> ClusterStatus {
 /// Returns the status that `node` reports.
 pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
     let role = if node == leader { Role::Leader } else { Role::Follower };
-    Replica {
-        epoch: Some(epoch),
-        leader: Some(leader),
-        voters: NodeId::first(3).collect(),
-        ..Replica::new(role)
-    }
+    Replica { epoch: Some(epoch), leader: Some(leader), ..Replica::new(role) }
 }
 
 /// Runs `faults` to their end, and returns the record of the first.

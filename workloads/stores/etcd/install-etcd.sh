@@ -2,3 +2,4 @@
 # Sourced by scripts/install-targets.sh.
 need etcd-server etcd
 need etcd-client etcdctl
+need curl curl

@@ -9,12 +9,18 @@ set:
     default: caught-up
     values: [caught-up, as-is]
     about: whether the member that is backed up must have caught up first
+  spares: { values: ["1", "2"], about: "number of spare nodes that the fault `membership` can add" }
 run: >-
   {program} --name {node} --data-dir {data}
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
   --listen-client-urls http://{client} --advertise-client-urls http://{client}
   --initial-cluster {all.node}=http://{all.advertised}
   --initial-cluster-token {cluster} --initial-cluster-state new --logger zap [{options}...]
+spare: >-
+  sh {folder}/members.sh start {program} --name {node} --data-dir {data}
+  --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
+  --listen-client-urls http://{client} --advertise-client-urls http://{client}
+  --initial-cluster-token {cluster} --initial-cluster-state existing --logger zap [{options}...]
 version: "{program} --version"
 install: >-
   install it: scripts/install-targets.sh etcd (or etcd-3.5), or put etcd 3.4 or later on PATH
@@ -25,8 +31,16 @@ refuses:
   promote: in etcd only the leader can hand over its leadership; no other member can be told to lead
 
 backup: sh {folder}/backup.sh
-include: [backup.sh]
-vars: { DIR: "{folder}", CLIENT: "{client}", PROGRAM: "{program}", SNAPSHOT: "{snapshot}" }
+include: [backup.sh, members.sh]
+vars:
+  DIR: "{folder}"
+  DATA: "{data}"
+  NODE: "{node}"
+  CLIENT: "{client}"
+  ADVERTISED: "{advertised}"
+  OTHERS: "{others.client}... {spares.client}..."
+  PROGRAM: "{program}"
+  SNAPSHOT: "{snapshot}"
 
 status: { POST: /v3/maintenance/status, body: {} }
 id: /header/member_id
@@ -34,6 +48,17 @@ leader: /leader
 epoch: /raftTerm
 applied: /raftAppliedIndex
 committed: /raftIndex
+
+# "Runtime reconfiguration" in the manual.
+members: { command: "sh {folder}/members.sh list" }
+voters: /voters
+learners: /learners
+add: { POST: /v3/cluster/member/add, body: { peerURLs: ["http://{member.advertised}"], isLearner: true } }
+promote-learner: { command: "sh {folder}/members.sh promote {member.advertised}" }
+remove: { command: "sh {folder}/members.sh remove {member.advertised}" }
+# 2 is a panic: a member that has just been removed does not survive a status request (see README.md).
+exits-when-removed: [0, 2]
+rejoin-empty: true
 
 http:
   read:

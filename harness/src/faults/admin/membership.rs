@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use anyhow::bail;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
@@ -17,14 +18,18 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Selector, Skip,
 };
-use crate::store::{GroupId, MemberChange};
+use crate::store::{GroupId, MemberChange, Members};
 use crate::testbed::{DataChange, DataDir, NodeChange};
 
 /// How often the voters are polled: a fraction of the duration of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// How long the heal may take to restore the original members. It is below the injector's timeout.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long to try to read the original members. The leader may miss a request on a busy machine.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long the heal may take to restore the original members, which may have to start and to copy all
+/// data. It is below the injector's timeout.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -122,14 +127,15 @@ impl Fault for Membership {
         };
         // Adding a member changes the majority for all nodes, so all count as victims.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
-        let (before, change) = (BTreeSet::new(), self.change);
         let action = MembershipAction {
-            change,
+            change: self.change,
             victim,
             spare,
-            before,
+            before: BTreeSet::new(),
+            joined: BTreeSet::new(),
             seen: None,
             last: None,
+            refusal: None,
             failed: None,
         };
         let reserves = victim.into_iter().chain(spare).collect();
@@ -143,10 +149,14 @@ struct MembershipAction {
     spare: Option<NodeId>,
     /// The voters before the fault.
     before: BTreeSet<NodeId>,
+    /// The nodes that were made ready to be added.
+    joined: BTreeSet<NodeId>,
     /// The evidence, once the change is complete.
     seen: Option<String>,
     /// The most recently observed voters.
     last: Option<BTreeSet<NodeId>>,
+    /// The store's latest refusal to list or change its members.
+    refusal: Option<String>,
     /// The error of the latest command. Commands are retried, because a busy store refuses them.
     failed: Option<anyhow::Error>,
 }
@@ -164,28 +174,58 @@ impl MembershipAction {
         wanted
     }
 
-    /// Reads the voters, and requests the next change towards `wanted`. Returns true if none is
-    /// needed.
-    async fn reconcile(&mut self, ctx: &FaultContext<'_>, wanted: &BTreeSet<NodeId>) -> bool {
-        let status = ctx.fresh_status().await;
-        let Some((leader, replica)) = status.leading_replica(GroupId::DEFAULT) else {
-            return false;
+    /// Returns the leader and the members that it lists.
+    async fn members(&mut self, ctx: &FaultContext<'_>) -> Option<(NodeId, Members)> {
+        let leader = ctx.fresh_status().await.leader(GroupId::DEFAULT)?;
+        let members = ctx.members(leader).await.map_err(|why| self.refusal = Some(why));
+        Some((leader, members.ok()?))
+    }
+
+    async fn request(&mut self, ctx: &FaultContext<'_>, via: NodeId, change: MemberChange) {
+        match ctx.change_members(via, change).await {
+            Ok(refusal) => (self.refusal, self.failed) = (refusal, None),
+            Err(error) => self.failed = Some(error),
+        }
+    }
+
+    /// Reads the members, and requests the next change towards the voters `wanted`. Returns true if
+    /// none is needed.
+    async fn reconcile(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        wanted: &BTreeSet<NodeId>,
+    ) -> anyhow::Result<bool> {
+        let Some((leader, Members { voters, learners })) = self.members(ctx).await else {
+            return Ok(false);
         };
-        let voters: BTreeSet<NodeId> = replica.voters.iter().copied().collect();
-        let learns = !replica.learners.is_empty();
         self.last = Some(voters.clone());
-        if voters == *wanted && !learns {
-            return true;
+        // Some stores allow only one learner, so learners come first. Voters are removed last, so that
+        // the cluster never has fewer than necessary.
+        let change = if let Some(node) = learners.difference(wanted).next() {
+            MemberChange::Remove(*node)
+        } else if let Some(node) = learners.first() {
+            MemberChange::Promote(*node)
+        } else if let Some(node) = wanted.difference(&voters).next() {
+            if self.joined.insert(*node) {
+                ctx.change(*node, NodeChange::Join).await?;
+            }
+            MemberChange::Add(*node)
+        } else if let Some(node) = voters.difference(wanted).next() {
+            MemberChange::Remove(*node)
+        } else {
+            return Ok(true);
+        };
+        self.request(ctx, leader, change).await;
+        Ok(false)
+    }
+
+    /// Returns the latest refusal or error, as the end of a sentence.
+    fn last_problem(&self) -> String {
+        match (&self.failed, &self.refusal) {
+            (Some(error), _) => format!("; {error}"),
+            (None, Some(refusal)) => format!("; the last answer was: {refusal}"),
+            (None, None) => String::new(),
         }
-        if let Some(node) = wanted.difference(&voters).find(|node| !replica.learners.contains(node))
-        {
-            self.failed = ctx.change_members(leader, MemberChange::Add(*node)).await.err();
-        } else if wanted.is_subset(&voters)
-            && let Some(node) = voters.difference(wanted).next()
-        {
-            self.failed = ctx.change_members(leader, MemberChange::Remove(*node)).await.err();
-        }
-        false
     }
 
     async fn describe_voters(&self, ctx: &FaultContext<'_>) -> String {
@@ -207,12 +247,17 @@ impl MembershipAction {
 #[async_trait]
 impl Action for MembershipAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let status = ctx.fresh_status().await;
-        if let Some((_, replica)) = status.leading_replica(GroupId::DEFAULT) {
-            self.before = replica.voters.iter().copied().collect();
-        }
+        let deadline = Instant::now() + LIST_TIMEOUT;
+        self.before = loop {
+            match self.members(ctx).await {
+                Some((_, members)) => break members.voters,
+                None if Instant::now() >= deadline => return Ok(()),
+                None => tokio::time::sleep(POLL_INTERVAL).await,
+            }
+        };
         if let Some(spare) = self.spare {
-            ctx.change(spare, NodeChange::Restart).await?;
+            self.joined.insert(spare);
+            ctx.change(spare, NodeChange::Join).await?;
         }
         if let (ChangeKind::Abandon, Some(stays)) = (self.change, self.victim) {
             let others = self.before.iter().filter(|node| **node != stays);
@@ -237,13 +282,10 @@ impl Action for MembershipAction {
                 // The requests were sent once, in `inject`. Any change at the remaining node
                 // counts, because a careful store starts only one removal.
                 (ChangeKind::Abandon, Some(stays)) => {
-                    let status = ctx.fresh_status().await;
-                    let voters =
-                        status.replica(stays, GroupId::DEFAULT).map(|replica| &replica.voters);
-                    self.last = voters.map(|voters| voters.iter().copied().collect());
+                    self.last = ctx.members(stays).await.ok().map(|members| members.voters);
                     self.last.as_ref().is_some_and(|last| *last != self.before)
                 }
-                _ => self.reconcile(ctx, &wanted).await,
+                _ => self.reconcile(ctx, &wanted).await?,
             };
             // Removing a node that is not a voter succeeds at once, but has no effect.
             if done && self.last.as_ref() != Some(&self.before) {
@@ -259,29 +301,33 @@ impl Action for MembershipAction {
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let before = self.before.clone();
-        let last = self.last.clone();
-        let back = async {
-            while !before.is_empty() && !self.reconcile(ctx, &before).await {
+        // The evidence is about the time before the heal.
+        let (last, refusal) = (self.last.clone(), self.refusal.clone());
+        let restore = async {
+            while !before.is_empty() && !self.reconcile(ctx, &before).await? {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
+            anyhow::Ok(())
         };
-        let back = tokio::time::timeout(RESTORE_TIMEOUT, back).await;
+        let restored = tokio::time::timeout(RESTORE_TIMEOUT, restore).await;
         self.last = last;
-        if let Some(failed) = self.failed.take().filter(|_| back.is_err()) {
-            return Err(failed.context("the original members could not be restored"));
-        }
-        back.map_err(|_| {
+        let Ok(restored) = restored else {
+            if let Some(failed) = self.failed.take() {
+                return Err(failed.context("the original members could not be restored"));
+            }
             let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
-            TargetFailure::new(format!(
-                "the original members {} were not restored within {} s",
-                before.join(" "),
-                RESTORE_TIMEOUT.as_secs()
-            ))
-        })?;
-        if let Some(spare) = self.spare
-            && ctx.process(spare).await.is_some()
-        {
-            ctx.change(spare, NodeChange::Kill).await?;
+            let (before, limit) = (before.join(" "), RESTORE_TIMEOUT.as_secs());
+            let problem = self.last_problem();
+            bail!(TargetFailure::new(format!(
+                "the original members {before} were not restored within {limit} s{problem}"
+            )));
+        };
+        restored?;
+        self.refusal = refusal;
+        if let Some(spare) = self.spare {
+            if ctx.process(spare).await.is_some() {
+                ctx.change(spare, NodeChange::Kill).await?;
+            }
             ctx.change(spare, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
         }
         Ok(())
@@ -291,10 +337,12 @@ impl Action for MembershipAction {
         match (&self.seen, &self.last) {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {
+                let last_is_before = *last == self.before;
                 let last: Vec<String> = last.iter().map(NodeId::to_string).collect();
-                Err(format!("the voters did not change: {}", last.join(" ")))
+                let what = if last_is_before { "did not change" } else { "changed only in part" };
+                Err(format!("the voters {what}: {}{}", last.join(" "), self.last_problem()))
             }
-            (None, None) => Err("no node led, so no node could be asked".to_string()),
+            (None, None) => Err(format!("no leader listed the members{}", self.last_problem())),
         }
     }
 }

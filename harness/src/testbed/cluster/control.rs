@@ -10,12 +10,12 @@ use splitbrain_reports::record::{Link, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
 use super::{Cluster, REQUEST_TIMEOUT, lock};
-use crate::store::MemberChange;
 use crate::store::clock::{ClockControl, ClockReading};
 use crate::store::disk::DiskReport;
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
-use crate::testbed::host::files::{DataDir, FileName, Listing, NodeFile};
+use crate::store::{MemberChange, Members};
+use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, NodeFile};
 use crate::testbed::host::{EXIT_TIMEOUT, ExitStatus, ProcessInfo, Program, Signal, run_line};
 use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
 use crate::testbed::network::{HalfOpen, LinkEvidence};
@@ -26,6 +26,9 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 /// How long a promotion may take. The command may have to compare the other nodes and redirect them.
 const PROMOTE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a command that lists or changes the members may take. It has to start processes.
+const MEMBERS_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the other nodes may take to settle before a wiped node rejoins. It is shorter than the timeout
 /// of a heal.
@@ -52,6 +55,7 @@ impl Testbed for Cluster {
             }
             NodeChange::Start => self.start_node(node).await?,
             NodeChange::Restart => self.restart(node).await?,
+            NodeChange::Join => self.join(node).await?,
             NodeChange::ExpectExit => {
                 let pid = self.process(node).await.map(|process| process.pid);
                 self.exits.expected().begin(node, pid);
@@ -100,14 +104,24 @@ impl Testbed for Cluster {
         refusal("promote", self.target.description().promote.as_ref(), node, result)
     }
 
-    async fn change_members(&self, via: NodeId, change: MemberChange) -> anyhow::Result<()> {
+    async fn change_members(
+        &self,
+        via: NodeId,
+        change: MemberChange,
+    ) -> anyhow::Result<Option<String>> {
         let description = self.target.description();
-        let (key, request) = match change {
-            MemberChange::Add(_) => ("add", &description.add),
-            MemberChange::Remove(_) => ("remove", &description.remove),
-        };
-        let result = self.target.change_members(&self.topology, via, change, REQUEST_TIMEOUT).await;
-        refusal(key, request.as_ref(), via, result).map(drop)
+        if let MemberChange::Remove(node) = change {
+            self.exits.expected().removes(node, &description.exits_when_removed);
+        }
+        let (key, request) = change.request(description);
+        let limit = members_timeout(request);
+        let result = self.target.change_members(&self.topology, via, change, limit).await;
+        refusal(key, request, via, result)
+    }
+
+    async fn members(&self, node: NodeId) -> Result<Members, String> {
+        let limit = members_timeout(self.target.description().members.as_ref());
+        self.target.members(&self.topology, node, limit).await
     }
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
@@ -289,6 +303,22 @@ impl Cluster {
         bail!(self.describe_exit(node, status, "when it was started again").await)
     }
 
+    async fn join(&self, node: NodeId) -> anyhow::Result<()> {
+        if !self.target.description().rejoin_empty {
+            let has_left = self.exits.expected().may_have_left(node);
+            let is_down = self.process(node).await.is_none();
+            let must_start = is_down && (has_left || self.spares().contains(&node));
+            return if must_start { self.restart(node).await } else { Ok(()) };
+        }
+        if self.process(node).await.is_some() {
+            self.signal(node, Signal::Kill).await?;
+        }
+        self.change(node, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
+        lock(&self.topology.rejoined).insert(node);
+        // Such a node may not become ready before it has been added.
+        self.start_node(node).await
+    }
+
     async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
         if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
             self.start_node(node).await?;
@@ -318,6 +348,13 @@ impl Cluster {
             self.target.clock_file_contents(clock)
         };
         self.host.files().write(node, NodeFile::Clock, contents.as_bytes()).await
+    }
+}
+
+fn members_timeout(request: Option<&Request>) -> Duration {
+    match request.is_some_and(|request| request.command.is_some()) {
+        true => MEMBERS_COMMAND_TIMEOUT,
+        false => REQUEST_TIMEOUT,
     }
 }
 

@@ -1,7 +1,8 @@
 //! Tracks which exits a fault explains.
 //!
-//! A node whose disk fails, or whose data was damaged, is right to exit with an error. Any other exit of its
-//! own is a crash. Expectations are kept per process, because exits are reported after they happen.
+//! A node whose disk fails, or whose data was damaged, is right to exit with an error, and in some stores a
+//! removed member exits too. Any other exit of its own is a crash. Expectations are kept per process,
+//! because exits are reported after they happen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +26,8 @@ pub(super) struct ExpectedExits {
     ever: BTreeSet<NodeId>,
     /// The latest main process of each node.
     latest: BTreeMap<NodeId, u32>,
+    /// The processes whose removal from the cluster was requested, with each exit code that they may have.
+    removed: BTreeSet<(u32, i32)>,
 }
 
 impl ExpectedExits {
@@ -33,6 +36,18 @@ impl ExpectedExits {
         self.nodes.insert(node);
         self.ever.insert(node);
         self.pids.extend(pid);
+    }
+
+    /// Allows a node's latest process to exit with one of `codes`.
+    pub(super) fn removes(&mut self, node: NodeId, codes: &[i32]) {
+        if let Some(pid) = self.latest.get(&node) {
+            self.removed.extend(codes.iter().map(|code| (*pid, *code)));
+        }
+    }
+
+    /// Returns whether a node's latest process may exit because it was removed.
+    pub(super) fn may_have_left(&self, node: NodeId) -> bool {
+        self.removed.iter().any(|(pid, _)| self.latest.get(&node) == Some(pid))
     }
 
     /// Notes the start of a node's main process.
@@ -54,14 +69,16 @@ impl ExpectedExits {
         self.ever.contains(&node) && DISK_ERRORS.iter().any(|error| line.contains(error))
     }
 
-    /// Attributes an expected exit to the fault. A panic, a clean exit and a signal other than SIGXFSZ
-    /// remain crashes.
+    /// Attributes an expected exit to the fault. Under a disk fault, a panic, a clean exit and a signal
+    /// other than SIGXFSZ remain crashes.
     pub(super) fn classify(&self, exit: Exit) -> Exit {
         let reports_error = match exit.status {
             ExitStatus::Code(code) => code != 0 && code != PANIC,
             ExitStatus::Signal(signal) => signal == Signal::SIGXFSZ as i32,
         };
-        match exit.cause == ExitCause::Crash && reports_error && self.pids.contains(&exit.pid) {
+        let has_left = matches!(exit.status, ExitStatus::Code(code) if self.removed.contains(&(exit.pid, code)));
+        let is_expected = has_left || (reports_error && self.pids.contains(&exit.pid));
+        match exit.cause == ExitCause::Crash && is_expected {
             true => Exit { cause: ExitCause::Fault, ..exit },
             false => exit,
         }
@@ -91,6 +108,17 @@ mod tests {
         expected.end(NodeId(1));
         assert_eq!(cause(&expected, 7, refused), ExitCause::Fault, "reported late");
         assert_eq!(cause(&expected, 8, refused), ExitCause::Crash, "it had survived the fault");
+    }
+
+    #[test]
+    fn a_removed_member_may_exit_only_with_a_listed_code() {
+        let mut expected = ExpectedExits::default();
+        expected.started(NodeId(1), 7);
+        expected.removes(NodeId(1), &[0]);
+        expected.started(NodeId(1), 8);
+        assert_eq!(cause(&expected, 7, ExitStatus::Code(0)), ExitCause::Fault);
+        assert_eq!(cause(&expected, 7, ExitStatus::Code(2)), ExitCause::Crash);
+        assert_eq!(cause(&expected, 8, ExitStatus::Code(0)), ExitCause::Crash, "it has rejoined");
     }
 
     #[test]

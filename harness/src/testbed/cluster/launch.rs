@@ -52,6 +52,9 @@ impl Cluster {
                 bail!(self.exit_before_ready().await);
             }
         }
+        for spare in self.spares() {
+            self.prepare(spare).await?;
+        }
         self.fetch_logs().await?;
         tokio::select! {
             joined = self.run_after_steps() => joined,
