@@ -142,6 +142,25 @@ pub enum Operation {
     },
     /// Performs one-time setup before the first operation, such as creating a table.
     Prepare {},
+    /// Forms a cluster of `members`, which are addresses separated by commas.
+    Initiate {
+        members: String,
+        election_timeout_ms: i64,
+    },
+    /// Makes the node the leader.
+    Promote {},
+    /// Lists the members: `{"voters": ["127.0.0.1:7001"], "learners": []}`.
+    Members {},
+    AddMember {
+        member: String,
+    },
+    /// Gives a vote to a member that has none.
+    PromoteLearner {
+        member: String,
+    },
+    RemoveMember {
+        member: String,
+    },
 }
 
 impl Operation {
@@ -171,6 +190,8 @@ pub enum Consistency {
     Local,
     /// The local state, if it is at most this many milliseconds old.
     Bounded(u32),
+    /// The local state, if it includes this position: the highest `seen` in the client's answers, or 0.
+    Session(u64),
 }
 
 /// An atomic transaction: runs `then` if all conditions hold, and `otherwise` if not.
@@ -329,7 +350,9 @@ async fn connect_and_execute<S: Store>(
             };
             OpError::Failed(match operation {
                 // The user reads this when a cluster does not start.
-                Operation::Status {} | Operation::Prepare {} => format!("cannot connect: {why}"),
+                Operation::Status {} | Operation::Prepare {} | Operation::Initiate { .. } => {
+                    format!("cannot connect: {why}")
+                }
                 // The reason that splitbrain itself uses for this case.
                 _ => "not-sent".to_string(),
             })

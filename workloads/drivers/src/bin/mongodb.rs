@@ -1,0 +1,574 @@
+//! A driver for a MongoDB replica set, version 4.2 or later. Keys are the `_id` of documents in the
+//! collections `pairs` and `lists`.
+//!
+//! It sends OP_MSG itself ("MongoDB Wire Protocol" in the manual), because a client library connects to
+//! the addresses that the members announce, and retries reads and writes.
+
+use bson::spec::BinarySubtype;
+use bson::{Binary, Bson, Document, Timestamp, Uuid, doc};
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::{
+    Consistency, OpError, Operation, Step, Store, Transaction, result, serve, usage,
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const USAGE: &str = "splitbrain-mongodb --write-concern default|majority|NUMBER \
+    --journal default|true|false --read-concern local|majority|snapshot|linearizable \
+    --read-preference primary|nearest --causal true|false";
+
+const DATABASE: &str = "splitbrain";
+const PAIRS: &str = "pairs";
+const LISTS: &str = "lists";
+
+const OP_MSG: i32 = 2013;
+
+/// The server's `maxMessageSizeBytes`.
+const MESSAGE_MAX: usize = 48_000_000;
+
+/// Ends reads that wait for other members, long after their client has given up.
+const READ_TIME_MAX_MS: i32 = 10_000;
+
+// Error codes.
+const ILLEGAL_OPERATION: i64 = 20;
+const ALREADY_INITIALIZED: i64 = 23;
+const NAMESPACE_EXISTS: i64 = 48;
+const NOT_WRITABLE_PRIMARY: i64 = 10107;
+const NOT_PRIMARY_NO_SECONDARY_OK: i64 = 13435;
+const NOT_PRIMARY_OR_SECONDARY: i64 = 13436;
+
+/// The settings of all clients.
+struct MongoDb {
+    /// Empty for the server's default.
+    write_concern: Document,
+    read_concern: String,
+    /// Whether secondaries answer reads.
+    reads_nearest: bool,
+    /// Whether session reads wait for what the session has seen.
+    is_causal: bool,
+}
+
+/// A connection with its logical session.
+struct Connection {
+    stream: TcpStream,
+    session: Uuid,
+    /// The number of the session's latest transaction.
+    transaction: i64,
+    /// The `operationTime` of the latest answer.
+    operation_time: Option<Timestamp>,
+}
+
+/// The reason why a command has no result.
+enum CommandError {
+    /// The command or one of its writes failed, or the write concern was not satisfied.
+    Server { code: i64, name: String, message: String, is_write_concern: bool },
+    /// There is no usable answer, and the connection must be closed.
+    Connection(String),
+}
+
+impl<E: std::error::Error> From<E> for CommandError {
+    fn from(error: E) -> CommandError {
+        CommandError::Connection(error.to_string())
+    }
+}
+
+impl CommandError {
+    fn of(error: &Document, is_write_concern: bool) -> CommandError {
+        let code = number(error.get("code")).unwrap_or_default();
+        let name = error.get_str("codeName").map_or(format!("error {code}"), str::to_string);
+        let message = error.get_str("errmsg").unwrap_or_default().to_string();
+        CommandError::Server { code, name, message, is_write_concern }
+    }
+
+    fn has_code(&self, wanted: i64) -> bool {
+        matches!(self, CommandError::Server { code, .. } if *code == wanted)
+    }
+
+    /// Returns whether the node refused the command before it began, because it is not the primary.
+    /// With another message, `NotWritablePrimary` can also interrupt a command.
+    fn is_not_primary(&self) -> bool {
+        let CommandError::Server { code, message, is_write_concern: false, .. } = self else {
+            return false;
+        };
+        [NOT_PRIMARY_NO_SECONDARY_OK, NOT_PRIMARY_OR_SECONDARY].contains(code)
+            || (*code == NOT_WRITABLE_PRIMARY
+                && ["not primary", "not master"].contains(&&**message))
+    }
+
+    /// Classifies the error of a single operation or of a commit.
+    fn outcome(self) -> OpError {
+        let is_definite = self.is_not_primary();
+        match self {
+            CommandError::Server { name, .. } if is_definite => OpError::Failed(name),
+            CommandError::Server { name, .. } | CommandError::Connection(name) => {
+                OpError::Unknown(name)
+            }
+        }
+    }
+
+    /// Classifies the error of a transaction for which no commit was sent.
+    fn aborted(self) -> OpError {
+        match self {
+            CommandError::Server { name, .. } => OpError::Failed(name),
+            // Only an unknown outcome closes the connection.
+            CommandError::Connection(why) => OpError::Unknown(why),
+        }
+    }
+
+    /// Converts the error of an administrative command, whose message the user needs.
+    fn explained(self) -> OpError {
+        match self {
+            CommandError::Server { name, message, .. } => {
+                OpError::Failed(format!("{name}: {message}"))
+            }
+            CommandError::Connection(why) => OpError::Unknown(why),
+        }
+    }
+}
+
+impl Connection {
+    /// Sends a command as an OP_MSG with one body section, and returns the body of the answer.
+    async fn command(
+        &mut self,
+        database: &str,
+        mut command: Document,
+    ) -> Result<Document, CommandError> {
+        command.insert("$db", database);
+        let body = command.to_vec()?;
+        // The length, the request ID, `responseTo`, the opcode and the flags; then the section's kind.
+        let header = [21 + body.len() as i32, 1, 0, OP_MSG, 0].map(i32::to_le_bytes).concat();
+        self.stream.write_all(&[&header[..], &[0], &body].concat()).await?;
+
+        let length = self.stream.read_u32_le().await? as usize;
+        if !(21..=MESSAGE_MAX).contains(&length) {
+            return Err(CommandError::Connection(format!("a message of {length} bytes")));
+        }
+        let mut rest = vec![0; length - 4];
+        self.stream.read_exact(&mut rest).await?;
+        let answer = Document::from_reader(&rest[17..])?;
+
+        self.operation_time = answer.get_timestamp("operationTime").ok();
+        if number(answer.get("ok")) != Some(1) {
+            return Err(CommandError::of(&answer, false));
+        }
+        // Both come with `ok: 1`.
+        if let Ok(error) = answer.get_document("writeConcernError") {
+            return Err(CommandError::of(error, true));
+        }
+        if let Some(error) = documents(answer.get("writeErrors")).next() {
+            return Err(CommandError::of(error, false));
+        }
+        Ok(answer)
+    }
+
+    async fn admin(&mut self, command: Document) -> Result<Document, OpError> {
+        self.command("admin", command).await.map_err(CommandError::explained)
+    }
+
+    /// Returns the field `v` of all matching documents, in the order of their keys.
+    async fn find(
+        &mut self,
+        collection: &str,
+        id: impl Into<Bson>,
+        options: Document,
+    ) -> Result<Vec<Json>, CommandError> {
+        let mut command = doc! {
+            "find": collection,
+            "filter": { "_id": id.into() },
+            "sort": { "_id": 1 },
+            "batchSize": i32::MAX,
+        };
+        command.extend(options);
+        let answer = self.command(DATABASE, command).await?;
+        let cursor = answer.get_document("cursor")?;
+        if cursor.get_i64("id")? != 0 {
+            return Err(CommandError::Connection("the result exceeds one batch".to_string()));
+        }
+        Ok(documents(cursor.get("firstBatch")).map(|found| to_json(found.get("v"))).collect())
+    }
+
+    async fn update(
+        &mut self,
+        collection: &str,
+        update: Document,
+        options: Document,
+    ) -> Result<Document, CommandError> {
+        let mut command = doc! { "update": collection, "updates": [update] };
+        command.extend(options);
+        self.command(DATABASE, command).await
+    }
+
+    /// Executes one step. `options` are its read or write concern, or the fields of its transaction.
+    async fn step(&mut self, step: Step, options: Document) -> Result<Json, CommandError> {
+        let upsert =
+            |key: String, change| doc! { "q": { "_id": key }, "u": change, "upsert": true };
+        match step {
+            Step::Read(key) => Ok(json!({ "value": self.find(PAIRS, key, options).await?.pop() })),
+            Step::ReadList(key) => {
+                let list = self.find(LISTS, key, options).await?.pop();
+                Ok(json!({ "values": list.unwrap_or(json!([])) }))
+            }
+            Step::Write(key, value) => {
+                self.update(PAIRS, upsert(key, doc! { "$set": { "v": value } }), options).await?;
+                Ok(json!({}))
+            }
+            Step::Append(key, value) => {
+                self.update(LISTS, upsert(key, doc! { "$push": { "v": value } }), options).await?;
+                Ok(json!({}))
+            }
+            Step::Delete(key) => {
+                let mut command =
+                    doc! { "delete": PAIRS, "deletes": [{ "q": { "_id": key }, "limit": 1 }] };
+                command.extend(options);
+                self.command(DATABASE, command).await?;
+                Ok(json!({}))
+            }
+            Step::Increment(key, by) => {
+                let mut command = doc! {
+                    "findAndModify": PAIRS,
+                    "query": { "_id": key },
+                    "update": { "$inc": { "v": by } },
+                    "upsert": true,
+                    "new": true,
+                };
+                command.extend(options);
+                let answer = self.command(DATABASE, command).await?;
+                Ok(json!({ "value": to_json(answer.get_document("value")?.get("v")) }))
+            }
+        }
+    }
+
+    async fn compare_and_set(
+        &mut self,
+        key: String,
+        expect: Option<i64>,
+        value: i64,
+        options: Document,
+    ) -> Result<Json, CommandError> {
+        let update = match expect {
+            Some(old) => doc! { "q": { "_id": key, "v": old }, "u": { "$set": { "v": value } } },
+            None => {
+                doc! { "q": { "_id": key }, "u": { "$setOnInsert": { "v": value } }, "upsert": true }
+            }
+        };
+        let answer = self.update(PAIRS, update, options).await?;
+        let done = match expect {
+            Some(_) => number(answer.get("n")) == Some(1),
+            None => answer.contains_key("upserted"),
+        };
+        Ok(json!({ "done": done }))
+    }
+
+    async fn status(&mut self) -> Result<Json, OpError> {
+        let status = self.admin(doc! { "replSetGetStatus": 1 }).await?;
+        let own = documents(status.get("members")).find(|member| member.contains_key("self"));
+        // The oplog has no index. In this form, the difference of two positions is roughly a time in
+        // microseconds.
+        let position = |name: &str| {
+            let time = status.get_document("optimes").ok()?.get_document(name).ok()?;
+            let Timestamp { time, increment } = time.get_timestamp("ts").ok()?;
+            Some(u64::from(time) * 1_000_000 + u64::from(increment))
+        };
+        Ok(json!({
+            "role": own.and_then(|own| own.get_str("stateStr").ok()),
+            "term": number(status.get("term")),
+            "applied": position("appliedOpTime"),
+            "committed": position("lastCommittedOpTime"),
+        }))
+    }
+
+    /// Initiates the replica set, and creates the collections, which a transaction of 4.2 cannot do.
+    /// It fails until this node is the primary.
+    async fn initiate(&mut self, members: &str, election_timeout_ms: i64) -> Result<(), OpError> {
+        let members =
+            (0..).zip(members.split(',')).map(|(id, host)| doc! { "_id": id, "host": host });
+        let members: Vec<Document> = members.collect();
+        let all = members.len() as i32;
+        // The defaults are 10 s and 2 s.
+        let settings = doc! {
+            "electionTimeoutMillis": election_timeout_ms,
+            "heartbeatIntervalMillis": election_timeout_ms / 5,
+        };
+        let config = doc! { "_id": "rs", "members": members, "settings": settings };
+        match self.command("admin", doc! { "replSetInitiate": config }).await {
+            Err(error) if !error.has_code(ALREADY_INITIALIZED) => return Err(error.explained()),
+            _ => {}
+        }
+        if !self.admin(doc! { "isMaster": 1 }).await?.get_bool("ismaster")? {
+            // The first election would otherwise wait for the election timeout.
+            self.admin(doc! { "replSetStepUp": 1 }).await?;
+        }
+        for name in [PAIRS, LISTS] {
+            let create = doc! { "create": name, "writeConcern": { "w": all } };
+            match self.command(DATABASE, create).await {
+                Err(error) if !error.has_code(NAMESPACE_EXISTS) => return Err(error.explained()),
+                _ => {}
+            }
+        }
+        // This also waits for members that are still in their initial sync.
+        let concern = doc! { "writeConcern": { "w": all } };
+        let write = self.step(Step::Increment("prepared".to_string(), 1), concern).await;
+        write.map(drop).map_err(CommandError::explained)
+    }
+
+    /// Starts an election. The winner would then wait for a heartbeat of every member before it accepts
+    /// writes, so that wait is ended too.
+    async fn promote(&mut self) -> Result<(), OpError> {
+        self.admin(doc! { "replSetStepUp": 1 }).await?;
+        match self.command("admin", doc! { "replSetAbortPrimaryCatchUp": 1 }).await {
+            Err(error) if !error.has_code(ILLEGAL_OPERATION) => Err(error.explained()),
+            // The node may have caught up already.
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the configuration of the replica set, and its members.
+    async fn config(&mut self) -> Result<(Document, Vec<Document>), OpError> {
+        let answer = self.admin(doc! { "replSetGetConfig": 1 }).await?;
+        let config = answer.get_document("config")?;
+        Ok((config.clone(), documents(config.get("members")).cloned().collect()))
+    }
+
+    async fn members(&mut self) -> Result<Json, OpError> {
+        let (_, members) = self.config().await?;
+        let hosts = |votes: i64| -> Vec<&str> {
+            let chosen = members.iter().filter(|member| number(member.get("votes")) == Some(votes));
+            chosen.filter_map(|member| member.get_str("host").ok()).collect()
+        };
+        Ok(json!({ "voters": hosts(1), "learners": hosts(0) }))
+    }
+
+    /// Installs the next version of the configuration, as `rs.add` and `rs.remove` do.
+    async fn reconfigure(
+        &mut self,
+        change: impl FnOnce(&mut Vec<Document>),
+    ) -> Result<(), OpError> {
+        let (mut config, mut members) = self.config().await?;
+        change(&mut members);
+        config.insert("members", members);
+        config.insert("version", config.get_i32("version")? + 1);
+        config.remove("term");
+        self.admin(doc! { "replSetReconfig": config }).await.map(drop)
+    }
+
+    async fn add_member(&mut self, host: &str) -> Result<(), OpError> {
+        let add = |members: &mut Vec<Document>| {
+            let last = members.iter().filter_map(|member| number(member.get("_id"))).max();
+            let id = last.unwrap_or_default() + 1;
+            members.push(doc! { "_id": id, "host": host, "votes": 0, "priority": 0 });
+        };
+        self.reconfigure(add).await
+    }
+
+    /// Gives a member a vote, if it has finished its initial sync.
+    async fn promote_learner(&mut self, host: &str) -> Result<(), OpError> {
+        let status = self.admin(doc! { "replSetGetStatus": 1 }).await?;
+        let member = documents(status.get("members")).find(|member| has(member, "name", host));
+        if !member.is_some_and(|member| has(member, "stateStr", "SECONDARY")) {
+            return Err(OpError::Failed(format!("{host} is not a secondary yet")));
+        }
+        let promote = |members: &mut Vec<Document>| {
+            for member in members.iter_mut().filter(|member| has(member, "host", host)) {
+                member.extend(doc! { "votes": 1, "priority": 1 });
+            }
+        };
+        self.reconfigure(promote).await
+    }
+
+    /// Removes a member. A primary cannot remove itself, so it steps down for a successor that can.
+    async fn remove_member(&mut self, host: &str) -> Result<(), OpError> {
+        if has(&self.admin(doc! { "isMaster": 1 }).await?, "me", host) {
+            self.admin(doc! { "replSetStepDown": 10 }).await?;
+            return Err(OpError::Failed("the primary has stepped down first".to_string()));
+        }
+        self.reconfigure(|members| members.retain(|member| !has(member, "host", host))).await
+    }
+}
+
+impl MongoDb {
+    fn write_options(&self) -> Document {
+        match self.write_concern.is_empty() {
+            true => Document::new(),
+            false => doc! { "writeConcern": self.write_concern.clone() },
+        }
+    }
+
+    fn read_options(&self, consistency: Consistency, is_final: bool) -> Document {
+        let (level, is_nearest) = match consistency {
+            Consistency::Local => ("local", true),
+            _ if is_final => ("linearizable", false),
+            _ => (self.read_concern.as_str(), self.reads_nearest),
+        };
+        let mut options = doc! { "maxTimeMS": READ_TIME_MAX_MS };
+        let mut concern = doc! { "level": level };
+        if let Consistency::Session(seen @ 1..) = consistency
+            && self.is_causal
+        {
+            let time = Timestamp { time: (seen >> 32) as u32, increment: seen as u32 };
+            concern.insert("afterClusterTime", time);
+            // A node refuses a time after its own cluster time, so clients pass that on too. Without
+            // access control the signature is all zeros.
+            let hash = Binary { subtype: BinarySubtype::Generic, bytes: vec![0; 20] };
+            let signature = doc! { "hash": hash, "keyId": 0_i64 };
+            options.insert("$clusterTime", doc! { "clusterTime": time, "signature": signature });
+        }
+        options.insert("readConcern", concern);
+        if is_nearest {
+            options.insert("$readPreference", doc! { "mode": "nearest" });
+        }
+        options
+    }
+
+    async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
+        // A higher number also aborts an earlier transaction that is still open.
+        node.transaction += 1;
+        let ids = doc! {
+            "lsid": { "id": node.session },
+            "txnNumber": node.transaction,
+            "autocommit": false,
+        };
+        // A transaction cannot have the level `linearizable`, and `snapshot` is its strongest.
+        let level = self.read_concern.replace("linearizable", "snapshot");
+        let mut start = Some(doc! { "startTransaction": true, "readConcern": { "level": level } });
+        let mut options =
+            || ids.clone().into_iter().chain(start.take().into_iter().flatten()).collect();
+
+        let mut done = true;
+        for (key, expected) in request.conditions {
+            let found = node.step(Step::Read(key), options()).await;
+            done &= found.map_err(CommandError::aborted)? == json!({ "value": expected });
+        }
+        let mut results = Vec::new();
+        for step in if done { request.then } else { request.otherwise } {
+            results.push(result(node.step(step, options()).await.map_err(CommandError::aborted)?));
+        }
+        if start.is_none() {
+            let mut commit = doc! { "commitTransaction": 1 };
+            commit.extend(ids.into_iter().chain(self.write_options()));
+            node.command("admin", commit).await.map_err(CommandError::outcome)?;
+        }
+        Ok(json!({ "done": done, "results": results }))
+    }
+}
+
+impl Store for MongoDb {
+    type Connection = Connection;
+
+    async fn connect(&self, node: &str) -> Result<Connection, OpError> {
+        let stream = TcpStream::connect(node).await?;
+        stream.set_nodelay(true)?;
+        let mut connection =
+            Connection { stream, session: Uuid::new(), transaction: 0, operation_time: None };
+        // A proxy accepts the connection even if its node is down.
+        connection.admin(doc! { "ping": 1 }).await?;
+        Ok(connection)
+    }
+
+    async fn execute(&self, node: &mut Connection, operation: Operation) -> Result<Json, OpError> {
+        let (is_final, write) = (operation.is_final(), self.write_options());
+        let read = |consistency| self.read_options(consistency, is_final);
+        let done = |()| json!({});
+        let answer = match operation {
+            Operation::Read { key, consistency, .. } => {
+                node.step(Step::Read(key), read(consistency)).await
+            }
+            Operation::ReadList { key, consistency, .. } => {
+                node.step(Step::ReadList(key), read(consistency)).await
+            }
+            Operation::List { prefix, consistency, .. } => {
+                let range = doc! { "$gte": &prefix, "$lt": format!("{prefix}{}", char::MAX) };
+                let values = node.find(PAIRS, range, read(consistency)).await;
+                values.map(|values| json!({ "values": values }))
+            }
+            Operation::Write { key, value } => node.step(Step::Write(key, value), write).await,
+            Operation::Append { key, value } => node.step(Step::Append(key, value), write).await,
+            Operation::Delete { key } => node.step(Step::Delete(key), write).await,
+            Operation::Increment { key, by } => node.step(Step::Increment(key, by), write).await,
+            Operation::CompareAndSet { key, expect, value } => {
+                node.compare_and_set(key, expect, value, write).await
+            }
+            Operation::Transaction(transaction) => return self.transact(node, transaction).await,
+            Operation::Status {} => return node.status().await,
+            Operation::Initiate { members, election_timeout_ms } => {
+                return node.initiate(&members, election_timeout_ms).await.map(done);
+            }
+            Operation::Promote {} => return node.promote().await.map(done),
+            Operation::Members {} => return node.members().await,
+            Operation::AddMember { member } => return node.add_member(&member).await.map(done),
+            Operation::PromoteLearner { member } => {
+                return node.promote_learner(&member).await.map(done);
+            }
+            Operation::RemoveMember { member } => {
+                return node.remove_member(&member).await.map(done);
+            }
+            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+        };
+        let mut answer = answer.map_err(CommandError::outcome)?;
+        if let Some(Timestamp { time, increment }) = node.operation_time {
+            answer["seen"] = (u64::from(time) << 32 | u64::from(increment)).into();
+        }
+        Ok(answer)
+    }
+}
+
+/// Returns a number of any BSON type as an integer.
+fn number(value: Option<&Bson>) -> Option<i64> {
+    match *value? {
+        Bson::Int32(number) => Some(number.into()),
+        Bson::Int64(number) => Some(number),
+        Bson::Double(number) => Some(number as i64),
+        _ => None,
+    }
+}
+
+/// Converts a stored value. Anything that this driver cannot have written becomes a string.
+fn to_json(value: Option<&Bson>) -> Json {
+    match value {
+        Some(Bson::Int64(number)) => json!(number),
+        Some(Bson::Array(items)) => items.iter().map(|item| to_json(Some(item))).collect(),
+        other => json!(format!("{other:?}")),
+    }
+}
+
+/// Returns the documents in an array.
+fn documents(array: Option<&Bson>) -> impl Iterator<Item = &Document> {
+    array.and_then(Bson::as_array).into_iter().flatten().filter_map(Bson::as_document)
+}
+
+fn has(document: &Document, field: &str, value: &str) -> bool {
+    document.get_str(field).is_ok_and(|found| found == value)
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let mut store = MongoDb {
+        write_concern: Document::new(),
+        read_concern: "local".to_string(),
+        reads_nearest: false,
+        is_causal: false,
+    };
+    for pair in args.chunks(2) {
+        let [option, value] = pair else { usage(USAGE) };
+        match (option.as_str(), value.as_str()) {
+            ("--write-concern" | "--journal", "default") => {}
+            ("--write-concern", "majority") => drop(store.write_concern.insert("w", "majority")),
+            ("--write-concern", members) => {
+                let members: i32 = members.parse().unwrap_or_else(|_| usage(USAGE));
+                store.write_concern.insert("w", members);
+            }
+            ("--journal", "true" | "false") => {
+                drop(store.write_concern.insert("j", value == "true"))
+            }
+            ("--read-concern", "local" | "majority" | "snapshot" | "linearizable") => {
+                store.read_concern = value.clone();
+            }
+            ("--read-preference", "primary" | "nearest") => {
+                store.reads_nearest = value == "nearest"
+            }
+            ("--causal", "true" | "false") => store.is_causal = value == "true",
+            _ => usage(USAGE),
+        }
+    }
+    serve(store).await;
+}

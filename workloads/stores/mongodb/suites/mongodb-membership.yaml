@@ -1,0 +1,18 @@
+# Members of a MongoDB replica set are removed and replaced while clients use it. A new member gets its vote
+# after its initial sync. A primary cannot remove itself, so it steps down first.
+suite: mongodb-membership
+target: { mongodb: { spares: 1, read-concern: linearizable } }
+defaults: { clients: 12, rate: 40, timeout: 2s }
+runs:
+  - name: primary-removed
+    workload: { register: { keys: 8 } }
+    duration: 18s
+    faults: [{ membership: { change: remove, node: leader, at: 2s, for: 9s } }]
+    require: [{ fault: membership, hits: leader }]
+
+  - name: secondary-replaced
+    workload: { set: { lists: 0 } }
+    duration: 36s
+    faults: [{ membership: { change: replace, node: follower, at: 2s, for: 20s } }]
+    gates: { lost-writes: "= 0" }
+    require: [{ fault: membership, hits: follower }]

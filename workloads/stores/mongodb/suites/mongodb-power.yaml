@@ -1,0 +1,12 @@
+# All MongoDB members lose power at once. With `w: 1` a write is acknowledged before it is on any disk.
+#
+# The journal is synced every 100 ms by default. The longest interval, 500 ms, makes a loss more certain.
+suite: mongodb-power
+target: { mongodb: { write-concern: 1, election-timeout: 3000, options: --journalCommitInterval=500 } }
+defaults: { clients: 12, rate: 150, duration: 16s, timeout: 2s }
+runs:
+  - name: canary-power-lost
+    workload: { set: { lists: 0 } }
+    faults: [{ disk-loss: { node: all, at: 3s, for: 500ms } }]
+    expect: { fail: lost-write }
+    control: { set: { write-concern: majority } }

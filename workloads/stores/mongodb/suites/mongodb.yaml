@@ -1,0 +1,50 @@
+# A MongoDB replica set with its default settings under kill, pause, partition and power cut, and with two
+# primaries. A failover takes 10 to 20 s with the default timeouts. ../README.md explains the results.
+suite: mongodb
+target: mongodb
+defaults: { clients: 12, rate: 40, duration: 27s, timeout: 2s }
+runs:
+  - name: primary-killed
+    workload: { set: { lists: 0 } }
+    duration: 19s
+    faults:
+      - kill: { node: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 16s }
+
+  - name: primary-paused
+    workload: { set: { lists: 0 } }
+    faults:
+      - pause: { node: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 24s }
+
+  # The primary is cut off from the other members, but not from its clients.
+  - name: primary-cut-off
+    workload: { set: { lists: 0 } }
+    faults:
+      - partition: { isolate: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 24s }
+
+  - name: power-lost
+    workload: { set: { lists: 0 } }
+    faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
+
+  # An isolated primary steps down after the election timeout. Here a secondary is told to take over earlier,
+  # so that there are two primaries. The old one answers reads with old values.
+  - name: canary-two-primaries-read
+    workload: { register: { keys: 8, reads: 80, compare-and-sets: 5 } }
+    clients: 24
+    rate: 80
+    duration: 9s
+    faults:
+      - partition: { isolate: leader, at: 1500ms, for: 6s }
+      - promote: { node: follower, at: 2s, for: 2s }
+    expect: { fail: stale-read }
+    control: { set: { read-concern: linearizable } }
+
+  # With `w: 1` the old primary also acknowledges writes, and rolls them back after the heal.
+  - name: canary-two-primaries-write
+    target: { set: { write-concern: 1 } }
+    workload: { set: { lists: 0 } }
+    duration: 7s
+    faults:
+      - partition: { isolate: leader, at: 1500ms, for: 4s }
+      - promote: { node: follower, at: 2s, for: 2s }
+    expect: { fail: lost-write }
+    control: { set: { write-concern: majority } }

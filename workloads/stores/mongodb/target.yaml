@@ -1,0 +1,74 @@
+# A MongoDB replica set, version 4.2 or later. Sources: the manual (https://www.mongodb.com/docs/manual/:
+# "Replication", "Write Concern", "Read Concern", "Transactions") and experiments. A member has one address
+# in the configuration, and recognizes itself there through its proxy.
+name: mongodb
+about: a MongoDB replica set; its members elect the primary
+set:
+  program:
+    default: conda-forge
+    about: "the server, such as `/usr/bin/mongod`; `conda-forge` and `conda-forge-4.2` are from scripts/install-targets.sh"
+  write-concern:
+    default: default
+    values: [default, majority, "1", "2", "3"]
+    about: "w: how many members must have a write; the server's default is `majority` since 5.0, and 1 before"
+  journal:
+    default: default
+    values: [default, "true", "false"]
+    about: "j: whether they must have it on disk; by default only with `majority`"
+  read-concern:
+    default: local
+    values: [local, majority, snapshot, linearizable]
+    about: "the level of reads; transactions use `snapshot` instead of `linearizable`"
+  read-preference:
+    default: primary
+    values: [primary, nearest]
+    about: "whether only the primary answers reads, or the node of the client"
+  causal:
+    default: "false"
+    values: ["false", "true"]
+    about: "whether clients of the workload `sessions` use causally consistent sessions"
+  election-timeout: { default: "10000", about: "electionTimeoutMillis; heartbeats are sent five times as often" }
+  options: { about: "more options for mongod, such as `--journalCommitInterval=10`" }
+  spares: { values: ["1", "2"], about: "number of spare nodes that the fault `membership` can add" }
+run: sh {folder}/start.sh [{options}...]
+spare: sh {folder}/start.sh [{options}...]
+include: [start.sh]
+vars: { PROGRAM: "{program}", DATA: "{data}", HOST: "{client.host}", PORT: "{client.port}" }
+after:
+  - driver: initiate
+    body: { members: "{all.advertised}", election_timeout_ms: "{election-timeout:number}" }
+start-timeout: 150s
+exits: [0]
+on-disk: { log: "journal/WiredTigerLog.*", data: "collection-*.wt", metadata: WiredTiger.wt }
+version: "{program} --version"
+install: "install it: scripts/install-targets.sh mongodb (or mongodb-4.2); or name your own with --set program=/usr/bin/mongod"
+
+# A server has no status before it is a member.
+ready: { log: "aiting for connections" }
+status: { driver: status }
+role: /role
+epoch: /term
+applied: /applied
+committed: /committed
+promote: { driver: promote }
+
+members: { driver: members }
+voters: /voters
+learners: /learners
+add: { driver: add-member, body: { member: "{member.advertised}" } }
+promote-learner: { driver: promote-learner, body: { member: "{member.advertised}" } }
+remove: { driver: remove-member, body: { member: "{member.advertised}" } }
+
+driver: >-
+  splitbrain-mongodb --write-concern {write-concern} --journal {journal} --read-concern {read-concern}
+  --read-preference {read-preference} --causal {causal}
+can: [compare-and-set, delete, atomic-list, local-read, session-read, increment, list-append, transaction]
+
+when:
+  program:
+    conda-forge:
+      vars: { PROGRAM: "{installed}/mongodb/bin/mongod" }
+      version: "{installed}/mongodb/bin/mongod --version"
+    conda-forge-4.2:
+      vars: { PROGRAM: "{installed}/mongodb-4.2/bin/mongod" }
+      version: "{installed}/mongodb-4.2/bin/mongod --version"
