@@ -2,114 +2,159 @@
 # Installs stores that splitbrain can test, and builds the drivers that they need:
 #
 #   scripts/install-targets.sh redis etcd
+#   scripts/install-targets.sh --dry-run couchdb     # only says what it would install
 #
-# Each NAME has a file workloads/stores/*/install-NAME.sh that calls the `need` functions below. Stores come
-# from Debian packages, whose services are not started. Versions that Debian 12 lacks come from Debian 13
-# or conda-forge. A store that Debian lacks goes into a directory of the user's, which needs no root.
-# Drivers are built into splitbrain's own directory; a release already contains them.
+# Each NAME has a file workloads/stores/*/install-NAME.sh that calls the `need` functions below. They only
+# collect steps. The script prints all steps, and changes nothing unless it can take all of them.
+#
+# A store from conda-forge or Maven goes into a directory of the user's, which needs no root. Debian
+# packages need root; their services are not started. Drivers are built into splitbrain's own directory; a
+# release already contains them. Exit code 2 is for wrong arguments, and 4 for something that is missing.
 set -eu
 cd "$(dirname "$0")/.."
 
 names=$(printf '%s\n' workloads/stores/*/install-*.sh | sed 's|.*/install-||; s|\.sh$||' | sort | xargs)
-usage="usage: scripts/install-targets.sh NAME...; the names are: $names"
+usage="usage: scripts/install-targets.sh [--dry-run] NAME...; the names are: $names"
+dry_run=false
+case ${1:-} in
+  --dry-run) dry_run=true && shift ;;
+  -h | --help) echo "$usage" && exit ;;
+esac
 [ $# -gt 0 ] || { echo "$usage" >&2; exit 2; }
 # Descriptions know this directory as {installed}.
 installed=${XDG_DATA_HOME:-~/.local/share}/splitbrain
-missing=()
-drivers=()
-artifacts=()
-last_steps=()
-need() { # package, program
-  PATH=$PATH:/usr/sbin command -v "$2" >/dev/null || missing+=("$1")
+packages=() drivers=() plan=() steps=() last_steps=() problems=()
+
+has() { PATH=$PATH:/usr/sbin command -v "$1" >/dev/null; }
+is_root() { [ "$(id -u)" = 0 ]; }
+add() { # array, item; two stores can need the same thing
+  local -n array=$1
+  local item
+  for item in "${array[@]}"; do [ "$item" != "$2" ] || return 0; done
+  array+=("$2")
 }
-need_libfaketime() { # for clock faults
-  compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || missing+=(libfaketime)
+step() { # description, command...
+  add plan "$1"
+  shift
+  add steps "${*@Q}"
+}
+problem() { # what is missing, the next step
+  add problems "error: $1"$'\n'"  = help: $2"
+}
+
+# The functions for install-NAME.sh.
+
+need() { # Debian package, program
+  has "$2" || add packages "$1"
+}
+need_libfaketime() {
+  ! compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || return 0
+  if is_root && has apt-get; then
+    add packages libfaketime
+  else
+    echo "note: runs with clock faults need the package libfaketime, which only root can install" >&2
+  fi
 }
 need_driver() { # feature of workloads/drivers
-  drivers+=("$1")
+  [ ! -e workloads/drivers/Cargo.toml ] || add drivers "$1"
 }
-afterwards() { # function to call once packages and jars are installed
-  last_steps+=("$1")
+afterwards() { # function to call once everything but the drivers is installed
+  add last_steps "$1"
 }
+# Takes a store from conda-forge if Debian's version is too old, and links its programs into a bin directory.
 need_recent() { # package, minimum version, programs...
-  local package=$1 oldest=$2 present candidate
+  local package=$1 oldest=$2 present candidate prefix=/opt/$1 bin=/usr/local/bin
   shift 2
   present=$(dpkg-query -W -f '${Version}' "$package" 2>/dev/null || true)
-  if command -v "$1" >/dev/null && dpkg --compare-versions "${present:-$oldest}" ge "$oldest"; then
+  if has "$1" && { [ -z "$present" ] || dpkg --compare-versions "$present" ge "$oldest"; }; then
     return
   fi
-  candidate=$(apt-cache policy "$package" | sed -n 's/.*Candidate: //p')
-  if dpkg --compare-versions "${candidate:-0}" ge "$oldest"; then
-    missing+=("$package")
-    return
+  if ! is_root; then
+    prefix=$installed/$package bin=~/.local/bin
+    [[ :$PATH: == *:$bin:* ]] ||
+      problem "$package is linked into $bin, which is not on PATH" "export PATH=$bin:\$PATH"
+  elif has apt-cache; then
+    candidate=$(apt-cache policy "$package" | sed -n 's/.*Candidate: //p')
+    if dpkg --compare-versions "${candidate:-0}" ge "$oldest"; then
+      add packages "$package"
+      return
+    fi
   fi
-  command -v micromamba >/dev/null || {
-    echo "this system has no package $package $oldest or later. Install micromamba, with which this" >&2
-    echo "script gets it from conda-forge, or put these programs on PATH yourself: $*" >&2
-    exit 4
-  }
-  micromamba create -y -q -p "/opt/$package" -c conda-forge "$package>=$oldest"
-  for program in "$@"; do ln -sf "/opt/$package/bin/$program" /usr/local/bin/; done
+  from_conda_forge "$prefix" "$package>=$oldest" "put these programs on PATH yourself: $*"
+  step "links to $* in $bin" link_programs "$prefix/bin" "$bin" "$@"
 }
 need_from_conda_forge() { # package, version, program
   local prefix=$installed/$1
-  [ ! -x "$prefix/bin/$3" ] || return 0
-  command -v micromamba >/dev/null || {
-    echo "Debian has no package $1. Install micromamba (https://mamba.readthedocs.io), with which this" >&2
-    echo "script gets it from conda-forge, or make $prefix/bin/$3 a link to your own $3" >&2
-    exit 4
-  }
-  echo "installing $1 $2 and its libraries from conda-forge into $prefix; delete that directory to uninstall it"
-  micromamba create -y -q -p "$prefix" --override-channels -c conda-forge "$1=$2"
+  [ -x "$prefix/bin/$3" ] ||
+    from_conda_forge "$prefix" "$1=$2" "make $prefix/bin/$3 a link to your own $3"
 }
-# Puts a Java program and its libraries into $installed/DIRECTORY/lib. Maven runs after the packages are installed.
+# Puts Java programs and their libraries into $installed/DIRECTORY/lib.
 need_from_maven() { # directory, group:artifact:version...
   local artifact version
   IFS=: read -r _ artifact version <<<"$2"
   [ ! -e "$installed/$1/lib/$artifact-$version.jar" ] || return 0
-  need maven mvn
-  artifacts+=("$*")
+  if is_root && has apt-get; then
+    need maven mvn
+  elif ! has mvn && [ ! -x "$installed/maven/bin/mvn" ]; then
+    from_conda_forge "$installed/maven" maven "put Maven's mvn on PATH (https://maven.apache.org/install.html)"
+  fi
+  step "${*:2} and libraries, with Maven, into $installed/$1" install_from_maven "$@"
 }
-install_from_maven() { # the arguments of need_from_maven, as one word
-  local directory coordinates one group artifact version dependencies=
-  read -r directory coordinates <<<"$1"
-  for one in $coordinates; do
-    IFS=: read -r group artifact version <<<"$one"
+# Installs a second version of a store under another name, by unpacking its package.
+need_from_debian_13() { # package, path of the program in it, name to install it as
+  ! has "$3" || return 0
+  if ! is_root || ! has apt-get; then
+    problem "only root on Debian can install $3" \
+      "download that version from its makers, and put its program ${2##*/} on PATH under the name $3"
+  fi
+  step "the program of Debian 13's package $1, as /usr/local/bin/$3" install_from_debian_13 "$@"
+}
+
+from_conda_forge() { # prefix, package with version, what the user can do instead
+  has micromamba || problem "micromamba is not on PATH; it is needed to get $2 from conda-forge" \
+    "install it, which needs no root (https://mamba.readthedocs.io), or $3"
+  step "$2 and its libraries, from conda-forge, into $1" \
+    micromamba create -y -q -p "$1" --override-channels -c conda-forge "$2"
+}
+
+# The steps.
+
+link_programs() { # from, to, programs...
+  local program
+  mkdir -p "$2"
+  for program in "${@:3}"; do ln -sf "$1/$program" "$2/"; done
+}
+install_from_maven() { # directory, group:artifact:version...
+  local prefix=$installed/$1 coordinates group artifact version dependencies=
+  for coordinates in "${@:2}"; do
+    IFS=: read -r group artifact version <<<"$coordinates"
     dependencies+="<dependency><groupId>$group</groupId><artifactId>$artifact</artifactId><version>$version</version></dependency>"
   done
-  local prefix=$installed/$directory
-  echo "installing $coordinates and their libraries with Maven into $prefix; delete that directory to uninstall it"
   mkdir -p "$prefix"
   cat >"$prefix/pom.xml" <<EOF
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>splitbrain</groupId><artifactId>$directory</artifactId><version>1</version>
+  <groupId>splitbrain</groupId><artifactId>$1</artifactId><version>1</version>
   <dependencies>$dependencies</dependencies>
 </project>
 EOF
   # An interrupted download must not look like an installation, and two versions must not mix.
   rm -rf "${prefix:?}/lib" "$prefix/download"
-  mvn --quiet --batch-mode --strict-checksums --file "$prefix/pom.xml" -DincludeScope=runtime \
-    -DoutputDirectory="$prefix/download" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+  PATH=$PATH:$installed/maven/bin mvn --quiet --batch-mode --strict-checksums --file "$prefix/pom.xml" \
+    -DincludeScope=runtime -DoutputDirectory="$prefix/download" \
+    org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
   mv "$prefix/download" "$prefix/lib"
 }
-# Installs a second version of a store under another name, by unpacking its package.
-need_from_debian_13() { # package, path of the program in it, name to install it as
-  command -v "$3" >/dev/null && return
-  local mirror state
-  mirror=$(debian_mirror)
-  if [ -z "$mirror" ] && [ "$(id -u)" = 0 ]; then
-    apt-get update -qq
-    mirror=$(debian_mirror)
-  fi
-  if [ -z "$mirror" ] || [ ! -w /usr/local/bin ]; then
-    echo "only root on Debian can install $3. Elsewhere, download that version from its makers," >&2
-    echo "and put its program $(basename "$2") on PATH under the name $3" >&2
+install_from_debian_13() { # the arguments of need_from_debian_13
+  local state
+  [ -n "$(debian_mirror)" ] || apt-get update -qq
+  [ -n "$(debian_mirror)" ] || {
+    echo "error: this is not Debian. Download $3 from its makers, and put it on PATH under that name" >&2
     exit 4
-  fi
+  }
   state=$(mktemp -d)
   mkdir "$state/lists"
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$state/sources.list"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(debian_mirror) trixie main" >"$state/sources.list"
   local apt=(apt-get -qq -o "Dir::Etc::SourceList=$state/sources.list" -o Dir::Etc::SourceParts=-
     -o "Dir::State::Lists=$state/lists" -o "Dir::Cache=$state" -o APT::Sandbox::User=root)
   (cd "$state" && "${apt[@]}" update && "${apt[@]}" download "$1/trixie" && dpkg-deb --extract ./*.deb files)
@@ -120,19 +165,7 @@ debian_mirror() {
   # shellcheck disable=SC2016 # apt expands this.
   apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1
 }
-for name in "$@"; do
-  recipe=(workloads/stores/*/"install-$name.sh")
-  [ -f "${recipe[0]}" ] || { printf 'unknown store %s\n%s\n' "$name" "$usage" >&2; exit 2; }
-  # shellcheck source=/dev/null
-  . "${recipe[0]}"
-done
-
-if [ ${#missing[@]} -gt 0 ]; then
-  if [ "$(id -u)" != 0 ]; then
-    printf 'only root can install packages; run this, and then this script again:\n' >&2
-    printf '  sudo apt-get install %s\n' "${missing[*]}" >&2
-    exit 4
-  fi
+install_packages() {
   # Debian runs this hook to decide whether a package may start its service.
   policy=/usr/sbin/policy-rc.d
   if [ ! -e $policy ]; then
@@ -141,14 +174,50 @@ if [ ${#missing[@]} -gt 0 ]; then
     chmod +x $policy
   fi
   apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}"
-fi
-for artifact in "${artifacts[@]}"; do install_from_maven "$artifact"; done
-for step in "${last_steps[@]}"; do "$step"; done
-
-[ -e workloads/drivers/Cargo.toml ] && [ ${#drivers[@]} -gt 0 ] || exit 0
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
-cargo build --locked --manifest-path workloads/drivers/Cargo.toml --features "${drivers[*]}"
-if [ -e "$CARGO_TARGET_DIR/release/splitbrain" ]; then
+  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${packages[@]}"
+}
+build_drivers() {
+  local driver
+  cargo build --locked --manifest-path workloads/drivers/Cargo.toml --features "${drivers[*]}"
+  [ -e "$CARGO_TARGET_DIR/release/splitbrain" ] || return 0
   for driver in "${drivers[@]}"; do cp "$CARGO_TARGET_DIR/debug/splitbrain-$driver" "$CARGO_TARGET_DIR/release/"; done
+}
+
+for name in "$@"; do
+  recipe=(workloads/stores/*/"install-$name.sh")
+  [ -f "${recipe[0]}" ] || { printf 'unknown store %s\n%s\n' "$name" "$usage" >&2; exit 2; }
+  # shellcheck source=/dev/null
+  . "${recipe[0]}"
+done
+if [ ${#packages[@]} -gt 0 ]; then
+  plan=("the Debian packages ${packages[*]}" "${plan[@]}") steps=(install_packages "${steps[@]}")
+  instead=
+  [[ ${packages[*]} != *openjdk* ]] ||
+    instead=$'\n'"  = help: Java needs no root: micromamba create -p $installed/java -c conda-forge openjdk=17, and put $installed/java/bin on PATH"
+  if ! has apt-get; then
+    problem "this system has no apt-get" "install what Debian calls ${packages[*]}, and run this script again$instead"
+  elif ! is_root; then
+    problem "only root can install Debian packages" "sudo apt-get install ${packages[*]}, and run this script again$instead"
+  fi
 fi
+steps+=("${last_steps[@]}")
+if [ ${#drivers[@]} -gt 0 ]; then
+  export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+  has cargo || problem "cargo is not on PATH; it is needed to build drivers" \
+    "install Rust, which needs no root (https://rustup.rs), or use a release of splitbrain, which contains the drivers"
+  step "drivers for ${drivers[*]}, built by cargo, into $CARGO_TARGET_DIR" build_drivers
+fi
+
+if [ ${#plan[@]} = 0 ]; then
+  echo "already installed: $*"
+else
+  echo "To install $*, this script installs:"
+  printf '  - %s\n' "${plan[@]}"
+  [[ ${plan[*]} != *"$installed/"* ]] || echo "To remove a store from $installed, delete its directory."
+fi
+if [ ${#problems[@]} -gt 0 ]; then
+  printf '%s\n' "${problems[@]}" "Nothing was installed." >&2
+  exit 4
+fi
+if $dry_run; then exit; fi
+for command in "${steps[@]}"; do eval "$command"; done
