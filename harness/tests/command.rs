@@ -387,6 +387,28 @@ fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prev
 }
 
 #[test]
+fn cluster_show_prints_the_expanded_commands_and_files_and_starts_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = r#"
+suite: s
+target:
+  run: touch started-{node}
+  files: { kv.conf: "id = {id}" }
+  after-each: [{ command: "echo join {node}" }]
+  driver: cat
+runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
+"#;
+    fs::write(directory.path().join("s.yaml"), suite).unwrap();
+    let (code, stdout, stderr) =
+        run_to_end(splitbrain(directory.path()).args(["cluster", "show", "s.yaml"]));
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    for line in ["touch started-n2\n", "n3: kv.conf\nid = 3\n", "for n3: echo join n3\n"] {
+        assert!(stdout.contains(line), "{stdout}");
+    }
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
+}
+
+#[test]
 fn a_profile_or_switch_that_the_store_does_not_have_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     for target in ["{ profile: rafft }", "{ set: { fencinng: off } }"] {

@@ -118,7 +118,7 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
         let only = arguments.get_one::<String>("only").map(String::as_str);
         let suite = suite::parse(file, text, &kinds).unwrap_or_else(|error| panic!("{error}"));
-        let suite = settings::apply(suite, &set, &kinds).unwrap();
+        let (suite, _) = settings::apply(suite, &set, &kinds).unwrap();
         settings::check(&suite, &kinds).unwrap_or_else(|error| panic!("{words:?}: {error}"));
         assert!(suite::plan::expand(&suite, &kinds, Seed(1), only).is_ok(), "{words:?}");
         planned += 1;

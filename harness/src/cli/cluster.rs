@@ -1,6 +1,7 @@
 //! `splitbrain cluster up`: starts the cluster of a run for use by other programs, such as curl.
+//! `splitbrain cluster show`: prints how that cluster would be started.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
@@ -8,15 +9,29 @@ use splitbrain_workloads::seed::Seed;
 use super::output::Output;
 use super::style::StyleArgs;
 use super::{CommandResult, Failure, eprint, print, sources, with_pool};
+use crate::results::directory::SuiteDirectory;
 use crate::run::batch::Targets;
 use crate::run::interactive::Endpoint;
+use crate::store;
 use crate::store::description::Description;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::cluster::preview;
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
     /// Start the cluster, print the address of each node, and inject the run's faults until Ctrl-C
     Up(Args),
+    /// Print the commands and files of each node with all names filled in, and start nothing
+    Show(ShowArgs),
+}
+
+#[derive(clap::Args)]
+pub(super) struct ShowArgs {
+    /// Suite file; by default the built-in release suite
+    suite: Option<PathBuf>,
+    /// Name of the run; by default the first run of the suite
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
 }
 
 #[derive(clap::Args)]
@@ -58,6 +73,20 @@ pub(super) fn main(args: &Args) -> CommandResult {
             }
         }
         Ok(ExitCode::Undecided)
+    })
+}
+
+pub(super) fn show(args: &ShowArgs) -> CommandResult {
+    with_pool(1, &|pool| {
+        let (suite, seed) = sources::load_one(args.suite.as_deref(), None)?;
+        let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
+        let target = store::open(&plan.target)?;
+        let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
+        let Ok(text) = pool.block_on(preview(&target, &directory)) else {
+            return Ok(ExitCode::Undecided);
+        };
+        print(&format!("{}: {}\n\n{}", plan.name, plan.target, text?));
+        Ok(ExitCode::Pass)
     })
 }
 

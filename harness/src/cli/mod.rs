@@ -124,7 +124,7 @@ enum Command {
     Replay(replay::Args),
     /// Find the smallest plan that still fails like a recorded run
     Shrink(shrink::Args),
-    /// Start the cluster of a suite, to send it requests by hand
+    /// Start the cluster of a suite, to send it requests by hand, or print its commands
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Compare a run with earlier ones, and fail if it got worse
@@ -309,6 +309,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Replay(args) => replay::main(&args),
         Command::Shrink(args) => shrink::main(&args),
         Command::Cluster(cluster::Command::Up(args)) => cluster::main(&args),
+        Command::Cluster(cluster::Command::Show(args)) => cluster::show(&args),
         Command::Gate(args) => gate::main(&args),
         Command::Merge(args) => merge::main(&args),
         Command::Runs(args) => runs::main(&args),

@@ -79,7 +79,7 @@ impl Pool {
     }
 
     /// Runs a future to its end, or drops it at the second signal.
-    pub(super) fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T, Aborted> {
+    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T, Aborted> {
         self.signals.make_graceful();
         let mut abort = self.signals.abort.subscribe();
         self.runtime.block_on(async {

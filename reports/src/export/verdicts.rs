@@ -28,7 +28,8 @@ struct RowKey<'a> {
 pub fn table(suites: &[SuiteRecord]) -> String {
     let mut lines: BTreeMap<RowKey<'_>, (String, Vec<&RunRecord>)> = BTreeMap::new();
     let mut profiles: BTreeMap<(&str, &str), (String, Vec<&RunRecord>)> = BTreeMap::new();
-    for suite in suites {
+    // With `--set`, runs have other settings than those that their suite describes.
+    for suite in suites.iter().filter(|suite| !suite.has_answer) {
         let is_compared = |run: &&RunRecord| {
             let is_decided = match run.verdict {
                 Verdict::Fail => true,
@@ -58,8 +59,6 @@ pub fn table(suites: &[SuiteRecord]) -> String {
          |---|---|---|---|---|---|---|---|---|---|\n",
     );
     for (line, (settings, runs)) in &lines {
-        // With `--set`, a run of the same name has other settings than those that the profile
-        // imitates.
         let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
         let profile = profile.filter(|(_, imitations)| imitations[0].purpose == runs[0].purpose);
         let cells = [

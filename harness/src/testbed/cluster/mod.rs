@@ -7,6 +7,7 @@ mod expected_exits;
 mod freeze;
 mod launch;
 mod monitor;
+mod preview;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,6 +21,7 @@ use tokio::sync::{RwLock, watch};
 
 use exits::ExitLog;
 pub use freeze::Frozen;
+pub use preview::preview;
 
 use super::events::EventLog;
 use super::host::external::ExternalHost;

@@ -14,7 +14,7 @@ defaults: { clients: 12, rate: 60, duration: 14s, timeout: 1500ms }
 runs:
   # Some holders sleep until their lease has expired, and then write anyway. Their tokens are refused.
   - name: leader-cut-off
-    workload: { lock: { locks: 3, ttl-ms: 2000 } }
+    workload: { lock: { locks: 6, ttl-ms: 2000 } }
     faults: [{ partition: { isolate: leader, scope: peers, at: 3s, for: 4s } }]
     gates: { lost-writes: "= 0" }
 

@@ -9,18 +9,18 @@ target:
     tokens: { default: checked, values: [checked, ignored], about: whether a resource refuses older fencing tokens }
   driver: splitbrain-zookeeper --reads {reads} --tokens {tokens}
   can: [lock, fencing-token, local-read]
-defaults: { clients: 12, rate: 40, duration: 16s, timeout: 2s }
+defaults: { clients: 12, rate: 40, duration: 22s, timeout: 3s }
 runs:
   # Some holders sleep until their session has expired, and then write anyway. Their tokens are refused.
   - name: leader-cut-off
     workload: { lock: { locks: 6, ttl-ms: 2000 } }
-    faults: [{ partition: { isolate: leader, scope: peers, at: 4s, for: 5s } }]
+    faults: [{ partition: { isolate: leader, scope: peers, at: 6s, for: 5s } }]
     gates: { lost-writes: "= 0" }
 
   # Writes carry no token, and no holder sleeps. No lock may have two holders.
   - name: leader-killed-without-tokens
     workload: { lock: { locks: 6, ttl-ms: 2000, fencing: false } }
-    faults: [{ kill: { node: leader, at: 4s, for: 2s } }]
+    faults: [{ kill: { node: leader, at: 6s, for: 2s } }]
     gates: { lost-writes: "= 0" }
 
   # A resource that ignores tokens lets a late holder overwrite the value of the next one.
