@@ -83,8 +83,8 @@ need_recent() { # package, minimum version, programs...
   from_conda_forge "$prefix" "$package>=$oldest" "put these programs on PATH yourself: $*"
   step "links to $* in $bin" link_programs "$prefix/bin" "$bin" "$@"
 }
-need_from_conda_forge() { # package, version, program
-  local prefix=$installed/$1
+need_from_conda_forge() { # package, version, program, directory if it is not named after the package
+  local prefix=$installed/${4:-$1}
   [ -x "$prefix/bin/$3" ] ||
     from_conda_forge "$prefix" "$1=$2" "make $prefix/bin/$3 a link to your own $3"
 }

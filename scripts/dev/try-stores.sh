@@ -5,7 +5,7 @@
 # A suite is what follows `splitbrain run`, such as `redis` or `'nats --only leader-killed'`.
 # TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
 # SPLITBRAIN=FILE uses that binary instead of building one. scripts/install-targets.sh installs the stores.
-# The runs stay in DIRECTORY, for `splitbrain runs --verdicts`. Exit 1 when a suite did not pass.
+# The runs stay in DIRECTORY, for update-store-pages.py. Exit 1 when a suite did not pass.
 set -eu -o pipefail
 [ $# -ge 2 ] || { echo "usage: scripts/dev/try-stores.sh DIRECTORY SUITE..." >&2; exit 2; }
 root=$(dirname "$0")/../..
