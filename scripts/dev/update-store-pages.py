@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Writes the results of runs into docs/stores.md and into the page of each store.
 
-Usage: scripts/dev/update-store-pages.py DIRECTORY
+Usage: scripts/dev/update-store-pages.py DIRECTORY [STORE...]
 
-DIRECTORY is the --out of `splitbrain run`, or the directory of scripts/dev/try-stores.sh. Only the rows
-for which it has runs are replaced, so one store can be measured alone. SPLITBRAIN=FILE names the program.
+It first runs each STORE with its default settings, one run at a time, into DIRECTORY. Earlier results in
+that directory count too. Only the rows for which it has runs are replaced, so one store can be measured
+alone. Latencies need an idle machine. SPLITBRAIN=FILE names the program.
 """
 import os
 import re
@@ -14,6 +15,24 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 STORES = ROOT / "workloads/stores"
+PROGRAM = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
+# The arguments of `splitbrain run` that test a store's defaults. Any other store gets its main suite.
+RUNS = {
+    "cassandra": ["cassandra --set reads=one --set writes=one --set timestamps=server --only node-cut-off"],
+    "couchdb-cluster": ["couchdb-cluster --set accepted=ok --only node-cut-off-and-wiped"],
+    "etcd": ["etcd --set options= --only leader-[kc]*"],
+    "galera": ["galera --set sync-wait=0 --only node-cut-off"],
+    "mariadb": ["mariadb --set semi-sync=0 --only primary-cut-off", "mariadb --set semi-sync=0 --only transactions"],
+    "nats": ["nats --set reads=any --only follower-cut-off"],
+    "patroni": ["patroni --set synchronous-mode-strict=false"],
+    "postgres": [
+        "postgres --set isolation=read-committed --only primary-cut-off",
+        "postgres --set isolation=read-committed --only transactions",
+    ],
+    "redis": ["redis --set appendonly=no --only master-killed", "redis-power --set appendonly=no"],
+    "valkey": ["valkey --set appendonly=no --only master-killed"],
+    "zookeeper": ["zookeeper --set reads=plain --only follower-cut-off"],
+}
 HEADING = """
 ## All runs
 
@@ -28,8 +47,7 @@ def cells(row):
 
 def generated(option):
     """Returns the two lines of a table's header, and its rows."""
-    program = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
-    command = [program, "runs", "--out", sys.argv[1], option]
+    command = [PROGRAM, "runs", "--out", sys.argv[1], option]
     lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()
     return lines[:2], lines[2:]
 
@@ -62,9 +80,16 @@ def linked(row):
 
 
 def main():
-    if len(sys.argv) != 2:
+    if len(sys.argv) < 2:
         sys.exit(__doc__)
+    for arguments in (line for store in sys.argv[2:] for line in RUNS.get(store, [store])):
+        code = subprocess.run([PROGRAM, "run", *arguments.split(), "--quiet", "--out", sys.argv[1]]).returncode
+        # 1 is a violation, which is a result.
+        if code not in (0, 1):
+            print(f"warning: `splitbrain run {arguments}` ended with {code}; its row may be incomplete")
     header, rows = generated("--overview")
+    # A suite such as etcd-locks has a target of its own, but is no store.
+    rows = [row for row in rows if not cells(row)[0].split()[0].endswith("-locks")]
     store = lambda row: re.search(r"[\w.-]+", row).group()
     update(ROOT / "docs/stores.md", header, [linked(row) for row in rows], store)
 

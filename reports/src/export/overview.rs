@@ -118,7 +118,8 @@ fn latencies(pairs: &[Pair<'_>]) -> String {
     };
     match (mean(&default), mean(&safe)) {
         (Some(default), Some(safe)) => format!("{default} → {safe}"),
-        _ => "-".to_string(),
+        _ if pairs.iter().all(|(_, safe)| safe.is_none()) => "-".to_string(),
+        _ => "not measured".to_string(),
     }
 }
 

@@ -25,6 +25,10 @@ const COMMON_FAULTS: [&str; 4] = ["kill", "pause", "partition", "disk-loss"];
 /// The checkers that find lost writes in workloads to which `lost-write` does not apply.
 const FIND_LOSSES: [&str; 4] = ["queue", "counter", "log", "jobs"];
 
+/// The share of the CPUs that other programs may use during runs whose latencies are compared. On a
+/// busier machine, latencies mostly show the wait for a processor.
+const BACKGROUND_CPU_MAX: f64 = 0.5;
+
 /// Returns the suite without the runs that only tried other settings than the user's.
 pub(super) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> {
     let mut own = Cow::Borrowed(suite);
@@ -207,9 +211,11 @@ fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDeta
     }
 }
 
-/// Returns the median latency of the most frequent kind of successful write.
+/// Returns the median latency of the most frequent kind of successful write; `None` unless the machine
+/// is known to have had processors to spare.
 pub(crate) fn write_latency(run: &RunRecord) -> Option<Micros> {
     use OpKind::{Add, Append, Enqueue, Increment, Send, Transaction, Write};
+    run.background_cpu.filter(|share| *share <= BACKGROUND_CPU_MAX)?;
     let writes = run.operations.iter().filter(|of| {
         matches!(of.kind, Write | Add | Append | Increment | Enqueue | Send | Transaction)
             || matches!(of.kind, OpKind::WriteSiblings | OpKind::WriteGuarded)
@@ -249,11 +255,14 @@ fn prevention(
         });
         let changes = changes.collect::<Vec<_>>().join(" ").replace(" with --set", " --set");
         let text = match other.verdict {
-            _ if is_clean(other) => format!("none {changes}{}", cost(run, other, detail)),
+            _ if is_clean(other) => format!("none {changes}"),
             Verdict::Fail => format!("still {} {changes}", words::finding(other)),
             _ => format!("not decided {changes}: {}", other.why),
         };
         lines.extend(table::wrapped("    ", &text));
+        if is_clean(other) {
+            lines.extend(table::wrapped("      ", &cost(run, other, detail)));
+        }
     }
     if !alternatives.iter().any(|other| is_clean(other)) {
         lines.push("    no run has shown a setting that prevents this".to_string());
@@ -267,11 +276,12 @@ fn cost(
     other: &RunRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> String {
-    let mut text = String::new();
-    if let (Some(before), Some(after)) = (write_latency(run), write_latency(other)) {
-        let (before, after) = (units::duration(before), units::duration(after));
-        text.push_str(&format!("; the median write took {after} instead of {before}"));
-    }
+    let mut text = match (write_latency(run), write_latency(other)) {
+        (Some(before), Some(after)) => {
+            format!("median write: {} instead of {}", units::duration(after), units::duration(before))
+        }
+        _ => format!("median write: {NOT_MEASURED}, it needs an idle machine"),
+    };
     if !other.faults.is_empty() {
         text.push_str(&format!("; writes stopped: {}", writes_stopped(other, detail)));
     }
@@ -309,6 +319,16 @@ mod tests {
         suite.runs[1].result = RunResult::Undecided;
         assert!(!text(&suite).contains("none with"), "{}", text(&suite));
         assert!(text(&suite).contains("no run has shown a setting"), "{}", text(&suite));
+    }
+
+    #[test]
+    fn latencies_are_compared_only_on_an_idle_machine() {
+        for (share, is_compared) in [(Some(0.1), true), (Some(0.9), false), (None, false)] {
+            let mut suite = failed();
+            suite.runs[0].background_cpu = Some(0.1);
+            suite.runs[1].background_cpu = share;
+            assert_eq!(text(&suite).contains(" instead of "), is_compared, "{}", text(&suite));
+        }
     }
 
     #[test]
