@@ -278,7 +278,11 @@ fn cost(
 ) -> String {
     let mut text = match (write_latency(run), write_latency(other)) {
         (Some(before), Some(after)) => {
-            format!("median write: {} instead of {}", units::duration(after), units::duration(before))
+            format!(
+                "median write: {} instead of {}",
+                units::duration(after),
+                units::duration(before)
+            )
         }
         _ => format!("median write: {NOT_MEASURED}, it needs an idle machine"),
     };

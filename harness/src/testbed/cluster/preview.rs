@@ -24,14 +24,15 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     let topology = addresses::assign(target, &network, &address, directory, token).await;
     network.shutdown().await;
     let (topology, description) = (topology?, target.description());
-    let joined = |words: Vec<String>| anyhow::Ok(shlex::try_join(words.iter().map(String::as_str))?);
+    let joined =
+        |words: Vec<String>| anyhow::Ok(shlex::try_join(words.iter().map(String::as_str))?);
     let expanded = |line: &str, node| joined(target.argv(line, node, &topology)?);
     let mut text = String::new();
     for &node in topology.nodes.keys() {
         let sidecar = topology.sidecars.get(&node);
         let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
         text += &format!("==== {node}{name}\n");
-        let is_member = node.0 <= target.nodes();
+        let is_member = node.0 <= target.nodes() + target.spares();
         for line in description.before.iter().filter(|_| is_member) {
             text += &format!("before: {}\n", expanded(line, node)?);
         }
@@ -51,9 +52,10 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     }
     text += "==== the cluster\n";
     let once = description.after.iter().map(|step| ("after", step, NodeId(1)));
-    let of_each = description.after_each.iter().flat_map(|step| {
-        NodeId::first(target.nodes()).map(move |node| ("after-each", step, node))
-    });
+    let of_each = description
+        .after_each
+        .iter()
+        .flat_map(|step| NodeId::first(target.nodes()).map(move |node| ("after-each", step, node)));
     for (key, step, node) in once.chain(of_each) {
         let line = match &step.command {
             Some(command) => expanded(command, node)?,
