@@ -15,6 +15,7 @@ use crate::measure::Window;
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::coverage::{self, Coverage};
 use crate::measure::fault_coverage::Hit;
+use crate::measure::groups::Groups;
 use crate::record::{
     Backup, Effect, EvidenceRecord, Failover, FaultRecord, Purpose, RegionsRecord, Requirement,
     Sufficiency,
@@ -90,6 +91,7 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
         checks.push(branches(&coverage).with_load_help(history));
     }
     checks.push(nodes(&coverage, history).with_load_help(history));
+    checks.extend(groups(history, &Groups::of(run.events)));
     if !faults.is_empty() {
         checks.extend([effects(faults), traffic(history, faults)]);
         checks.extend(served(run));
@@ -148,6 +150,28 @@ fn nodes(coverage: &Coverage, history: &History) -> Check {
     let (observed, are_met): (Vec<_>, Vec<_>) = coverage.ok_by_node.iter().map(of_node).unzip();
     let rule = format!("each served or refused >= {BY_EACH_NODE}");
     Check::new("nodes", rule, observed.join(", "), !are_met.contains(&false))
+}
+
+/// Requires of a sharded store that every group which got requests served one, and that no replica
+/// evaded the comparison of the final local reads.
+fn groups(history: &History, groups: &Groups) -> Option<Check> {
+    let all = Some(groups.all().len() as u64).filter(|_| groups.is_sharded())?;
+    let operations = groups.operations(history);
+    let serves = |operations: &[&Operation]| operations.iter().any(|op| op.reply().is_some());
+    let serving = operations.values().filter(|operations| serves(operations)).count();
+    let failing = operations.iter().filter(|(_, sent)| sent.len() as u64 >= OF_EACH_KIND && !serves(sent));
+    let mut missing: Vec<String> = failing.map(|(group, _)| format!("{group} never served")).collect();
+    let members = groups.members(Micros(u64::MAX));
+    let denials = history.operations.iter().filter(|read| read.is_final && read.outcome.is_no_replica());
+    let mut denials = denials.filter_map(|read| {
+        let (key, node) = (read.op.key(), read.node?);
+        let owner = groups.owner(key, Micros(u64::MAX))?;
+        members.get(&owner)?.contains(&node).then(|| format!("{node} is in {owner}, but denied having {key}"))
+    });
+    missing.extend(denials.next());
+    let is_met = serving > 0 && missing.is_empty();
+    missing.insert(0, format!("{serving} of {} served", units::counted(all, "group")));
+    Some(Check::new("groups", "each served, if it got requests", missing.join("; "), is_met))
 }
 
 /// Returns whether a node was reached although it served no client. If only the leader serves, a
@@ -288,7 +312,11 @@ fn failovers(run: &Facts<'_>) -> Option<Check> {
     let timed_out = |failover: &Failover| {
         let fault = run.faults.iter().find(|fault| fault.id == failover.fault)?;
         let (began, ended) = (fault.requested?, fault.heal_requested?);
-        let is_replaced = cluster.next_leader(began).is_some_and(|(_, at)| at <= ended);
+        let has_new_leader = |group| cluster.of_group(group).next_leader(began).is_some_and(|(_, at)| at <= ended);
+        let is_replaced = match fault.group.is_none() && cluster.groups.is_sharded() {
+            true => fault.led.values().flatten().all(|group| has_new_leader(Some(*group))),
+            false => has_new_leader(fault.group),
+        };
         let is_acknowledged = |write: &Operation| {
             let is_during =
                 write.completed.is_some_and(|stamp| (began..=ended).contains(&stamp.at));

@@ -1,5 +1,6 @@
 //! The liveness gates: a healed cluster must accept a write, and a majority that is up and connected
-//! must serve within a bound. With many leaders both hold for every node.
+//! must serve within a bound. With many leaders both hold for every node, and in a sharded store for
+//! every group.
 //!
 //! [`progress`] defines when a majority must serve. That is required only if the target promises it
 //! or the suite sets `liveness`.
@@ -9,6 +10,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::facts::Facts;
 use super::gates::{self, Reading, implicit, not_measured, unless_starved};
+use crate::measure::groups::Groups;
 use crate::measure::progress::{self, Progress, Stall};
 use crate::record::GateOutcome::{Broken, Held};
 use crate::record::{FinalWrite, GateOutcome, GateRecord, Leaders, Quantity, RunSetup};
@@ -36,7 +38,13 @@ fn progress(run: &Facts<'_>, final_write: GateOutcome) -> GateRecord {
     // Half of the load, so that a short run can break the default bound too.
     let default = Micros(load.length().0 / 2).max(BOUND_MIN).min(setup.settle_bound);
     let (nodes, events, faults) = (setup.target.nodes, run.events, &run.faults);
+    let groups = Groups::of(events);
     let (default, demanded, condition) = match setup.leaders {
+        _ if groups.is_sharded() => (
+            default,
+            progress::demanded_of_groups(run.history, &groups, load, events, faults),
+            "while a majority of its group is up",
+        ),
         Leaders::Many => (
             BOUND_OF_EACH.max(Micros(setup.timeout.0 * 2)),
             progress::demanded_of_each(nodes, load, events, faults),
@@ -47,10 +55,10 @@ fn progress(run: &Facts<'_>, final_write: GateOutcome) -> GateRecord {
         }
     };
     let bound = setup.liveness.unwrap_or(default);
-    let progress = progress::progress(run.history, &demanded, bound);
+    let progress = progress::progress(run.history, &groups, &demanded, bound);
     let reading = match run.stopped() {
         Some(stop) => gates::stopped_early(stop),
-        None => read(&progress, setup, final_write),
+        None => read(&progress, &groups, setup, final_write),
     };
     let rule = format!("no write waits longer than {} {condition}", units::duration(bound));
     let record = GateRecord {
@@ -66,7 +74,7 @@ fn progress(run: &Facts<'_>, final_write: GateOutcome) -> GateRecord {
     unless_starved(record, excuses.and_then(|all| all.into_iter().max()))
 }
 
-fn read(progress: &Progress, setup: &RunSetup, final_write: GateOutcome) -> Reading {
+fn read(progress: &Progress, groups: &Groups, setup: &RunSetup, final_write: GateOutcome) -> Reading {
     let is_explicit = setup.liveness.is_some();
     let measured = progress.longest.map(Quantity::Micros);
     if !progress.stalls.is_empty() {
@@ -83,6 +91,11 @@ fn read(progress: &Progress, setup: &RunSetup, final_write: GateOutcome) -> Read
     // The final write ends a wait that was still open. An explicit bound must be tested under load.
     let is_tested = progress.windows > 0 || (!is_explicit && final_write == Held);
     match progress.longest {
+        Some(longest) if is_tested && groups.is_sharded() => {
+            let (longest, all) = (units::duration(longest), groups.all().len() as u64);
+            let all = units::counted(all, "group");
+            (Held, format!("longest wait {longest}; {} of {all} got writes", progress.groups.len()), measured)
+        }
         Some(longest) if is_tested => {
             let (longest, total) = (units::duration(longest), units::duration(progress.demanded));
             (Held, format!("longest wait {longest} in {total}"), measured)
@@ -95,13 +108,21 @@ fn read(progress: &Progress, setup: &RunSetup, final_write: GateOutcome) -> Read
 
 fn stall(stall: &Stall) -> String {
     let nodes: Vec<String> = stall.nodes.iter().map(NodeId::to_string).collect();
-    format!("{} in {}", nodes.join(", "), units::stretch(stall.window.from, stall.window.to))
+    let (nodes, when) = (nodes.join(", "), units::stretch(stall.window.from, stall.window.to));
+    match stall.group.is_default() {
+        true => format!("{nodes} in {when}"),
+        false => format!("group {} ({nodes}) in {when}", stall.group),
+    }
 }
 
 fn final_write(run: &Facts<'_>) -> GateRecord {
     let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
     let is_of_each = run.setup.leaders == Leaders::Many && run.setup.promises_progress;
-    let subject = if is_of_each { "every healed node" } else { "the healed cluster" };
+    let subject = match is_of_each {
+        true => "every healed node",
+        false if Groups::of(run.events).is_sharded() => "every healed group",
+        false => "the healed cluster",
+    };
     let rule = format!("{subject} accepts a write within {}", units::duration(bound));
     let record = |reading| implicit("final-write", &rule, Quantity::Micros(bound), reading);
     match run.final_write {

@@ -21,6 +21,7 @@ mod gates;
 mod liveness;
 mod recheck;
 mod result;
+pub(crate) mod shards;
 #[cfg(test)]
 mod tests;
 pub mod violation;

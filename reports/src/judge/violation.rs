@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use splitbrain_workloads::checker::counter::totals::FINAL_TOTAL;
-use splitbrain_workloads::history::{History, Micros, OperationId};
+use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
 use splitbrain_workloads::operation::{Op, Reply, Value};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::wording;
+use super::{shards, wording};
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::convergence::rounds;
 use crate::measure::loss::{self, Blame};
@@ -36,6 +36,11 @@ pub fn describe(
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
     let lost: Vec<OperationId> = lost.flatten().copied().collect();
     let held = wording::still_held(&loss::still_held(history, &lost));
+    let text = match &shards::by_group(&times.sorted, &cluster)[..] {
+        [] => text,
+        [(group, _)] => text + &group.suffix(),
+        several => format!("{text} in {} groups", several.len()),
+    };
     format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
 }
 
@@ -89,8 +94,21 @@ pub(crate) fn answers(
     };
     let mut answers = vec![("what", found(&run.judgements)), ("when", when), ("fault", fault)];
     let end = history.operations.iter().map(|operation| operation.invoked.at).max();
-    let leaders = times.leaders(&run.faults, &cluster, end.unwrap_or_default());
-    answers.extend(leaders.map(|leaders| ("leader", leaders)));
+    let end = end.unwrap_or_default();
+    let (counts, moves) = (shards::counts(&times.sorted, &cluster), shards::moves(&times.sorted, &cluster));
+    answers.extend(counts.map(|counts| ("group", counts + &moves.map_or(String::new(), |moves| format!("\n{moves}")))));
+    let leaders: Vec<String> = match cluster.groups.is_sharded() {
+        false => times.leaders(&run.faults, &cluster, end).into_iter().collect(),
+        true => {
+            let groups = shards::by_group(&times.sorted, &cluster).into_iter().take(shards::NAMED_MAX);
+            let of_group = |(group, sorted)| {
+                let leaders = AnomalyTimes { sorted, ..times }.leaders(&run.faults, &cluster, end)?;
+                Some(format!("of {group}: {leaders}"))
+            };
+            groups.filter_map(of_group).collect()
+        }
+    };
+    answers.extend((!leaders.is_empty()).then(|| ("leader", leaders.join("\n"))));
     answers.extend(run.convergence.as_ref().map(|convergence| {
         let text = match convergence {
             Convergence::After { from, at_most, .. } if times.are_lost => {
@@ -184,22 +202,22 @@ fn found(judgements: &[Judgement]) -> String {
     wording::row(&counts.collect::<Vec<_>>())
 }
 
-/// The invocation times of the anomalous operations; only of the lost writes, if the counterexample
+/// The anomalous operations; only the lost writes, if the counterexample
 /// is a lost write.
-struct AnomalyTimes {
+struct AnomalyTimes<'h> {
     are_lost: bool,
     /// Whether the times are those of the writes behind divergences, instead of the final reads.
     are_unreplicated: bool,
-    /// Ascending, and never empty.
-    sorted: Vec<Micros>,
+    /// Ordered by invocation, and never empty.
+    sorted: Vec<&'h Operation>,
 }
 
-impl AnomalyTimes {
+impl<'h> AnomalyTimes<'h> {
     fn of(
-        history: &History,
+        history: &'h History,
         judgements: &[Judgement],
         expected: Option<AnomalyKind>,
-    ) -> Option<AnomalyTimes> {
+    ) -> Option<AnomalyTimes<'h>> {
         let main = main_anomaly(judgements, expected)?;
         // A total does not show which adds are lost, and so not when they were sent.
         if main.judgement.checker == FINAL_TOTAL {
@@ -224,18 +242,18 @@ impl AnomalyTimes {
         let of = counter.map_or(judgements, std::slice::from_ref);
         let culprits = of.iter().flat_map(|judgement| &judgement.culprits);
         let culprits = culprits.filter(|(kind, _)| !are_lost || **kind == AnomalyKind::LostWrite);
-        let began = |id: &OperationId| Some(history.operations.get(id.0 as usize)?.invoked.at);
-        let mut sorted: Vec<Micros> = culprits.flat_map(|(_, ids)| ids).filter_map(began).collect();
-        sorted.sort_unstable();
+        let operation = |id: &OperationId| history.operations.get(id.0 as usize);
+        let mut sorted: Vec<_> = culprits.flat_map(|(_, ids)| ids).filter_map(operation).collect();
+        sorted.sort_by_key(|operation| operation.invoked.at);
         (!sorted.is_empty()).then_some(AnomalyTimes { are_lost, are_unreplicated: false, sorted })
     }
 
     fn first(&self) -> Micros {
-        self.sorted[0]
+        self.sorted[0].invoked.at
     }
 
     fn last(&self) -> Micros {
-        self.sorted[self.sorted.len() - 1]
+        self.sorted[self.sorted.len() - 1].invoked.at
     }
 
     fn when(&self) -> String {
@@ -278,7 +296,7 @@ impl AnomalyTimes {
     }
 
     /// Lists the leaders from the first anomaly until its faults were healed. The end of a term at
-    /// `end`, the end of the run, is omitted.
+    /// `end`, the end of the run, is omitted. All operations must be in one group.
     fn leaders(
         &self,
         faults: &[FaultRecord],
@@ -289,6 +307,7 @@ impl AnomalyTimes {
         let healed =
             faults.iter().filter(|fault| blamed.iter().any(|blame| blame.fault == fault.id));
         let to = healed.filter_map(|fault| fault.healed).max().max(Some(self.last()))?;
+        let cluster = cluster.of_group(cluster.group_of(self.sorted[0]));
         let terms = cluster.terms();
         let terms = terms.into_iter().filter(|(_, led)| led.touches(self.first(), to));
         let terms: Vec<_> = cluster.last_leader(self.first()).into_iter().chain(terms).collect();
@@ -309,8 +328,8 @@ impl AnomalyTimes {
     }
 }
 
-/// Returns the invocation times of the writes whose values only one side of a divergence holds.
-fn unreplicated_writes(history: &History, judgements: &[Judgement]) -> Vec<Micros> {
+/// Returns the writes whose values only one side of a divergence holds.
+fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Operation> {
     let held = |read: &OperationId| -> Option<BTreeSet<Value>> {
         match history.operations.get(read.0 as usize)?.reply()? {
             Reply::Read(value) => Some(value.iter().copied().collect()),
@@ -333,9 +352,9 @@ fn unreplicated_writes(history: &History, judgements: &[Judgement]) -> Vec<Micro
         | Op::CompareAndSet { value, .. } => differing.contains(value),
         _ => false,
     });
-    let mut times: Vec<Micros> = writes.map(|write| write.invoked.at).collect();
-    times.sort_unstable();
-    times
+    let mut writes: Vec<&Operation> = writes.collect();
+    writes.sort_by_key(|write| write.invoked.at);
+    writes
 }
 
 /// Places operations relative to a fault: `during fault 1 (kill of n1) and up to 1.49 s after its

@@ -100,7 +100,10 @@ pub(crate) fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
 /// Formats a fault for a sentence: `fault 2 (partition of the leader n3)`.
 pub fn fault(fault: &FaultRecord) -> String {
     let victims = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
-        true => format!("the leader {node}"),
+        true => match groups_led(fault, *node) {
+            Some(groups) => format!("the leader {node} of {groups}"),
+            None => format!("the leader {node}"),
+        },
         false => process_name(&fault.sidecars, *node),
     });
     let victims: Vec<String> = victims.collect();
@@ -108,6 +111,16 @@ pub fn fault(fault: &FaultRecord) -> String {
         [] => format!("fault {} ({})", fault.id.0, fault.kind),
         _ => format!("fault {} ({} of {})", fault.id.0, fault.kind, row(&victims)),
     }
+}
+
+/// Formats the groups that a victim led: `g1`, `5 groups`, or `g1 and 4 more` if the fault chose `g1`.
+pub(crate) fn groups_led(fault: &FaultRecord, victim: NodeId) -> Option<String> {
+    let led = fault.led.get(&victim)?;
+    Some(match (&led[..], fault.group.filter(|group| led.contains(group))) {
+        ([only], _) => only.to_string(),
+        (_, Some(chosen)) => format!("{chosen} and {} more", led.len() - 1),
+        (_, None) => units::counted(led.len() as u64, "group"),
+    })
 }
 
 /// Formats the nodes that still had lost writes: `; at the end n1 still had 212 of them`.

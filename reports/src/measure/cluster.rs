@@ -2,14 +2,17 @@
 //!
 //! `Process` events say whether a node runs, `Role` events give its role, and the fault records say
 //! when its links were cut. Roles are sampled, so they may lag by one polling interval.
+//!
+//! In a sharded store a node leads if it leads any group, and each group has a history of its own.
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::history::{Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
-use crate::record::{Event, EventRecord, FaultRecord, OnLinks, ProcessChange, Role};
+use super::groups::{Groups, role_in};
+use crate::record::{Event, EventRecord, FaultRecord, GroupId, OnLinks, ProcessChange, Role};
 
 /// The state of a node at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,13 +51,53 @@ impl NodeState {
 pub struct ClusterHistory {
     /// The state changes of each node, ordered by time.
     changes: BTreeMap<NodeId, Vec<(Micros, NodeState)>>,
+    split_brains: Vec<Window>,
+    /// The groups of a sharded store.
+    pub groups: Groups,
+    by_group: BTreeMap<GroupId, ClusterHistory>,
 }
+
+/// The history of a group about which nothing is known.
+static UNKNOWN: ClusterHistory = ClusterHistory {
+    changes: BTreeMap::new(),
+    split_brains: Vec::new(),
+    groups: Groups::NONE,
+    by_group: BTreeMap::new(),
+};
 
 impl ClusterHistory {
     /// Reconstructs the states of `nodes` nodes from the events and faults of a run.
     pub fn of(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> ClusterHistory {
-        let changes = |node| (node, changes_of(node, events, faults));
-        ClusterHistory { changes: NodeId::first(nodes).map(changes).collect() }
+        let of_nodes = |group, nodes: Vec<NodeId>| {
+            let changes = |node| (node, changes_of(node, group, events, faults));
+            let changes = nodes.into_iter().map(changes).collect();
+            let cluster = ClusterHistory { changes, ..UNKNOWN.clone() };
+            ClusterHistory { split_brains: cluster.find_split_brains(), ..cluster }
+        };
+        let groups = Groups::of(events);
+        let by_group = groups.all().into_iter();
+        let by_group = by_group.map(|(group, nodes)| (group, of_nodes(group, Vec::from_iter(nodes))));
+        let whole = of_nodes(GroupId::DEFAULT, NodeId::first(nodes).collect());
+        ClusterHistory { by_group: by_group.collect(), groups, ..whole }
+    }
+
+    /// Returns the history of the nodes of one group, with their roles in it; an empty one if the group
+    /// is unknown. A store that is not sharded has only its own history.
+    pub fn of_group(&self, group: Option<GroupId>) -> &ClusterHistory {
+        match self.groups.is_sharded() {
+            true => group.and_then(|group| self.by_group.get(&group)).unwrap_or(&UNKNOWN),
+            false => self,
+        }
+    }
+
+    /// Returns the group that owned the first key of an operation.
+    pub fn group_of(&self, operation: &Operation) -> Option<GroupId> {
+        self.groups.owner(operation.op.key(), operation.invoked.at)
+    }
+
+    /// Returns the history of each group.
+    pub fn of_each_group(&self) -> Vec<&ClusterHistory> {
+        if self.groups.is_sharded() { self.by_group.values().collect() } else { vec![self] }
     }
 
     /// The nodes, in order.
@@ -75,7 +118,11 @@ impl ClusterHistory {
     }
 
     /// Returns the split-brain intervals, in which several nodes reported to be the leader.
-    pub fn split_brains(&self) -> Vec<Window> {
+    pub fn split_brains(&self) -> &[Window] {
+        &self.split_brains
+    }
+
+    fn find_split_brains(&self) -> Vec<Window> {
         let changes = self.changes.values().flatten();
         let mut moments: Vec<Micros> = changes.map(|(moment, _)| *moment).collect();
         moments.sort_unstable();
@@ -210,6 +257,7 @@ enum Change<'a> {
 
 fn changes_of(
     node: NodeId,
+    group: GroupId,
     events: &[EventRecord],
     faults: &[FaultRecord],
 ) -> Vec<(Micros, NodeState)> {
@@ -219,10 +267,10 @@ fn changes_of(
             Event::Process { node: subject, change, .. } if *subject == node => {
                 changes.push((record.us, Change::Process(change)));
             }
-            Event::Role { node: subject, role, .. } if *subject == node => {
-                changes.push((record.us, Change::Role(*role)));
+            event => {
+                let role = role_in(group, event).filter(|(subject, _)| *subject == node);
+                changes.extend(role.map(|(_, role)| (record.us, Change::Role(role))));
             }
-            _ => {}
         }
     }
     // Ignore cuts without evidence of an effect.

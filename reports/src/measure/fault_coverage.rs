@@ -4,7 +4,7 @@
 //! A fault counts only with evidence of its effect. Roles and states are those just before the
 //! fault was requested. The states are:
 //!
-//! - *electing*: there is no leader, or there is a candidate;
+//! - *electing*: a group has no leader, or has a candidate;
 //! - *other fault*: another fault with an effect is active;
 //! - *recovering*: another fault was healed, but not all nodes serve again;
 //! - *steady*: none of these.
@@ -42,10 +42,12 @@ pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<H
         let requested = fault.requested.filter(|_| matches!(fault.effect, Effect::Seen(_)))?;
         // An event in the same microsecond may have been caused by this fault.
         let at = Micros(requested.0.saturating_sub(1));
+        // A follower that was chosen in one group may lead another.
+        let roles = if fault.group.is_some() { cluster.of_group(fault.group) } else { &cluster };
         Some(Hit {
             fault: fault.kind.clone(),
             form: fault.form.clone(),
-            victims: fault.victims.iter().map(|node| role(cluster.at(*node, at))).collect(),
+            victims: fault.victims.iter().map(|node| role(if roles.nodes().any(|member| member == *node) { roles } else { &cluster }.at(*node, at))).collect(),
             cluster: states(&cluster, faults, fault, at),
         })
     };
@@ -130,10 +132,12 @@ fn states(
     };
     let others = || faults.iter().filter(had_effect);
     let mut states = BTreeSet::new();
-    let is_candidate = |node| cluster.at(node, at) == NodeState::Candidate;
-    // Elections cannot be observed if nodes report no roles.
-    let reports_roles = || !cluster.nodes().any(|node| cluster.at(node, at) == NodeState::Up);
-    if (cluster.leaders(at).is_empty() && reports_roles()) || cluster.nodes().any(is_candidate) {
+    let is_electing = |group: &ClusterHistory| {
+        let any_is = |state| group.nodes().any(|node| group.at(node, at) == state);
+        // Elections cannot be observed if nodes report no roles.
+        (group.leaders(at).is_empty() && !any_is(NodeState::Up)) || any_is(NodeState::Candidate)
+    };
+    if cluster.of_each_group().into_iter().any(is_electing) {
         states.insert(ClusterState::Electing);
     }
     if others().any(|fault| {

@@ -10,7 +10,8 @@ use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
-use crate::record::{Event, EventRecord};
+use super::groups::Groups;
+use crate::record::{Event, EventRecord, GroupId};
 
 /// The maximum lag of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub struct Lag {
     pub behind: Micros,
     /// When that was measured.
     pub at: Micros,
+    /// The group in which it was measured.
+    pub group: GroupId,
     /// The largest distance in log positions, in the unit of the store.
     pub positions: u64,
     /// The longest lag that the node itself reported, if it reports one.
@@ -29,13 +32,13 @@ pub struct Lag {
 pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     let mut lags: BTreeMap<NodeId, Lag> = BTreeMap::new();
     for record in events {
-        let Event::Lag { node, behind, positions, reported, .. } = record.event else { continue };
+        let Event::Lag { node, behind, positions, reported, group } = record.event else { continue };
         let lag = lags.entry(node).or_default();
         if !load.contains(record.us) {
             continue;
         }
         if behind > lag.behind {
-            (lag.behind, lag.at) = (behind, record.us);
+            (lag.behind, lag.at, lag.group) = (behind, record.us, group);
         }
         lag.positions = lag.positions.max(positions);
         lag.reported = lag.reported.max(reported);
@@ -43,10 +46,14 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     lags
 }
 
-/// The longest time that any node was behind; `None` unless all `nodes` reported a position.
+/// The longest time that any node was behind; `None` unless all `nodes` that hold data reported a position.
 pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micros> {
     let lags = by_node(events, load);
-    let is_complete = NodeId::first(nodes).all(|node| lags.contains_key(&node));
+    let groups = Groups::of(events);
+    let is_complete = match groups.is_sharded() {
+        true => groups.all().values().flatten().all(|node| lags.contains_key(node)),
+        false => NodeId::first(nodes).all(|node| lags.contains_key(&node)),
+    };
     lags.values().map(|lag| lag.behind).max().filter(|_| is_complete)
 }
 
@@ -83,7 +90,7 @@ mod tests {
         let events = [lag(10, 2, 900, 9), lag(20, 3, 0, 0), lag(2_000, 2, 300, 5)];
         let lags = by_node(&events, load);
         let expected =
-            Lag { behind: Micros(300), at: Micros(2_000), positions: 5, reported: Some(Micros(0)) };
+            Lag { behind: Micros(300), at: Micros(2_000), positions: 5, reported: Some(Micros(0)), ..Lag::default() };
         assert_eq!(lags[&NodeId(2)], expected);
         assert_eq!(lags[&NodeId(3)], Lag::default());
     }

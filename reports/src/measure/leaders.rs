@@ -2,22 +2,31 @@
 //!
 //! A node becomes the leader when it reports that role after reporting another one. This is a
 //! change if the previous leader was a different node. A leader that is paused and then continues
-//! as the leader is therefore no change.
+//! as the leader is therefore no change. The changes of all groups are added up.
 
 use std::collections::BTreeMap;
 
 use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
-use crate::record::{Event, EventRecord, Role};
+use super::groups::{Groups, role_in};
+use crate::record::{EventRecord, GroupId, Role};
 
 /// Counts the leader changes. Returns `None` if no node ever reported to be the leader.
 pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
+    let groups = Groups::of(events);
+    match groups.is_sharded() {
+        true => groups.all().into_keys().filter_map(|group| changes_in(group, events, load)).reduce(|sum, changes| sum + changes),
+        false => changes_in(GroupId::DEFAULT, events, load),
+    }
+}
+
+fn changes_in(group: GroupId, events: &[EventRecord], load: Window) -> Option<u64> {
     let mut roles: BTreeMap<NodeId, Role> = BTreeMap::new();
     let mut last = None;
     let mut changes = 0;
     for record in events {
-        let Event::Role { node, role, .. } = record.event else { continue };
+        let Some((node, role)) = role_in(group, &record.event) else { continue };
         if role == Role::Silent {
             continue;
         }

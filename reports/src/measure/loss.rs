@@ -7,6 +7,9 @@
 //! - during a split brain, as if it was invoked when the split brain began. Writes to a stale
 //!   leader are lost because of the partition that made it stale.
 //!
+//! In a sharded store only a split brain in the write's own group counts, and faults that were aimed at
+//! the nodes of another group do not.
+//!
 //! The recovery point of a fault is the time from its first lost write to the fault, or to the last
 //! acknowledgement if a stale leader continued. Faults whose intervals overlap are one failure,
 //! such as a partition and the following promotion. The run's recovery point is that of its worst
@@ -114,11 +117,10 @@ pub fn of(
         |write: &Operation| write.completed.map_or(write.invoked.at, |stamp| stamp.at);
     let first_invoked = writes.iter().map(|write| write.invoked.at).min()?;
     let last_acknowledged = writes.iter().map(|write| acknowledged(write)).max()?;
-    let split_brains = cluster.split_brains();
     // The interval of lost writes for each fault.
     let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
     for write in &writes {
-        for fault in culprits(write.invoked.at, faults, &split_brains, true) {
+        for fault in culprits(write, faults, cluster, true) {
             let struck = fault.in_force.unwrap_or(acknowledged(write));
             let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
             (*from, *to) = ((*from).min(write.invoked.at), (*to).max(acknowledged(write)));
@@ -126,13 +128,12 @@ pub fn of(
     }
     let lengths = merged(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0));
     let whole = Micros(last_acknowledged.0.saturating_sub(first_invoked.0));
-    let moments: Vec<Micros> = writes.iter().map(|write| write.invoked.at).collect();
     Some(Loss {
         count: writes.len() as u64,
         first_invoked,
         last_acknowledged,
         recovery_point: lengths.max().unwrap_or(whole),
-        blamed: blamed(&moments, faults, cluster, true),
+        blamed: blamed(&writes, faults, cluster, true),
     })
 }
 
@@ -150,30 +151,28 @@ fn merged(spans: impl Iterator<Item = (Micros, Micros)>) -> impl Iterator<Item =
     merged.into_iter()
 }
 
-/// Counts the anomalous operations, given by their invocation times, that no fault explains.
+/// Counts the anomalous operations that no fault explains.
 pub fn unexplained(
-    moments: &[Micros],
+    operations: &[&Operation],
     faults: &[FaultRecord],
     cluster: &ClusterHistory,
     is_loss: bool,
 ) -> usize {
-    let split_brains = cluster.split_brains();
-    let has_none = |at: &&Micros| culprits(**at, faults, &split_brains, is_loss).is_empty();
-    moments.iter().filter(has_none).count()
+    operations.iter().filter(|operation| culprits(operation, faults, cluster, is_loss).is_empty()).count()
 }
 
-/// Attributes anomalous operations, given by their invocation times, to faults. Only a lost write
+/// Attributes anomalous operations to faults. Only a lost write
 /// (`is_loss`) can be caused by a later fault.
 pub fn blamed(
-    moments: &[Micros],
+    operations: &[&Operation],
     faults: &[FaultRecord],
     cluster: &ClusterHistory,
     is_loss: bool,
 ) -> Vec<Blame> {
-    let split_brains = cluster.split_brains();
     let mut blamed: BTreeMap<FaultId, Blame> = BTreeMap::new();
-    for at in moments {
-        for fault in culprits(*at, faults, &split_brains, is_loss) {
+    for operation in operations {
+        let at = &operation.invoked.at;
+        for fault in culprits(operation, faults, cluster, is_loss) {
             let blame = blamed.entry(fault.id).or_insert(Blame {
                 fault: fault.id,
                 count: 0,
@@ -197,16 +196,24 @@ pub fn blamed(
     blamed.into_values().collect()
 }
 
-/// Returns the faults that an operation invoked at `at` is attributed to.
+/// Returns the faults that an operation is attributed to.
 fn culprits<'a>(
-    at: Micros,
+    operation: &Operation,
     faults: &'a [FaultRecord],
-    split_brains: &[Window],
+    cluster: &ClusterHistory,
     is_loss: bool,
 ) -> Vec<&'a FaultRecord> {
-    let split = split_brains.iter().find(|split| split.contains(at));
+    let (at, group) = (operation.invoked.at, cluster.group_of(operation));
+    let cluster = cluster.of_group(group);
+    let is_of_another_group = |fault: &FaultRecord| {
+        let hits_member = cluster.nodes().any(|node| fault.victims.contains(&node));
+        // A task runs at one node, but may change any group.
+        group.is_some() && fault.group.is_some() && !hits_member && fault.kind != "task"
+    };
+    let faults = faults.iter().filter(|fault| !is_of_another_group(fault));
+    let split = cluster.split_brains().iter().find(|split| split.contains(at));
     let at = split.map_or(at, |split| split.from);
-    let windows = faults.iter().filter_map(|fault| Some((fault, Window::of_fault(fault)?)));
+    let windows = faults.filter_map(|fault| Some((fault, Window::of_fault(fault)?)));
     let windows: Vec<_> = windows.filter(|(_, window)| is_loss || window.from <= at).collect();
     let during = windows.iter().filter(|(_, window)| window.contains(at));
     let during: Vec<_> = during.map(|(fault, _)| *fault).collect();
@@ -315,8 +322,12 @@ mod tests {
     fn only_a_lost_write_is_attributed_to_a_later_fault() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
         let cluster = ClusterHistory::of(3, &[], &faults);
-        assert_eq!(blamed(&[Micros(1_900_000)], &faults, &cluster, false), []);
-        assert_eq!(blamed(&[Micros(1_900_000)], &faults, &cluster, true).len(), 1);
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_900_000, 1_901_000);
+        let history = builder.history();
+        let early = [&history.operations[0]];
+        assert_eq!(blamed(&early, &faults, &cluster, false), []);
+        assert_eq!(blamed(&early, &faults, &cluster, true).len(), 1);
     }
 
     #[test]

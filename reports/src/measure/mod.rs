@@ -8,6 +8,8 @@ pub mod cluster;
 pub mod convergence;
 pub mod coverage;
 pub mod fault_coverage;
+pub mod group_timeline;
+pub mod groups;
 pub mod lag;
 pub mod latency;
 pub mod leaders;
@@ -138,7 +140,7 @@ impl RunMeasures {
                 .iter()
                 .map(|fault| FaultMeasures {
                     fault: fault.id,
-                    service: recovery::service(run.history, fault),
+                    service: recovery::worst_service(run.history, &cluster.groups, fault).0,
                     recovery: recovery::recovery(run.history, run.events, run.faults, fault),
                     lost_writes: Window::of_fault(fault)
                         .and(loss.as_ref())

@@ -9,6 +9,11 @@
 //! With many leaders, each node is a group of its own: it must accept writes while it runs and is under
 //! no fault other than one of its links to other nodes.
 //!
+//! In a sharded store each group must accept writes to its keys while a majority of its nodes is in the
+//! connected majority. Groups can depend on each other and on nodes without data, so progress is required
+//! only while those nodes are in the majority too, and most groups have a majority; all groups, if any
+//! transaction spans several.
+//!
 //! Within a window, a *wait* lasts from the first write invoked after an acknowledgement until the
 //! next acknowledgement, or the end of the window. A wait longer than the bound is a *stall*. If no
 //! write is pending for [`IDLE`], the wait ends with the last pending write, because the workload
@@ -21,7 +26,8 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
 use super::Window;
-use crate::record::{Event, EventRecord, FaultRecord, Link, OnLinks, ProcessChange};
+use super::groups::Groups;
+use crate::record::{Event, EventRecord, FaultRecord, GroupId, Link, OnLinks, ProcessChange};
 
 /// A wait ends when no write is pending for this long. The slowest load that a suite can set sends
 /// about one write per second.
@@ -30,6 +36,8 @@ pub const IDLE: Micros = Micros(2_000_000);
 /// An interval in which a connected majority must accept writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MajorityWindow {
+    /// The group whose keys must be written.
+    pub group: GroupId,
     /// The majority.
     pub nodes: Vec<NodeId>,
     /// The nodes of the majority that clients can reach.
@@ -41,6 +49,8 @@ pub struct MajorityWindow {
 /// A wait longer than the bound.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stall {
+    /// The group that did not serve.
+    pub group: GroupId,
     /// The majority that could have served.
     pub nodes: Vec<NodeId>,
     /// From the first unserved write to the end of the wait.
@@ -56,6 +66,8 @@ pub struct Progress {
     pub demanded: Micros,
     /// The longest wait in them; `None` if no write was sent.
     pub longest: Option<Micros>,
+    /// The groups that were sent a write in these windows.
+    pub groups: BTreeSet<GroupId>,
     /// The waits that were longer than the bound.
     pub stalls: Vec<Stall>,
 }
@@ -68,6 +80,37 @@ pub fn demanded(
     faults: &[FaultRecord],
 ) -> Vec<MajorityWindow> {
     windows(load, events, faults, |at| servers(nodes, at, events, faults))
+}
+
+/// Returns the intervals of the load in which each group of a sharded store had to accept writes.
+pub fn demanded_of_groups(
+    history: &History,
+    groups: &Groups,
+    load: Window,
+    events: &[EventRecord],
+    faults: &[FaultRecord],
+) -> Vec<MajorityWindow> {
+    let spans_groups = history.operations.iter().any(|op| groups.of_operation(op).len() > 1);
+    let mut all = Vec::new();
+    for cluster in demanded(history.header.nodes, load, events, faults) {
+        let members = groups.members(cluster.window.from);
+        let serving = members.iter().filter_map(|(group, members)| {
+            let connected = members.iter().copied().filter(|node| cluster.nodes.contains(node));
+            let nodes: Vec<NodeId> = connected.collect();
+            // A client may have to reach the leader itself.
+            let is_reachable = nodes.iter().all(|node| cluster.reachable.contains(node));
+            (nodes.len() * 2 > members.len() && is_reachable)
+                .then(|| MajorityWindow { group: *group, nodes, ..cluster.clone() })
+        });
+        let serving: Vec<MajorityWindow> = serving.collect();
+        let needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
+        let is_replica = |node: &NodeId| members.values().any(|members| members.contains(node));
+        let mut others = NodeId::first(history.header.nodes).filter(|node| !is_replica(node));
+        if serving.len() >= needed && others.all(|node| cluster.nodes.contains(&node)) {
+            all.extend(serving);
+        }
+    }
+    all
 }
 
 /// Returns the intervals of the load in which a node of a multi-leader store had to accept writes.
@@ -126,29 +169,33 @@ fn windows(
             {
                 last.window.to = to;
             }
-            _ => windows.push(MajorityWindow { nodes, reachable, window: Window { from, to } }),
+            _ => windows.push(MajorityWindow { group: GroupId::DEFAULT, nodes, reachable, window: Window { from, to } }),
         }
     }
     windows
 }
 
 /// Measures the waits in these windows. A wait longer than `bound` is a stall.
-pub fn progress(history: &History, demanded: &[MajorityWindow], bound: Micros) -> Progress {
+pub fn progress(history: &History, groups: &Groups, demanded: &[MajorityWindow], bound: Micros) -> Progress {
     let mut progress = Progress::default();
+    let mut operations = groups.operations(history);
+    operations.insert(GroupId::DEFAULT, history.operations.iter().collect());
     for demand in demanded {
+        let Some(operations) = operations.get(&demand.group) else { continue };
         progress.windows += u64::from(demand.window.length() > bound);
         progress.demanded.0 += demand.window.length().0;
-        for wait in waits(history, demand) {
+        for wait in waits(operations, demand) {
+            progress.groups.insert(demand.group);
             progress.longest = progress.longest.max(Some(wait.length()));
             if wait.length() > bound {
-                progress.stalls.push(Stall { nodes: demand.nodes.clone(), window: wait });
+                progress.stalls.push(Stall { group: demand.group, nodes: demand.nodes.clone(), window: wait });
             }
         }
     }
     progress
 }
 
-fn waits(history: &History, demand: &MajorityWindow) -> Vec<Window> {
+fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
     let Window { from, to } = demand.window;
     let is_relevant = |write: &&Operation| {
         !write.is_final
@@ -156,7 +203,7 @@ fn waits(history: &History, demand: &MajorityWindow) -> Vec<Window> {
             && !write.outcome.is_unmet_condition()
             && write.node.is_some_and(|node| demand.reachable.contains(&node))
     };
-    let writes: Vec<&Operation> = history.operations.iter().filter(is_relevant).collect();
+    let writes: Vec<&Operation> = operations.iter().copied().filter(is_relevant).collect();
     let ended = |write: &Operation| write.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);
     let mut asked: Vec<(Micros, Micros)> =
         writes.iter().map(|write| (write.invoked.at, ended(write))).collect();
@@ -269,6 +316,10 @@ mod tests {
     const SECOND: u64 = 1_000_000;
     const LOAD: Window = Window { from: Micros(0), to: Micros(10 * SECOND) };
     const BOUND: Micros = Micros(2 * SECOND);
+
+    fn progress(history: &History, demanded: &[MajorityWindow], bound: Micros) -> Progress {
+        super::progress(history, &Groups::NONE, demanded, bound)
+    }
 
     fn started() -> Events {
         let mut events = Events::default();

@@ -13,13 +13,18 @@
 //! refuses its clients, as followers of some stores always do, or if the clients have already
 //! stopped. Final reads do not count, because they wait for the cluster to settle. A node that a
 //! later fault takes out is counted only until that fault began.
+//!
+//! In a sharded store the outage is that of the group with the longest one, and recovery also lasts until
+//! every group that failed a write after the heal has accepted one.
 
 use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
-use crate::record::{Event, EventRecord, FaultRecord};
+use super::Window;
+use super::groups::Groups;
+use crate::record::{Event, EventRecord, FaultRecord, GroupId};
 use crate::units;
 
 /// Shorter gaps between successful writes are normal, such as one fsync on a busy machine.
@@ -170,12 +175,19 @@ impl Recovery {
     }
 }
 
-/// Measures the outage of one fault.
-pub fn service(history: &History, fault: &FaultRecord) -> Service {
+/// Measures the outage of one fault in the group that it hit hardest, and returns that group too.
+pub fn worst_service(history: &History, groups: &Groups, fault: &FaultRecord) -> (Service, GroupId) {
+    let by_group = groups.operations(history).into_iter();
+    let services = by_group.map(|(group, operations)| (service_of(&operations, fault), group));
+    let whole = || (service_of(&Vec::from_iter(&history.operations), fault), GroupId::DEFAULT);
+    services.max_by_key(|(service, _)| service.outage()).unwrap_or_else(whole)
+}
+
+fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     let Some(in_force) = fault.in_force else { return Service::NoFault };
     let healed = fault.healed.unwrap_or(Micros(u64::MAX));
     let writes: Vec<&Operation> =
-        history.operations.iter().filter(|op| !op.is_final && !op.op.is_read()).collect();
+        operations.iter().copied().filter(|op| !op.is_final && !op.op.is_read()).collect();
     let mut served: Vec<Micros> = writes.iter().filter_map(|write| succeeded_at(write)).collect();
     served.sort_unstable();
 
@@ -258,6 +270,22 @@ pub fn recovery(
             }
         }
     }
+    // What a group does during a later fault belongs to that one.
+    let others = faults.iter().filter(|other| other.id != fault.id && other.healed.is_none_or(|to| to > healed));
+    let next = others.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
+    let groups = Groups::of(events);
+    for (group, operations) in groups.operations(history) {
+        match group_recovery(&operations, Window { from: healed, to: next }) {
+            Some(NodeRecovery::Recovered(at)) => slowest = slowest.max(since_heal(at)),
+            Some(NodeRecovery::Missing(until)) => {
+                missing.extend(groups.members(until).remove(&group).unwrap_or_default());
+                at_least = at_least.max(since_heal(until));
+            }
+            None => {}
+        }
+    }
+    missing.sort();
+    missing.dedup();
     match () {
         () if !missing.is_empty() => Recovery::Never { missing, at_least },
         // A single node has nothing to catch up with.
@@ -314,6 +342,20 @@ fn node_recovery(
     }
 }
 
+/// Returns when a group accepted a write again, at most the end of `window`; `None` if no write that it
+/// was sent in `window` failed before that.
+fn group_recovery(operations: &[&Operation], window: Window) -> Option<NodeRecovery> {
+    let writes = operations.iter().filter(|op| !op.op.is_read() && op.invoked.at >= window.from);
+    let served = writes.clone().filter_map(|write| succeeded_at(write)).min();
+    let until = served.map_or(window.to, |at| at.min(window.to));
+    let failed = writes.filter(|write| write.invoked.at < until && succeeded_at(write).is_none());
+    let last_failed = failed.map(|write| write.invoked.at).max()?;
+    Some(match until {
+        Micros(u64::MAX) => NodeRecovery::Missing(last_failed),
+        until => NodeRecovery::Recovered(until),
+    })
+}
+
 /// Whether a fault can keep a node from serving: it hits that node, the leader, or half of all nodes.
 fn can_block(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
     fault.victims.contains(&node)
@@ -360,6 +402,10 @@ mod tests {
     /// The recovery from the only fault of a run.
     fn recovery(history: &History, events: &[EventRecord], fault: &FaultRecord) -> Recovery {
         super::recovery(history, events, &[], fault)
+    }
+
+    fn service(history: &History, fault: &FaultRecord) -> Service {
+        worst_service(history, &Groups::NONE, fault).0
     }
 
     fn never(missing: &[u16], at_least: u64) -> Recovery {

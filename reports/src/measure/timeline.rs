@@ -7,6 +7,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
 
 use super::cluster::{ClusterHistory, NodeState};
+use super::group_timeline::{self, GroupRow};
 use super::latency::{Latencies, latency};
 use super::{Window, convergence};
 use crate::record::{EventRecord, FaultId, FaultRecord, ReplicaComparison};
@@ -42,6 +43,10 @@ pub struct Timeline {
     pub columns: Vec<Column>,
     /// The state of each node in each column.
     pub nodes: Vec<(NodeId, Vec<NodeState>)>,
+    /// The groups of a sharded store.
+    pub groups: Vec<GroupRow>,
+    /// The column in which each move of a key to another group was seen.
+    pub moves: Vec<usize>,
     /// How far the nodes were apart in each column; empty if they were never compared.
     pub differences: Vec<Difference>,
     /// The faults that took effect.
@@ -109,6 +114,8 @@ impl Timeline {
             column,
             columns: vec![Column::default(); length.div_ceil(column.0) as usize],
             nodes: Vec::new(),
+            groups: Vec::new(),
+            moves: Vec::new(),
             differences: Vec::new(),
             faults: Vec::new(),
         };
@@ -124,6 +131,8 @@ impl Timeline {
                 (node, states)
             })
             .collect();
+        timeline.groups = group_timeline::rows(&timeline, history, &cluster);
+        timeline.moves = cluster.groups.moves().filter_map(|moved| timeline.column_of(moved.seen)).collect();
         timeline.faults = faults.iter().filter_map(|fault| timeline.span(fault)).collect();
         timeline
     }

@@ -13,6 +13,7 @@ use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{RunDetail, table, words};
+use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Service};
 use crate::record::{FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
 use crate::units;
@@ -195,7 +196,9 @@ fn stale_reads(run: &RunRecord) -> String {
 /// Formats the longest time in which no node accepted a write.
 fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> String {
     let never_resumed = |detail: RunDetail| {
-        let services = run.faults.iter().map(|fault| recovery::service(&detail.history, fault));
+        let groups = Groups::of(&detail.events);
+        let service = |fault| recovery::worst_service(&detail.history, &groups, fault).0;
+        let services = run.faults.iter().map(service);
         let times = services.filter_map(|service| match service {
             Service::NotRestored { at_least, .. } => Some(at_least),
             _ => None,

@@ -14,8 +14,9 @@ use splitbrain_workloads::verdict::{Anomaly, Judgement};
 
 use super::table::{shortened, wrapped};
 use super::{faults, page, words};
+use crate::judge::shards;
 use crate::measure::cluster::ClusterHistory;
-use crate::record::{EventRecord, FaultRecord, Opinion, Recheck};
+use crate::record::{EventRecord, FaultRecord, GroupId, Opinion, Recheck};
 use crate::units;
 
 /// Adjacent events further apart than this get a gap mark.
@@ -148,11 +149,12 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: RunData<'_>) -> Ve
     };
     let cluster = ClusterHistory::of(around.history.header.nodes, around.events, around.faults);
     let leads = |at, _| {
-        let leaders = cluster.leaders(at);
-        if leaders.is_empty() {
-            String::new()
-        } else {
-            words::nodes(&leaders).replace(" and ", " ")
+        let group = group_of(anomaly, around.history, &cluster, at);
+        let leaders = cluster.of_group(group).leaders(at);
+        match (words::nodes(&leaders).replace(" and ", " "), group) {
+            _ if leaders.is_empty() => String::new(),
+            (leaders, Some(group)) => format!("{group}:{leaders}"),
+            (leaders, None) => leaders,
         }
     };
     // Include faults that begin and end between two ticks.
@@ -189,6 +191,12 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: RunData<'_>) -> Ve
         lines.push(shortened(&line, page::width()));
     }
     lines
+}
+
+/// Returns the group that owned the key of an anomaly at a time, or else the key of its culprit.
+fn group_of(anomaly: &Anomaly, history: &History, cluster: &ClusterHistory, at: Micros) -> Option<GroupId> {
+    let culprit = history.operations.get(anomaly.culprit.0 as usize)?;
+    cluster.groups.owner(&anomaly.key, at).or_else(|| cluster.groups.owner(culprit.op.key(), at))
 }
 
 fn caller(operation: &Operation) -> String {
@@ -458,6 +466,17 @@ fn circumstances(anomaly: &Anomaly, around: RunData<'_>) -> Vec<String> {
     }
     let at = culprit.invoked.at;
     let cluster = ClusterHistory::of(around.history.header.nodes, around.events, around.faults);
+    let group = group_of(anomaly, around.history, &cluster, at);
+    let proof = operations(anomaly, around.history);
+    let mut owners = String::new();
+    let keys: BTreeSet<_> = proof.iter().flat_map(|operation| operation.op.keys()).collect();
+    let owned = keys.into_iter().filter_map(|key| Some((cluster.groups.owner(key, at)?, key)));
+    let owned: Vec<String> = owned.take(ROWS_MAX).map(|(group, key)| format!("{group} owned {key}")).collect();
+    if !owned.is_empty() {
+        owners = format!(" Group {}.", owned.join(", "));
+    }
+    owners.extend(shards::moves(&proof, &cluster).map(|moves| format!(" {moves}.")));
+    let (cluster, place) = (cluster.of_group(group), group.unwrap_or_default().suffix());
     let leaders = cluster.leaders(at);
     let verb = match leaders.len() {
         0 => "was seen leading",
@@ -468,14 +487,14 @@ fn circumstances(anomaly: &Anomaly, around: RunData<'_>) -> Vec<String> {
     let in_force = faults::at(around.faults, at);
     // A store without one leader, or one that does not report it.
     if cluster.terms().is_empty() {
-        let text = format!("At {}, when {} began: {in_force}.", units::moment(at), culprit.op);
+        let text = format!("At {}, when {} began: {in_force}.{owners}", units::moment(at), culprit.op);
         return wrapped("  ", &text);
     }
     let last = cluster.last_leader(at).map_or(String::new(), |(node, led)| {
         format!(" ({node} led until {})", units::moment(led.to))
     });
     let mut text = format!(
-        "At {}, when {} began: {} {verb}{last}; {in_force}.",
+        "At {}, when {} began: {} {verb}{place}{last}; {in_force}.{owners}",
         units::moment(at),
         culprit.op,
         words::nodes(&leaders)

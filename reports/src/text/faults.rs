@@ -3,9 +3,10 @@
 use splitbrain_workloads::history::Micros;
 
 use super::{RunDetail, table, words};
+use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Recovery, Service};
 use crate::measure::schedule;
-use crate::record::{Effect, FaultRecord, OnLinks, RunRecord};
+use crate::record::{Effect, FaultRecord, GroupId, OnLinks, RunRecord};
 use crate::units;
 
 /// The maximum number of links that are named.
@@ -44,7 +45,7 @@ fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let mut lines = Vec::new();
     let services = run.faults.iter().filter(|fault| fault.unavailable.is_none());
     let services =
-        detail.map(|detail| services.map(|fault| recovery::service(&detail.history, fault)));
+        detail.map(|detail| services.map(|fault| service(detail, fault).0));
     let unwatched = services.into_iter().flatten().find_map(|service| match service {
         Service::NotObserved { last_sent, .. } => Some(last_sent),
         _ => None,
@@ -115,13 +116,20 @@ fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<
 
 /// Formats the outage of a fault. If the record has no length, the history gives the reason.
 fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
-    match (fault.unavailable, detail.map(|detail| recovery::service(&detail.history, fault))) {
-        (Some(time), _) => units::duration(time),
-        (None, Some(Service::NotRestored { .. })) => "until the end".to_string(),
+    let (service, group) = detail.map(|detail| service(detail, fault)).unzip();
+    let group = group.filter(|group| !group.is_default());
+    let group = group.map_or(String::new(), |group| format!(" ({group})"));
+    match (fault.unavailable, service) {
+        (Some(time), _) => format!("{}{group}", units::duration(time)),
+        (None, Some(Service::NotRestored { .. })) => format!("until the end{group}"),
         (None, Some(Service::Uninterrupted)) => "no".to_string(),
         (None, Some(Service::NotObserved { .. })) => NOT_KNOWN.to_string(),
         (None, _) => "-".to_string(),
     }
+}
+
+fn service(detail: &RunDetail, fault: &FaultRecord) -> (Service, GroupId) {
+    recovery::worst_service(&detail.history, &Groups::of(&detail.events), fault)
 }
 
 fn back(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> String {

@@ -20,10 +20,10 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     }
     let read = lag::read(&detail.history);
     let or_none = |text: Option<String>| text.unwrap_or("-".to_string());
-    let rows = lags.iter().map(|(node, Lag { behind, at, positions, reported })| {
+    let rows = lags.iter().map(|(node, Lag { behind, at, group, positions, reported })| {
         let was_behind = *behind >= LAG_MIN;
         vec![
-            node.to_string(),
+            if was_behind { format!("{node}{}", group.suffix()) } else { node.to_string() },
             or_none(was_behind.then(|| units::duration(*behind))),
             or_none(was_behind.then(|| units::moment(*at))),
             units::count(*positions),

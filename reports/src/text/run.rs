@@ -8,6 +8,7 @@ use super::{
     RunDetail, counterexample, coverage, faults, gates, lag, next, operations, regions, table,
     theme, timeline, watch, words,
 };
+use crate::judge::shards;
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::loss;
 use crate::measure::main_anomaly;
@@ -175,7 +176,10 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     };
     let held = words::still_held(&loss::still_held(&detail.history, &lost));
     let last = detail.history.operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
-    let leaders = match &cluster.leaders(last)[..] {
+    let writes: Vec<_> = lost.iter().filter_map(|id| detail.history.operations.get(id.0 as usize)).collect();
+    let groups = [shards::counts(&writes, &cluster), shards::moves(&writes, &cluster)];
+    let groups: String = groups.iter().flatten().map(|phrase| format!("; {phrase}")).collect();
+    let leaders = match &cluster.of_group(None).leaders(last)[..] {
         several @ [_, _, ..] => format!("; {} led at the end", words::nodes(several)),
         _ => String::new(),
     };
@@ -189,7 +193,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let point = units::duration(loss.recovery_point);
     let text = format!("{lost} lost: {when}; recovery point {point}");
     let mut lines = vec![String::new()];
-    lines.extend(table::wrapped("LOSS  ", &format!("{text}{held}{leaders}")));
+    lines.extend(table::wrapped("LOSS  ", &format!("{text}{groups}{held}{leaders}")));
     lines
 }
 

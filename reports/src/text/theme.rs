@@ -5,6 +5,7 @@
 
 use super::page;
 use crate::measure::cluster::NodeState;
+use crate::measure::group_timeline::GroupState;
 use crate::record::FaultId;
 
 /// The capabilities of the output device.
@@ -51,6 +52,17 @@ pub(super) fn node(state: NodeState) -> (char, &'static str) {
         NodeState::Leader => ('L', "leads"),
         NodeState::CutOff => ('x', "cut off"),
         NodeState::CutOffLeader => ('X', "cut off but still leads"),
+    }
+}
+
+/// Returns the character for the state of a group, and its meaning. Leaders beyond n9 are letters.
+pub(super) fn group(state: GroupState) -> (char, &'static str) {
+    match state {
+        GroupState::Led(node) => (char::from_digit(node.0.into(), 36).unwrap_or('+'), "led"),
+        GroupState::NoLeader => ('.', "no leader"),
+        GroupState::SplitBrain => ('!', "several leaders"),
+        GroupState::Failing => ('_', "all writes fail"),
+        GroupState::Up => ('u', "no roles"),
     }
 }
 

@@ -1,11 +1,16 @@
 //! The section TIMELINE: faults, roles, throughput and latency over time.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
 use splitbrain_workloads::history::{Micros, OperationId};
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{RunDetail, page, table, theme, words};
 use crate::measure::Window;
 use crate::measure::cluster::NodeState;
+use crate::measure::group_timeline::{GroupRow, GroupState};
+use crate::measure::groups::Groups;
 use crate::measure::timeline::{Difference, Span, Timeline};
 use crate::record::{Convergence, RunRecord};
 use crate::units;
@@ -16,6 +21,8 @@ const SCALE: usize = 22;
 const LABEL: usize = 11;
 /// Columns between two labelled ticks.
 const TICK: usize = 10;
+/// The number of groups that get a row.
+const GROUPS_MAX: usize = 6;
 
 /// Like [`section`], with the name of the run in the title.
 pub(super) fn section_of(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
@@ -41,6 +48,8 @@ fn render(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
         let glyphs: String = states.iter().map(|state| theme::node(*state).0).collect();
         lines.push(row(&node.to_string(), &glyphs));
     }
+    lines.extend(group_rows(run, detail, &timeline));
+    lines.extend(marks("keys moved", &timeline.moves).map(|marks| noted(marks, Some(units::count(timeline.moves.len() as u64)))));
     lines.extend(differences(&timeline));
     lines.push(throughput(&timeline));
     lines.extend(latency(&timeline));
@@ -80,8 +89,17 @@ fn title(timeline: &Timeline, of: &str) -> Vec<String> {
     if timeline.differences.contains(&Difference::None) {
         legend.push(format!("{} all nodes agree", theme::EQUAL));
     }
+    let mut legend = legend.join(", ");
+    if !timeline.groups.is_empty() {
+        let states: BTreeSet<_> = timeline.groups.iter().flat_map(|row| &row.states).collect();
+        let others = states.into_iter().filter(|state| !matches!(state, GroupState::Led(_)));
+        legend.push_str("; in a group: 1 led by n1");
+        for (glyph, meaning) in others.map(|state| theme::group(*state)) {
+            legend.push_str(&format!(", {glyph} {meaning}"));
+        }
+    }
     let column = timeline.column.as_secs_f64();
-    table::wrapped("TIMELINE  ", &format!("{of}one column = {column} s; {}", legend.join(", ")))
+    table::wrapped("TIMELINE  ", &format!("{of}one column = {column} s; {legend}"))
 }
 
 fn axis(timeline: &Timeline) -> Vec<String> {
@@ -124,6 +142,56 @@ fn fault_rows(timeline: &Timeline) -> Vec<String> {
         row(kind, &columns.into_iter().collect::<String>())
     });
     drawn.collect()
+}
+
+/// Renders a row for each group. Of many groups it shows those with anomalies, those that faults chose,
+/// and those that changed most.
+fn group_rows(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
+    let groups = Groups::of(&detail.events);
+    let culprits = run.judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
+    let culprits = culprits.filter_map(|id| detail.history.operations.get(id.0 as usize));
+    let anomalous: BTreeSet<_> = culprits.flat_map(|culprit| groups.of_operation(culprit)).collect();
+    let mut rows: Vec<&GroupRow> = timeline.groups.iter().collect();
+    rows.sort_by_key(|row| {
+        let is_chosen = run.faults.iter().any(|fault| fault.group == Some(row.group));
+        let failing = row.states.iter().filter(|state| !matches!(state, GroupState::Led(_) | GroupState::Up));
+        Reverse((anomalous.contains(&row.group), is_chosen, failing.count(), row.changes()))
+    });
+    let hidden = rows.split_off(rows.len().min(GROUPS_MAX));
+    rows.sort_by_key(|row| row.group);
+    let drawn = rows.into_iter().map(|GroupRow { group, nodes, states }| {
+        let glyphs: String = states.iter().map(|state| theme::group(*state).0).collect();
+        let on = match nodes.len() == timeline.nodes.len() {
+            true => "all nodes".to_string(),
+            false => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
+        };
+        // A group may be named by a number or after a node.
+        let label = format!("group {group}");
+        let label = if label.chars().count() > LABEL { group.to_string() } else { label };
+        noted(row(&label, &glyphs), Some(format!("on {on}")))
+    });
+    let mut lines: Vec<String> = drawn.collect();
+    if !hidden.is_empty() {
+        let changed = hidden.iter().filter(|row| row.changes() > 0).count();
+        let more = units::counted(hidden.len() as u64, "more group");
+        lines.push(row("", &format!("{more}, {changed} with changes")));
+    }
+    lines
+}
+
+/// Renders a row with `^` in these columns; `None` if there are none.
+fn marks(label: &str, columns: &[usize]) -> Option<String> {
+    let mut marks = vec![' '; columns.iter().max()? + 1];
+    for column in columns {
+        marks[*column] = '^';
+    }
+    Some(row(label, &marks.into_iter().collect::<String>()))
+}
+
+/// Appends a note to a row, if it fits.
+fn noted(row: String, note: Option<String>) -> String {
+    let noted = note.map(|note| format!("{row}  {note}"));
+    noted.filter(|line| line.chars().count() <= page::width()).unwrap_or(row)
 }
 
 /// Renders the share of the compared keys on which the nodes differed.
@@ -200,14 +268,7 @@ fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<St
             timeline.column_of(culprit.invoked.at)
         };
         let columns: Vec<usize> = culprits.filter_map(began).collect();
-        let mut marks = vec![' '; columns.iter().max()? + 1];
-        for column in columns {
-            marks[column] = '^';
-        }
-        let marks = row(label, &marks.into_iter().collect::<String>());
-        let note = found.map(|found| format!("{marks}  {found}"));
-        let fits = |line: &String| line.chars().count() <= page::width();
-        Some(note.filter(fits).unwrap_or(marks))
+        Some(noted(marks(label, &columns)?, found))
     });
     rows.collect()
 }

@@ -236,7 +236,10 @@ const MISSED_MAX: usize = 3;
 /// Formats the victims of a fault: `n1 (leader), n3`.
 pub(super) fn victims(fault: &FaultRecord) -> String {
     let named = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
-        true => format!("{node} (leader)"),
+        true => match crate::judge::wording::groups_led(fault, *node) {
+            Some(groups) => format!("{node} (leads {groups})"),
+            None => format!("{node} (leader)"),
+        },
         false => process_name(&fault.sidecars, *node),
     });
     let named: Vec<String> = named.collect();

@@ -1,0 +1,81 @@
+//! The rows that a timeline has for the groups of a sharded store: the leader, and whether it served.
+
+use std::collections::BTreeSet;
+
+use splitbrain_workloads::history::{History, Micros, Operation};
+use splitbrain_workloads::operation::NodeId;
+
+use super::cluster::ClusterHistory;
+use super::timeline::Timeline;
+use crate::record::GroupId;
+
+/// The state of a group in one column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GroupState {
+    /// This node leads it.
+    Led(NodeId),
+    /// No node is seen leading it.
+    NoLeader,
+    /// Several nodes claim to lead it.
+    SplitBrain,
+    /// It has one leader or no roles, but writes failed and none succeeded.
+    Failing,
+    /// Its nodes report no roles.
+    Up,
+}
+
+/// One group in a timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupRow {
+    /// The group.
+    pub group: GroupId,
+    /// The nodes that had a replica at any time.
+    pub nodes: BTreeSet<NodeId>,
+    /// Its state in each column.
+    pub states: Vec<GroupState>,
+}
+
+impl GroupRow {
+    /// Returns the number of changes of state.
+    pub fn changes(&self) -> usize {
+        self.states.windows(2).filter(|pair| pair[0] != pair[1]).count()
+    }
+}
+
+/// Returns a row for each group; none if the store is not sharded.
+pub(super) fn rows(timeline: &Timeline, history: &History, cluster: &ClusterHistory) -> Vec<GroupRow> {
+    let mut operations = cluster.groups.operations(history);
+    let row = |(group, nodes)| {
+        let roles = cluster.of_group(Some(group));
+        let has_roles = !roles.terms().is_empty();
+        let failing = failing(timeline, &operations.remove(&group).unwrap_or_default());
+        let state = |(column, is_failing)| {
+            let window = timeline.window_of(column);
+            match roles.leaders(Micros(window.from.0.midpoint(window.to.0)))[..] {
+                [] if has_roles => GroupState::NoLeader,
+                [_, _, ..] => GroupState::SplitBrain,
+                _ if is_failing => GroupState::Failing,
+                [leader] => GroupState::Led(leader),
+                [] => GroupState::Up,
+            }
+        };
+        GroupRow { group, nodes, states: failing.into_iter().enumerate().map(state).collect() }
+    };
+    cluster.groups.all().into_iter().map(row).collect()
+}
+
+/// Returns for each column whether the writes that were sent in it all failed. A column without writes
+/// counts if the nearest ones on both sides do.
+fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
+    let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];
+    for write in operations.iter().filter(|operation| !operation.op.is_read()) {
+        if let Some(column) = timeline.column_of(write.invoked.at) {
+            *failed[column].get_or_insert(true) &= write.reply().is_none();
+        }
+    }
+    let is_failing = |column: usize| {
+        let before = failed[..=column].iter().rev().flatten().next();
+        before == Some(&true) && failed[column..].iter().flatten().next() == Some(&true)
+    };
+    (0..failed.len()).map(is_failing).collect()
+}
