@@ -15,6 +15,7 @@ mod docs;
 mod etcd;
 mod faketime;
 mod faults;
+mod groups;
 mod layers;
 mod load;
 mod namespaces;

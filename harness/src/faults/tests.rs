@@ -514,3 +514,36 @@ fn damage_needs_a_declared_file_role_and_a_rollback_must_fit_into_the_run() {
         assert!(error.to_string().contains(expected), "{fault}: {error}");
     }
 }
+
+#[test]
+fn selectors_of_groups_choose_within_the_group_of_the_view() {
+    let group = |members: [u16; 3], leader| GroupView {
+        members: members.map(NodeId).into(),
+        leader: Some(NodeId(leader)),
+    };
+    let [first, second] = ["g1", "g2"].map(crate::store::GroupId::named);
+    let view = ClusterView {
+        groups: [(first, group([1, 2, 3], 2)), (second, group([4, 5, 6], 4))].into(),
+        group: Some(second),
+        followers: vec![NodeId(5)],
+        ..view(7, Some(4))
+    };
+    let pick = |text: &str| -> Vec<u16> {
+        let selector: Selector = text.parse().unwrap();
+        assert_eq!(selector.to_string(), text);
+        let nodes = selector.pick(&view, &mut Seed(1).stream("test")).unwrap();
+        nodes.iter().map(|node| node.0).collect()
+    };
+    assert_eq!(pick("leader of r0"), [4]);
+    assert_eq!(pick("follower of r0"), [5]);
+    assert_eq!(pick("group of r0"), [4, 5, 6]);
+    assert_eq!(pick("leaders"), [2, 4]);
+    assert!("leaders of r0".parse::<Selector>().is_err());
+
+    let keeps_majority = |selector: &str| {
+        let kill = AnyFault::Kill(Kill { node: selector.parse().unwrap() });
+        let resolved = kill.resolve(&view, &mut Seed(1).stream("test")).unwrap();
+        schedule::KeepRule::Majority.allows(&view, &resolved)
+    };
+    assert!(keeps_majority("leaders") && !keeps_majority("group of r0"));
+}

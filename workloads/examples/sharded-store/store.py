@@ -21,7 +21,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 NODE, ADDRESS, DIRECTORY, BUG = sys.argv[1:5]
 PEERS = dict(peer.split("=") for peer in sys.argv[5].split(","))
-GROUPS, SLOTS, HOPS, COPY_SECONDS = 3, 6, 4, 0.5
+GROUPS, SLOTS, HOPS = 3, 6, 4
+COPY_SECONDS = float(os.environ.get("COPY_SECONDS", 1))
 ME = int(NODE[1:])
 STATE = os.path.join(DIRECTORY, "state.json")
 

@@ -18,3 +18,8 @@ http:
 consistency: { linearizable: kv, local: local }
 fails: [{ status: 503 }]
 reason: /error
+
+tasks:
+  move-slot:
+    steps: [{ POST: /move }]
+    observe: { GET: /status, value: /slots }

@@ -1,0 +1,58 @@
+//! Sharded stores: a correct one passes, and a flaw in one group is found and named. The store is the
+//! example in `workloads/examples/sharded-store/`, with three groups and a router.
+
+use std::fs;
+use std::path::Path;
+
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, ends};
+
+/// Runs the store with a bug, and asserts the exit code and parts of the report. `edit` is a replacement in
+/// the description, and `run` has the keys of the run.
+#[track_caller]
+fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&str]) -> String {
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../workloads/examples/sharded-store");
+    let directory = tempfile::tempdir().unwrap();
+    fs::copy(example.join("store.py"), directory.path().join("store.py")).unwrap();
+    let description = fs::read_to_string(example.join("target.yaml")).unwrap();
+    assert!(description.contains(edit.0), "{description}");
+    fs::write(directory.path().join("target.yaml"), description.replacen(edit.0, edit.1, 1)).unwrap();
+    let suite = format!(
+        "suite: sharded\ntarget: {{ target.yaml: {{ bug: {bug} }} }}\n\
+         defaults: {{ clients: 8, rate: 40, duration: 8s, timeout: 1s }}\nruns:\n- name: only\n  {}\n",
+        run.join("\n  ")
+    );
+    ends(directory.path(), &suite, code, expected)
+}
+
+const UNCHANGED: (&str, &str) = ("", "");
+const REGISTER: &str = "workload: { register: { compare-and-sets: 0 } }";
+const MOVE: &str = "faults: [{ task: { name: move-slot, at: 500ms } }]";
+
+#[test]
+fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
+    let faults = "faults: [{ task: { name: move-slot, at: 500ms } }, \
+                  { pause: { node: leader of r0, at: 4s, for: 2s } }]";
+    let expected = ["n3 (leads g3)", "agreement pass", "3 of 3 groups served", "keys moved"];
+    sharded("none", UNCHANGED, &[REGISTER, faults], PASS, &expected);
+}
+
+#[test]
+fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
+    // A sixth of the elements is in the slot that moves, and a long copy makes a loss certain.
+    let slow = ("run: python3", "env: { COPY_SECONDS: '4' }\nrun: python3");
+    let expected = ["lost-write fail", "in group g1 (led by n1)"];
+    sharded("no-freeze", slow, &["workload: set", MOVE], FAIL, &expected);
+}
+
+#[test]
+fn a_dead_group_fails_liveness_while_the_others_serve() {
+    let run = [REGISTER, MOVE, "liveness: 3s"];
+    let expected = ["no write succeeded: group g1 (n1)", "in group g1 at", "linearizable pass"];
+    sharded("stays-frozen", UNCHANGED, &run, FAIL, &expected);
+}
+
+#[test]
+fn a_pointer_that_finds_no_group_is_reported_before_the_load() {
+    let typo = ("replicas: /replicas", "replicas: /shards");
+    sharded("none", typo, &[REGISTER], ENVIRONMENT, &["`replicas: /shards` finds no replica"]);
+}
