@@ -22,6 +22,9 @@ pub(super) const PAUSE: Duration = Duration::from_millis(20);
 /// If writes are spread evenly, one of 16 groups is missed once in 10^7 runs.
 const WRITES_PER_GROUP: usize = 20;
 
+/// The number of reads in a row after which a workload is taken to have no write left.
+const READS_MAX: usize = 30;
+
 impl Run<'_> {
     /// Tries a write: at every node if each promises to accept writes on its own, and else at any.
     pub(super) async fn final_write(&self) -> FinalWrite {
@@ -69,11 +72,13 @@ impl Run<'_> {
                 || began.elapsed() >= bound + SETTLE_BOUND
         };
         let mut failures = BTreeMap::<Option<GroupId>, usize>::new();
-        let mut accepted = 0;
+        let (mut accepted, mut reads) = (0, 0);
         while !is_over(!failures.is_empty(), refusals.len())
             && (writes_left > 0 || !refusals.is_empty())
         {
-            let generated = generator().next(id);
+            // A full set that is read key by key goes on with reads.
+            let only_reads = owners.is_some() && reads >= READS_MAX && self.spare_write(0).is_some();
+            let generated = if only_reads { None } else { generator().next(id) };
             let Some(op) = generated.clone().or_else(|| self.spare_write(accepted)) else {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());
             };
@@ -101,6 +106,7 @@ impl Run<'_> {
             if let Some((_, text)) = outcome.as_invalid() {
                 return FinalWrite::NotUnderstood(format!("{node} answered `{op}` with {text}"));
             }
+            reads = if only_reads || op.is_read() { reads + 1 } else { 0 };
             let is_write = !op.is_read() && !outcome.is_unmet_condition();
             match &outcome {
                 Outcome::Ok(_) if is_write => {

@@ -54,28 +54,32 @@ pub(crate) fn counts(operations: &[&Operation], cluster: &ClusterHistory) -> Opt
     shortened(phrases.collect(), |more| format!("the rest in {}", units::counted(more, "other group")))
 }
 
-/// Describes the moves of the operations' keys around their invocations: `r3 had moved
-/// from g1 to g2 by 2.310 s`.
+/// Describes the moves of the operations' keys around their invocations: `r3 moved from g1 to g2 (first
+/// seen at 2.310 s)`. The next move after a write counts however late it is seen, because it can lose the
+/// write, and the owner of a key is not asked for while no client uses it.
 pub(crate) fn moves(operations: &[&Operation], cluster: &ClusterHistory) -> Option<String> {
     let mut moved = BTreeMap::<(GroupId, GroupId), (Micros, BTreeSet<&Key>)>::new();
     for operation in operations {
+        let at = operation.invoked.at;
         for key in operation.op.keys() {
-            let is_near = |near: &Move| near.seen.0.abs_diff(operation.invoked.at.0) <= NEAR.0;
-            for Move { seen, from, to } in cluster.groups.moves_of(key).filter(is_near) {
-                let (latest, keys) = moved.entry((from, to)).or_default();
-                *latest = seen.max(*latest);
+            let moves = || cluster.groups.moves_of(key);
+            let next = moves().find(|next| next.seen > at && !operation.op.is_read());
+            let near = moves().filter(|near| near.seen.0.abs_diff(at.0) <= NEAR.0);
+            for Move { seen, from, to } in near.chain(next) {
+                let (first, keys) = moved.entry((from, to)).or_insert((seen, BTreeSet::new()));
+                *first = seen.min(*first);
                 keys.insert(key);
             }
         }
     }
     let mut moved = Vec::from_iter(moved);
-    moved.sort_by_key(|(_, (latest, _))| *latest);
-    let phrases = moved.into_iter().filter_map(|((from, to), (latest, keys))| {
+    moved.sort_by_key(|(_, (first, _))| *first);
+    let phrases = moved.into_iter().filter_map(|((from, to), (first, keys))| {
         let keys = match keys.len() {
             1 => keys.first()?.to_string(),
             count => units::counted(count as u64, "key"),
         };
-        Some(format!("{keys} had moved from {from} to {to} by {}", units::moment(latest)))
+        Some(format!("{keys} moved from {from} to {to} (first seen at {})", units::moment(first)))
     });
     shortened(phrases.collect(), |more| units::counted(more, "other move"))
 }

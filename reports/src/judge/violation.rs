@@ -103,7 +103,7 @@ pub(crate) fn answers(
             let groups = shards::by_group(&times.sorted, &cluster).into_iter().take(shards::NAMED_MAX);
             let of_group = |(group, sorted)| {
                 let leaders = AnomalyTimes { sorted, ..times }.leaders(&run.faults, &cluster, end)?;
-                Some(format!("of {group}: {leaders}"))
+                Some(format!("in {group}: {leaders}"))
             };
             groups.filter_map(of_group).collect()
         }

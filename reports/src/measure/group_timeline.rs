@@ -65,7 +65,7 @@ pub(super) fn rows(timeline: &Timeline, history: &History, cluster: &ClusterHist
 }
 
 /// Returns for each column whether the writes that were sent in it all failed. A column without writes
-/// counts if the nearest ones on both sides do.
+/// counts if the previous one with writes does, and the next one too, if there is one.
 fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
     let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];
     for write in operations.iter().filter(|operation| !operation.op.is_read()) {
@@ -75,7 +75,7 @@ fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
     }
     let is_failing = |column: usize| {
         let before = failed[..=column].iter().rev().flatten().next();
-        before == Some(&true) && failed[column..].iter().flatten().next() == Some(&true)
+        before == Some(&true) && failed[column..].iter().flatten().next() != Some(&false)
     };
     (0..failed.len()).map(is_failing).collect()
 }
