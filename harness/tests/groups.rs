@@ -15,7 +15,8 @@ fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&
     fs::copy(example.join("store.py"), directory.path().join("store.py")).unwrap();
     let description = fs::read_to_string(example.join("target.yaml")).unwrap();
     assert!(description.contains(edit.0), "{description}");
-    fs::write(directory.path().join("target.yaml"), description.replacen(edit.0, edit.1, 1)).unwrap();
+    fs::write(directory.path().join("target.yaml"), description.replacen(edit.0, edit.1, 1))
+        .unwrap();
     let suite = format!(
         "suite: sharded\ntarget: {{ target.yaml: {{ bug: {bug} }} }}\n\
          defaults: {{ clients: 8, rate: 40, duration: 8s, timeout: 1s }}\nruns:\n- name: only\n  {}\n",

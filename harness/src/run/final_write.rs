@@ -77,7 +77,8 @@ impl Run<'_> {
             && (writes_left > 0 || !refusals.is_empty())
         {
             // A full set that is read key by key goes on with reads.
-            let only_reads = owners.is_some() && reads >= READS_MAX && self.spare_write(0).is_some();
+            let only_reads =
+                owners.is_some() && reads >= READS_MAX && self.spare_write(0).is_some();
             let generated = if only_reads { None } else { generator().next(id) };
             let Some(op) = generated.clone().or_else(|| self.spare_write(accepted)) else {
                 return FinalWrite::Skipped("the workload has no operation left".to_string());

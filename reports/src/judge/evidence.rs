@@ -159,14 +159,20 @@ fn groups(history: &History, groups: &Groups) -> Option<Check> {
     let operations = groups.operations(history);
     let serves = |operations: &[&Operation]| operations.iter().any(|op| op.reply().is_some());
     let serving = operations.values().filter(|operations| serves(operations)).count();
-    let failing = operations.iter().filter(|(_, sent)| sent.len() as u64 >= OF_EACH_KIND && !serves(sent));
-    let mut missing: Vec<String> = failing.map(|(group, _)| format!("{group} never served")).collect();
+    let failing =
+        operations.iter().filter(|(_, sent)| sent.len() as u64 >= OF_EACH_KIND && !serves(sent));
+    let mut missing: Vec<String> =
+        failing.map(|(group, _)| format!("{group} never served")).collect();
     let members = groups.members(Micros(u64::MAX));
-    let denials = history.operations.iter().filter(|read| read.is_final && read.outcome.is_no_replica());
+    let denials =
+        history.operations.iter().filter(|read| read.is_final && read.outcome.is_no_replica());
     let mut denials = denials.filter_map(|read| {
         let (key, node) = (read.op.key(), read.node?);
         let owner = groups.owner(key, Micros(u64::MAX))?;
-        members.get(&owner)?.contains(&node).then(|| format!("{node} is in {owner}, but denied having {key}"))
+        members
+            .get(&owner)?
+            .contains(&node)
+            .then(|| format!("{node} is in {owner}, but denied having {key}"))
     });
     missing.extend(denials.next());
     let is_met = serving > 0 && missing.is_empty();
@@ -312,7 +318,8 @@ fn failovers(run: &Facts<'_>) -> Option<Check> {
     let timed_out = |failover: &Failover| {
         let fault = run.faults.iter().find(|fault| fault.id == failover.fault)?;
         let (began, ended) = (fault.requested?, fault.heal_requested?);
-        let has_new_leader = |group| cluster.of_group(group).next_leader(began).is_some_and(|(_, at)| at <= ended);
+        let has_new_leader =
+            |group| cluster.of_group(group).next_leader(began).is_some_and(|(_, at)| at <= ended);
         let is_replaced = match fault.group.is_none() && cluster.groups.is_sharded() {
             true => fault.led.values().flatten().all(|group| has_new_leader(Some(*group))),
             false => has_new_leader(fault.group),

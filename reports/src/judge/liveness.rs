@@ -74,7 +74,12 @@ fn progress(run: &Facts<'_>, final_write: GateOutcome) -> GateRecord {
     unless_starved(record, excuses.and_then(|all| all.into_iter().max()))
 }
 
-fn read(progress: &Progress, groups: &Groups, setup: &RunSetup, final_write: GateOutcome) -> Reading {
+fn read(
+    progress: &Progress,
+    groups: &Groups,
+    setup: &RunSetup,
+    final_write: GateOutcome,
+) -> Reading {
     let is_explicit = setup.liveness.is_some();
     let measured = progress.longest.map(Quantity::Micros);
     if !progress.stalls.is_empty() {
@@ -94,7 +99,11 @@ fn read(progress: &Progress, groups: &Groups, setup: &RunSetup, final_write: Gat
         Some(longest) if is_tested && groups.is_sharded() => {
             let (longest, all) = (units::duration(longest), groups.all().len() as u64);
             let all = units::counted(all, "group");
-            (Held, format!("longest wait {longest}; {} of {all} got writes", progress.groups.len()), measured)
+            (
+                Held,
+                format!("longest wait {longest}; {} of {all} got writes", progress.groups.len()),
+                measured,
+            )
         }
         Some(longest) if is_tested => {
             let (longest, total) = (units::duration(longest), units::duration(progress.demanded));

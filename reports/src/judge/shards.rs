@@ -51,7 +51,9 @@ pub(crate) fn counts(operations: &[&Operation], cluster: &ClusterHistory) -> Opt
             leaders => format!("{count} in group {group} (led by {})", wording::row(leaders)),
         }
     });
-    shortened(phrases.collect(), |more| format!("the rest in {}", units::counted(more, "other group")))
+    shortened(phrases.collect(), |more| {
+        format!("the rest in {}", units::counted(more, "other group"))
+    })
 }
 
 /// Describes the moves of the operations' keys around their invocations: `r3 moved from g1 to g2 (first

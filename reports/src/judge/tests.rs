@@ -240,3 +240,25 @@ fn a_check_holds_only_with_exit_code_0_and_fails_only_with_1() {
     assert_eq!(results("lost-write", &[canary]), [Fail, Pass, Undecided, Undecided]);
     assert_eq!(results("lost-write", &[canary, NO_EFFECT]), [Undecided; 4]);
 }
+
+#[test]
+fn a_group_must_serve_only_the_keys_that_it_owns() {
+    // If g1 owns the key of the dead group, its other key shows that it serves.
+    let moved = (r#""key":"r2","group":"g3""#, r#""key":"r2","group":"g1""#);
+    assert_eq!(judge_case("dead-group", &[moved], &[]).result, RunResult::Pass);
+}
+
+#[test]
+fn a_group_must_serve_if_the_nodes_that_are_down_are_a_minority_of_it() {
+    // With replicas on n1 and n2 as well, g3 keeps three of five nodes.
+    let larger = (
+        r#"{"group":"g2","role":"leader"}"#,
+        r#"{"group":"g2","role":"leader"},{"group":"g3","role":"follower"}"#,
+    );
+    let largest = (
+        r#"{"group":"g1","role":"leader"}"#,
+        r#"{"group":"g1","role":"leader"},{"group":"g3","role":"follower"}"#,
+    );
+    let decision = decision("group-without-majority", &[larger, largest], &[]);
+    assert!(decision.contains("no write succeeded: group g3 (n1, n2, n3"), "{decision}");
+}

@@ -95,14 +95,19 @@ pub(crate) fn answers(
     let mut answers = vec![("what", found(&run.judgements)), ("when", when), ("fault", fault)];
     let end = history.operations.iter().map(|operation| operation.invoked.at).max();
     let end = end.unwrap_or_default();
-    let (counts, moves) = (shards::counts(&times.sorted, &cluster), shards::moves(&times.sorted, &cluster));
-    answers.extend(counts.map(|counts| ("group", counts + &moves.map_or(String::new(), |moves| format!("\n{moves}")))));
+    let (counts, moves) =
+        (shards::counts(&times.sorted, &cluster), shards::moves(&times.sorted, &cluster));
+    answers.extend(counts.map(|counts| {
+        ("group", counts + &moves.map_or(String::new(), |moves| format!("\n{moves}")))
+    }));
     let leaders: Vec<String> = match cluster.groups.is_sharded() {
         false => times.leaders(&run.faults, &cluster, end).into_iter().collect(),
         true => {
-            let groups = shards::by_group(&times.sorted, &cluster).into_iter().take(shards::NAMED_MAX);
+            let groups =
+                shards::by_group(&times.sorted, &cluster).into_iter().take(shards::NAMED_MAX);
             let of_group = |(group, sorted)| {
-                let leaders = AnomalyTimes { sorted, ..times }.leaders(&run.faults, &cluster, end)?;
+                let leaders =
+                    AnomalyTimes { sorted, ..times }.leaders(&run.faults, &cluster, end)?;
                 Some(format!("in {group}: {leaders}"))
             };
             groups.filter_map(of_group).collect()

@@ -76,7 +76,8 @@ impl ClusterHistory {
         };
         let groups = Groups::of(events);
         let by_group = groups.all().into_iter();
-        let by_group = by_group.map(|(group, nodes)| (group, of_nodes(group, Vec::from_iter(nodes))));
+        let by_group =
+            by_group.map(|(group, nodes)| (group, of_nodes(group, Vec::from_iter(nodes))));
         let whole = of_nodes(GroupId::DEFAULT, NodeId::first(nodes).collect());
         ClusterHistory { by_group: by_group.collect(), groups, ..whole }
     }

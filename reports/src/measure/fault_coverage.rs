@@ -47,7 +47,16 @@ pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<H
         Some(Hit {
             fault: fault.kind.clone(),
             form: fault.form.clone(),
-            victims: fault.victims.iter().map(|node| role(if roles.nodes().any(|member| member == *node) { roles } else { &cluster }.at(*node, at))).collect(),
+            victims: fault
+                .victims
+                .iter()
+                .map(|node| {
+                    role(
+                        if roles.nodes().any(|member| member == *node) { roles } else { &cluster }
+                            .at(*node, at),
+                    )
+                })
+                .collect(),
             cluster: states(&cluster, faults, fault, at),
         })
     };

@@ -43,7 +43,11 @@ impl GroupRow {
 }
 
 /// Returns a row for each group; none if the store is not sharded.
-pub(super) fn rows(timeline: &Timeline, history: &History, cluster: &ClusterHistory) -> Vec<GroupRow> {
+pub(super) fn rows(
+    timeline: &Timeline,
+    history: &History,
+    cluster: &ClusterHistory,
+) -> Vec<GroupRow> {
     let mut operations = cluster.groups.operations(history);
     let row = |(group, nodes)| {
         let roles = cluster.of_group(Some(group));

@@ -32,7 +32,9 @@ pub struct Lag {
 pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     let mut lags: BTreeMap<NodeId, Lag> = BTreeMap::new();
     for record in events {
-        let Event::Lag { node, behind, positions, reported, group } = record.event else { continue };
+        let Event::Lag { node, behind, positions, reported, group } = record.event else {
+            continue;
+        };
         let lag = lags.entry(node).or_default();
         if !load.contains(record.us) {
             continue;
@@ -89,8 +91,13 @@ mod tests {
         let load = Window { from: Micros(1_000), to: Micros(9_000) };
         let events = [lag(10, 2, 900, 9), lag(20, 3, 0, 0), lag(2_000, 2, 300, 5)];
         let lags = by_node(&events, load);
-        let expected =
-            Lag { behind: Micros(300), at: Micros(2_000), positions: 5, reported: Some(Micros(0)), ..Lag::default() };
+        let expected = Lag {
+            behind: Micros(300),
+            at: Micros(2_000),
+            positions: 5,
+            reported: Some(Micros(0)),
+            ..Lag::default()
+        };
         assert_eq!(lags[&NodeId(2)], expected);
         assert_eq!(lags[&NodeId(3)], Lag::default());
     }

@@ -16,7 +16,11 @@ use crate::record::{EventRecord, GroupId, Role};
 pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
     let groups = Groups::of(events);
     match groups.is_sharded() {
-        true => groups.all().into_keys().filter_map(|group| changes_in(group, events, load)).reduce(|sum, changes| sum + changes),
+        true => groups
+            .all()
+            .into_keys()
+            .filter_map(|group| changes_in(group, events, load))
+            .reduce(|sum, changes| sum + changes),
         false => changes_in(GroupId::DEFAULT, events, load),
     }
 }

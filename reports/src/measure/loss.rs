@@ -158,7 +158,10 @@ pub fn unexplained(
     cluster: &ClusterHistory,
     is_loss: bool,
 ) -> usize {
-    operations.iter().filter(|operation| culprits(operation, faults, cluster, is_loss).is_empty()).count()
+    operations
+        .iter()
+        .filter(|operation| culprits(operation, faults, cluster, is_loss).is_empty())
+        .count()
 }
 
 /// Attributes anomalous operations to faults. Only a lost write

@@ -99,8 +99,11 @@ pub fn demanded_of_groups(
             let nodes: Vec<NodeId> = connected.collect();
             // A client may have to reach the leader itself.
             let is_reachable = nodes.iter().all(|node| cluster.reachable.contains(node));
-            (nodes.len() * 2 > members.len() && is_reachable)
-                .then(|| MajorityWindow { group: *group, nodes, ..cluster.clone() })
+            (nodes.len() * 2 > members.len() && is_reachable).then(|| MajorityWindow {
+                group: *group,
+                nodes,
+                ..cluster.clone()
+            })
         });
         let serving: Vec<MajorityWindow> = serving.collect();
         let needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
@@ -169,14 +172,24 @@ fn windows(
             {
                 last.window.to = to;
             }
-            _ => windows.push(MajorityWindow { group: GroupId::DEFAULT, nodes, reachable, window: Window { from, to } }),
+            _ => windows.push(MajorityWindow {
+                group: GroupId::DEFAULT,
+                nodes,
+                reachable,
+                window: Window { from, to },
+            }),
         }
     }
     windows
 }
 
 /// Measures the waits in these windows. A wait longer than `bound` is a stall.
-pub fn progress(history: &History, groups: &Groups, demanded: &[MajorityWindow], bound: Micros) -> Progress {
+pub fn progress(
+    history: &History,
+    groups: &Groups,
+    demanded: &[MajorityWindow],
+    bound: Micros,
+) -> Progress {
     let mut progress = Progress::default();
     let mut operations = groups.operations(history);
     operations.insert(GroupId::DEFAULT, history.operations.iter().collect());
@@ -188,7 +201,11 @@ pub fn progress(history: &History, groups: &Groups, demanded: &[MajorityWindow],
             progress.groups.insert(demand.group);
             progress.longest = progress.longest.max(Some(wait.length()));
             if wait.length() > bound {
-                progress.stalls.push(Stall { group: demand.group, nodes: demand.nodes.clone(), window: wait });
+                progress.stalls.push(Stall {
+                    group: demand.group,
+                    nodes: demand.nodes.clone(),
+                    window: wait,
+                });
             }
         }
     }

@@ -176,7 +176,11 @@ impl Recovery {
 }
 
 /// Measures the outage of one fault in the group that it hit hardest, and returns that group too.
-pub fn worst_service(history: &History, groups: &Groups, fault: &FaultRecord) -> (Service, GroupId) {
+pub fn worst_service(
+    history: &History,
+    groups: &Groups,
+    fault: &FaultRecord,
+) -> (Service, GroupId) {
     let by_group = groups.operations(history).into_iter();
     let services = by_group.map(|(group, operations)| (service_of(&operations, fault), group));
     let whole = || (service_of(&Vec::from_iter(&history.operations), fault), GroupId::DEFAULT);
@@ -271,7 +275,9 @@ pub fn recovery(
         }
     }
     // What a group does during a later fault belongs to that one.
-    let others = faults.iter().filter(|other| other.id != fault.id && other.healed.is_none_or(|to| to > healed));
+    let others = faults
+        .iter()
+        .filter(|other| other.id != fault.id && other.healed.is_none_or(|to| to > healed));
     let next = others.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
     let groups = Groups::of(events);
     for (group, operations) in groups.operations(history) {

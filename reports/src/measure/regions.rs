@@ -32,7 +32,10 @@ pub fn writes<'r>(
         let (Some(latency), Some(completed)) = (latency(operation), &operation.completed) else {
             continue;
         };
-        let [leader] = cluster.of_group(cluster.group_of(operation)).leaders(completed.at)[..] else { continue };
+        let [leader] = cluster.of_group(cluster.group_of(operation)).leaders(completed.at)[..]
+        else {
+            continue;
+        };
         let asked = operation.node.and_then(|node| region_of(regions, node));
         let Some(between) = region_of(regions, leader).zip(asked) else { continue };
         let writes = all.entry(between).or_default();

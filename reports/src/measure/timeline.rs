@@ -132,7 +132,8 @@ impl Timeline {
             })
             .collect();
         timeline.groups = group_timeline::rows(&timeline, history, &cluster);
-        timeline.moves = cluster.groups.moves().filter_map(|moved| timeline.column_of(moved.seen)).collect();
+        timeline.moves =
+            cluster.groups.moves().filter_map(|moved| timeline.column_of(moved.seen)).collect();
         timeline.faults = faults.iter().filter_map(|fault| timeline.span(fault)).collect();
         timeline
     }

@@ -194,7 +194,12 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: RunData<'_>) -> Ve
 }
 
 /// Returns the group that owned the key of an anomaly at a time, or else the key of its culprit.
-fn group_of(anomaly: &Anomaly, history: &History, cluster: &ClusterHistory, at: Micros) -> Option<GroupId> {
+fn group_of(
+    anomaly: &Anomaly,
+    history: &History,
+    cluster: &ClusterHistory,
+    at: Micros,
+) -> Option<GroupId> {
     let culprit = history.operations.get(anomaly.culprit.0 as usize)?;
     cluster.groups.owner(&anomaly.key, at).or_else(|| cluster.groups.owner(culprit.op.key(), at))
 }
@@ -471,7 +476,8 @@ fn circumstances(anomaly: &Anomaly, around: RunData<'_>) -> Vec<String> {
     let mut owners = String::new();
     let keys: BTreeSet<_> = proof.iter().flat_map(|operation| operation.op.keys()).collect();
     let owned = keys.into_iter().filter_map(|key| Some((cluster.groups.owner(key, at)?, key)));
-    let owned: Vec<String> = owned.take(ROWS_MAX).map(|(group, key)| format!("{group} owned {key}")).collect();
+    let owned: Vec<String> =
+        owned.take(ROWS_MAX).map(|(group, key)| format!("{group} owned {key}")).collect();
     if !owned.is_empty() {
         owners = format!(" Group {}.", owned.join(", "));
     }
@@ -487,7 +493,8 @@ fn circumstances(anomaly: &Anomaly, around: RunData<'_>) -> Vec<String> {
     let in_force = faults::at(around.faults, at);
     // A store without one leader, or one that does not report it.
     if cluster.terms().is_empty() {
-        let text = format!("At {}, when {} began: {in_force}.{owners}", units::moment(at), culprit.op);
+        let text =
+            format!("At {}, when {} began: {in_force}.{owners}", units::moment(at), culprit.op);
         return wrapped("  ", &text);
     }
     let last = cluster.last_leader(at).map_or(String::new(), |(node, led)| {

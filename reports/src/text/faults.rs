@@ -44,8 +44,7 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
 fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let mut lines = Vec::new();
     let services = run.faults.iter().filter(|fault| fault.unavailable.is_none());
-    let services =
-        detail.map(|detail| services.map(|fault| service(detail, fault).0));
+    let services = detail.map(|detail| services.map(|fault| service(detail, fault).0));
     let unwatched = services.into_iter().flatten().find_map(|service| match service {
         Service::NotObserved { last_sent, .. } => Some(last_sent),
         _ => None,

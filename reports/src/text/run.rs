@@ -176,7 +176,8 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     };
     let held = words::still_held(&loss::still_held(&detail.history, &lost));
     let last = detail.history.operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
-    let writes: Vec<_> = lost.iter().filter_map(|id| detail.history.operations.get(id.0 as usize)).collect();
+    let writes: Vec<_> =
+        lost.iter().filter_map(|id| detail.history.operations.get(id.0 as usize)).collect();
     let groups = [shards::counts(&writes, &cluster), shards::moves(&writes, &cluster)];
     let groups: String = groups.iter().flatten().map(|phrase| format!("; {phrase}")).collect();
     let leaders = match &cluster.of_group(None).leaders(last)[..] {

@@ -49,7 +49,10 @@ fn render(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
         lines.push(row(&node.to_string(), &glyphs));
     }
     lines.extend(group_rows(run, detail, &timeline));
-    lines.extend(marks("keys moved", &timeline.moves).map(|marks| noted(marks, Some(units::count(timeline.moves.len() as u64)))));
+    lines.extend(
+        marks("keys moved", &timeline.moves)
+            .map(|marks| noted(marks, Some(units::count(timeline.moves.len() as u64)))),
+    );
     lines.extend(differences(&timeline));
     lines.push(throughput(&timeline));
     lines.extend(latency(&timeline));
@@ -148,13 +151,16 @@ fn fault_rows(timeline: &Timeline) -> Vec<String> {
 /// and those that changed most.
 fn group_rows(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
     let groups = Groups::of(&detail.events);
-    let culprits = run.judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
+    let culprits =
+        run.judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
     let culprits = culprits.filter_map(|id| detail.history.operations.get(id.0 as usize));
-    let anomalous: BTreeSet<_> = culprits.flat_map(|culprit| groups.of_operation(culprit)).collect();
+    let anomalous: BTreeSet<_> =
+        culprits.flat_map(|culprit| groups.of_operation(culprit)).collect();
     let mut rows: Vec<&GroupRow> = timeline.groups.iter().collect();
     rows.sort_by_key(|row| {
         let is_chosen = run.faults.iter().any(|fault| fault.group == Some(row.group));
-        let failing = row.states.iter().filter(|state| !matches!(state, GroupState::Led(_) | GroupState::Up));
+        let failing =
+            row.states.iter().filter(|state| !matches!(state, GroupState::Led(_) | GroupState::Up));
         Reverse((anomalous.contains(&row.group), is_chosen, failing.count(), row.changes()))
     });
     let hidden = rows.split_off(rows.len().min(GROUPS_MAX));
