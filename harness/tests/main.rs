@@ -30,5 +30,6 @@ mod stopping;
 mod suites;
 mod targets;
 mod terminal;
+mod topology;
 mod user_checks;
 mod user_commands;

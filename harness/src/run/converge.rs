@@ -71,7 +71,7 @@ impl Run<'_> {
         if !self.converges() || !self.target.reads_locally() || is_benchmark {
             return std::future::pending().await;
         }
-        let nodes: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
+        let nodes = self.target.client_nodes();
         let reads = self.plan.workload.local_operations();
         let step = reads.len().div_ceil(SAMPLE_READS).max(1);
         let reads: Vec<Op> = reads.into_iter().step_by(step).collect();
@@ -109,7 +109,7 @@ impl Run<'_> {
             false => self.plan.workload.final_operations(),
         };
         let nodes = self.running_nodes().await;
-        let is_measured = is_local && nodes.len() == usize::from(self.target.nodes());
+        let is_measured = is_local && nodes.len() == self.target.client_nodes().len();
         let deadline = Micros(self.clock.now().0 + timeout.0);
         let (mut replicas, mut rounds) = (Replicas::new(&nodes, reads), Vec::new());
         // The start of the last agreement that the checkers failed.

@@ -83,10 +83,10 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns the members whose processes have not exited.
+    /// Returns the members that serve clients and whose processes have not exited.
     pub(super) async fn running_nodes(&self) -> Vec<NodeId> {
         let exited = self.cluster.exited_nodes().await;
-        NodeId::first(self.target.nodes()).filter(|node| !exited.contains(node)).collect()
+        self.target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
     }
 
     /// Reads the local data of each node, and repeats the reads whose answers differ. A write that

@@ -29,7 +29,7 @@ impl Run<'_> {
     /// Tries a write: at every node if each promises to accept writes on its own, and else at any.
     pub(super) async fn final_write(&self) -> FinalWrite {
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
-        let mut nodes: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
+        let mut nodes = self.target.client_nodes();
         nodes.sort_by_key(|node| Some(*node) != leader);
         let at_each =
             self.target.description().leaders == Leaders::Many && self.target.promises_progress();

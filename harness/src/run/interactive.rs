@@ -83,7 +83,7 @@ impl Run<'_> {
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
         let mut proxies = Vec::new();
         let mut endpoints = Vec::new();
-        for node in NodeId::first(self.target.nodes()) {
+        for node in self.target.client_nodes() {
             let proxy = self.cluster.client_proxy(node).await?;
             let (address, is_leader) = (proxy.addr(), leader == Some(node));
             let examples = self.examples(node, address);

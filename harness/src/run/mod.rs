@@ -125,6 +125,11 @@ async fn begin(
     }
     let header = Header {
         consistency: plan.consistency,
+        without_clients: target
+            .kinds()
+            .filter(|(_, kind)| !kind.clients)
+            .map(|(node, _)| node)
+            .collect(),
         ..Header::new(plan.workload.kind(), target.nodes())
     };
     let recording = Recording::start(&directory, &header, clock, listener)?;

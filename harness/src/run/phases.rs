@@ -149,8 +149,8 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         let plan = self.plan;
         let mut workers = Vec::new();
-        for slot in 0..plan.clients {
-            workers.push(self.worker(NodeId(slot % self.target.nodes() + 1)).await?);
+        for node in self.target.client_nodes().into_iter().cycle().take(plan.clients.into()) {
+            workers.push(self.worker(node).await?);
         }
         let load = Load {
             workers,
@@ -282,7 +282,7 @@ impl Run<'_> {
     pub(super) async fn worker(&self, node: NodeId) -> anyhow::Result<Worker> {
         let mut others = Vec::new();
         if self.target.description().redirect.is_some() {
-            for other in NodeId::first(self.target.nodes()).filter(|other| *other != node) {
+            for other in self.target.client_nodes().into_iter().filter(|other| *other != node) {
                 others.push(self.cluster.client_proxy(other).await?);
             }
         }

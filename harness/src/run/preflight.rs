@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use splitbrain_workloads::operation::{
-    Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value,
+    Consistency, Key, Op, OpKind, Outcome, Reason, Reply, Value,
 };
 use tokio::time::Instant;
 
@@ -42,7 +42,7 @@ impl Run<'_> {
         let mut value = 1;
         loop {
             let mut problem = String::new();
-            for node in NodeId::first(self.target.nodes()) {
+            for node in self.target.client_nodes() {
                 let mut client = self.clients.direct(node);
                 let mut wrong = None;
                 for (op, expected) in steps(value, &kinds) {
@@ -125,7 +125,7 @@ impl Run<'_> {
         if !is_own || !has_key(&write) || !has_key(&read) {
             return Ok(());
         }
-        for node in NodeId::first(self.target.nodes()) {
+        for node in self.target.client_nodes() {
             let mut client = self.clients.direct(node);
             if !matches!(client.call(&write).await, Outcome::Ok(_)) {
                 continue;

@@ -19,6 +19,7 @@ use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
 
 use super::keys::{self, Scope};
 use super::merge::merge;
+use super::node_kinds::{self, NodeKind};
 use super::request::{self, Check, Request};
 use super::{Sidecar, template};
 use crate::config::units::Time;
@@ -56,6 +57,10 @@ pub struct Description {
     pub first: Option<String>,
     /// The command line of a spare node, which joins later.
     pub spare: Option<String>,
+    /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
+    pub kinds: Vec<NodeKind>,
+    /// The names of the ports that each node has in addition to `{client}` and `{peer}`.
+    pub ports: Vec<String>,
     /// The command lines of extra processes of each node, such as an agent, by name.
     pub sidecars: BTreeMap<String, String>,
     /// Processes that all nodes share, by name, such as a lock service.
@@ -334,7 +339,7 @@ impl Description {
     /// Returns `name`, or else the name of the node program.
     pub fn name(&self) -> String {
         const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
-        let words = self.run.as_deref().unwrap_or_default().split_whitespace();
+        let words = self.node_commands().next().unwrap_or_default().split_whitespace();
         let words = words.map(|word| word.trim_matches(['\'', '"']));
         let mut words = words.filter(|word| !word.starts_with('-'));
         let program = words.find(|word| !INTERPRETERS.contains(word));
@@ -342,6 +347,12 @@ impl Description {
         let program = path.as_deref().or(program);
         let program = program.and_then(|program| Path::new(program).file_name()?.to_str());
         self.name.as_deref().or(program).unwrap_or("cluster").to_string()
+    }
+
+    /// Returns the command lines of the members: `run`, and those of the kinds.
+    pub(super) fn node_commands(&self) -> impl Iterator<Item = &str> {
+        let of_kinds = self.kinds.iter().filter_map(|kind| kind.run.as_deref());
+        self.run.as_deref().into_iter().chain(of_kinds)
     }
 
     /// Returns whether `key` is a top-level key of descriptions.
@@ -408,7 +419,7 @@ impl Description {
     /// Returns the default number of nodes, if the description implies one.
     pub fn size(&self) -> Option<u16> {
         let addresses = u16::try_from(self.addresses.len()).ok();
-        self.nodes.or(addresses.filter(|count| *count > 0))
+        self.nodes.or(addresses.filter(|count| *count > 0)).or(node_kinds::size(&self.kinds))
     }
 
     /// Expands settings and environment variables in the keys that are the same for every node and
@@ -513,7 +524,7 @@ pub(super) fn strip(json: &mut Json) {
         Json::Null => false,
         // For these keys, an empty value differs from an absent one.
         _ if ["body", "create", "ready", "final-write", "progress"].contains(&key.as_str()) => true,
-        Json::Bool(false) => false,
+        Json::Bool(false) => ["clients", "data"].contains(&key.as_str()),
         Json::Array(items) => !items.is_empty(),
         Json::Object(map) => !map.is_empty(),
         _ => true,

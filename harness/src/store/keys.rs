@@ -63,7 +63,7 @@ fn scope(path: &[&str]) -> Scope {
         ["clock"] => Scope::Constant(&["file"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
         | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each", _]
-        | ["services", _, "run"] => Scope::Node(&[]),
+        | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "promote-learner" | "remove", key, ..] => {
             of_operator(key, &["timeout-ms", "member"])
@@ -71,6 +71,7 @@ fn scope(path: &[&str]) -> Scope {
         ["owner", key, ..] => of_operator(key, &["timeout-ms", "key"]),
         ["ready" | "status" | "promote" | "members", key, ..]
         | ["after" | "after-each", _, key, ..]
+        | ["kinds", _, "ready" | "status", key, ..]
         | ["services", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
         ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
             of_client(key, serde_json::from_value(Json::from(*kind)).ok())

@@ -21,6 +21,7 @@ pub(crate) mod like;
 mod members;
 pub(crate) mod merge;
 mod names;
+mod node_kinds;
 pub(crate) mod problems;
 pub(crate) mod program;
 pub(crate) mod request;
@@ -40,10 +41,11 @@ use thiserror::Error;
 pub use catalog::{kinds, kinds_of, open};
 pub use launcher::{Child, Launcher};
 pub use members::{MemberChange, Members};
+pub use node_kinds::NodeKind;
 pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
-pub use topology::{Endpoints, PASSWORD_VARIABLE, Sidecar, Topology};
+pub use topology::{Endpoints, PASSWORD_VARIABLE, Port, Sidecar, Topology};
 
 /// A problem with this machine that prevents a run, such as a missing program. The exit code is 4.
 #[derive(Debug, Error)]

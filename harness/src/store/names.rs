@@ -5,9 +5,9 @@
 //! kv --http 127.1.2.3:7001 --peers n2=127.1.2.3:7005,n3=127.1.2.3:7006
 //! ```
 //!
-//! A group in brackets is omitted if a value in it is empty. Names that begin with `all`, `others`
-//! or `spares` are lists. They are joined with commas, or become separate arguments if the word
-//! ends in `...`. `[--peer {others.dial}]...` repeats the option too.
+//! A group in brackets is omitted if a value in it is empty. Names that begin with `all`, `others`,
+//! `spares` or a kind of node are lists. They are joined with commas, or become separate arguments
+//! if the word ends in `...`. `[--peer {others.dial}]...` repeats the option too.
 //!
 //! A command line is split before values are inserted, so a value is never more than one argument.
 //! [`shell`] guarantees the same for scripts, and `problems` rejects unknown names.
@@ -61,8 +61,12 @@ impl Names<'_> {
             "splitbrain" => return Some(std::env::current_exe().ok()?.display().to_string()),
             _ => {}
         }
+        let own = self.topology.nodes.get(&self.node);
+        let is_port = |word: &str| own.is_some_and(|own| own.ports.contains_key(word));
         let (whose, name) = match name.split_once('.') {
-            Some((whose, name)) if !["port", "host"].contains(&name) => (whose, name),
+            Some((whose, name)) if !["port", "host"].contains(&name) && !is_port(whose) => {
+                (whose, name)
+            }
             _ => ("", name),
         };
         let node = match whose {
@@ -80,13 +84,14 @@ impl Names<'_> {
 
     fn of_node(&self, node: NodeId, name: &str) -> Option<String> {
         let endpoints = self.topology.nodes.get(&node)?;
-        let (name, part) = name.split_once('.').unwrap_or((name, ""));
+        let (name, mut part) = name.split_once('.').unwrap_or((name, ""));
         if let Some(agent) = self.topology.sidecar(name, node) {
             return self.of_node(agent, part);
         }
         let address: SocketAddr = match name {
             "node" => return Some(node.to_string()),
             "id" => return Some(node.0.to_string()),
+            "kind" => return self.topology.kinds.get(&node).cloned(),
             "folder" => return Some(endpoints.folder.display().to_string()),
             "data" => return Some(endpoints.folder.join("data").display().to_string()),
             "log" => return Some(endpoints.folder.join("stderr.log").display().to_string()),
@@ -97,7 +102,16 @@ impl Names<'_> {
                 self.topology.nodes[&self.node].dial.get(&node).copied().unwrap_or(endpoints.peer)
             }
             "advertised" => endpoints.advertised?,
-            _ => return None,
+            name => {
+                let port = endpoints.ports.get(name)?;
+                let (which, rest) = part.split_once('.').unwrap_or((part, part));
+                part = rest;
+                match which {
+                    "dial" => port.dialled_by.get(&self.node).copied().unwrap_or(port.listen),
+                    "advertised" => port.advertised,
+                    _ => port.listen,
+                }
+            }
         };
         Some(match part {
             "port" => address.port().to_string(),
@@ -121,10 +135,13 @@ impl Names<'_> {
         let is_member = |node: &NodeId| node.0 <= self.spec.nodes;
         let is_spare =
             |node: &NodeId| !is_member(node) && !self.topology.sidecars.contains_key(node);
+        let kinds = &self.topology.kinds;
+        let is_of_kind = |node: &NodeId| kinds.get(node).is_some_and(|kind| kind == group);
         let is_meant: &dyn Fn(&NodeId) -> bool = match group {
             "all" => &is_member,
             "others" => &|node| is_member(node) && *node != self.node,
             "spares" => &|node| is_spare(node) && *node != self.node,
+            _ if kinds.values().any(|kind| kind == group) => &is_of_kind,
             _ => return None,
         };
         let nodes = self.topology.nodes.keys().copied().filter(is_meant);
@@ -352,7 +369,7 @@ fn installed() -> Option<std::path::PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Endpoints, Sidecar};
+    use crate::store::{Endpoints, Port, Sidecar};
 
     fn words(line: &str) -> String {
         with_names(|names| names.words(line).unwrap().join(" "))
@@ -360,7 +377,13 @@ mod tests {
 
     fn with_names<T>(use_them: impl FnOnce(&Names<'_>) -> T) -> T {
         let address = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
+        let bus = |node: NodeId| Port {
+            listen: address(node.0 * 10 + 3),
+            advertised: address(node.0 * 10 + 4),
+            dialled_by: [(NodeId(2), address(node.0 * 1000 + 2))].into(),
+        };
         let endpoints = |node: NodeId| Endpoints {
+            ports: [("bus".to_string(), bus(node))].into(),
             dial: NodeId::first(7).map(|other| (other, address(other.0 * 100 + node.0))).collect(),
             advertised: Some(address(node.0 * 10 + 2)),
             folder: "/run".into(),
@@ -374,7 +397,9 @@ mod tests {
             (NodeId(6), sidecar("agent", Some(NodeId(2)))),
             (NodeId(7), sidecar("agent", Some(NodeId(3)))),
         ]);
-        let topology = Topology { token: "it".to_string(), nodes, sidecars, ..Topology::default() };
+        let kinds = NodeId::first(3).zip(["router", "shard", "shard"].map(String::from)).collect();
+        let topology =
+            Topology { token: "it".to_string(), nodes, sidecars, kinds, ..Topology::default() };
         let mut spec = TargetSpec::of_kind("kv");
         let settings = [("bug", ""), ("options", "--sync=no --name 'a b'")];
         let settings = settings.map(|(name, value)| (name.to_string(), value.to_string()));
@@ -397,6 +422,18 @@ mod tests {
         assert_eq!(words("kv {n3.agent.dial.port}"), "kv 702");
         assert_eq!(words("kv [--peer {others.id}]... x"), "kv --peer 1 --peer 3 x");
         assert_eq!(words("kv [--spare {spares.id}]... x"), "kv x");
+    }
+
+    #[test]
+    fn a_named_port_has_the_addresses_of_a_peer_port() {
+        assert_eq!(words("kv {bus} {bus.port} {bus.advertised.port}"), "kv 127.0.0.1:23 23 24");
+        assert_eq!(words("kv {n1.bus.dial} {others.bus.dial.port}"), "kv 127.0.0.1:1002 1002,3002");
+    }
+
+    #[test]
+    fn a_kind_is_a_list_of_its_nodes() {
+        let line = "kv {kind} {shard.id} {router.node}@{router.bus.port} {all.kind}";
+        assert_eq!(words(line), "kv shard 2,3 n1@13 router,shard,shard");
     }
 
     #[test]

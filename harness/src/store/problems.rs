@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::{NodeId, OpKind};
 use super::description::{Description, Links, VARS_FILE, to_json};
 use super::keys::{self, Scope};
 use super::request::Request;
-use super::{shell, template};
+use super::{node_kinds, shell, template};
 use crate::config::{self, Problem, nearest};
 use crate::results::nofollow;
 use crate::store::spec::TargetSpec;
@@ -50,7 +50,7 @@ pub(crate) fn problems(
 }
 
 fn problem(keys: &[&str], message: String) -> Problem {
-    let is_list = matches!(keys, ["before" | "after" | "after-each", ..]);
+    let is_list = matches!(keys, ["kinds" | "ports" | "before" | "after" | "after-each", ..]);
     let path = keys.iter().fold(config::Path::root(), |path, key| match key.parse() {
         Ok(index) if is_list => path.index(index),
         _ => path.key(key),
@@ -71,6 +71,7 @@ pub(crate) struct NameChecker<'a> {
 
 const LISTS: [&str; 3] = ["all", "others", "spares"];
 const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
+const RELATIVES: [&str; 4] = ["seed", "previous", "next", "member"];
 const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
 const BEFORE_CLUSTER: [&str; 5] = ["installed", "nodes", "set", "splitbrain", "user"];
 const OF_THE_CLUSTER: [&str; 2] = ["cluster", "cluster.password"];
@@ -86,6 +87,7 @@ impl NameChecker<'_> {
         };
         self.check_keys(&mut add);
         self.check_groups(&mut add);
+        self.check_kinds_and_ports(&mut add);
         self.check_answers(&mut add);
         keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
             self.unknown_in(text, scope).into_iter().for_each(|what| add(path, what));
@@ -96,7 +98,9 @@ impl NameChecker<'_> {
     fn check_keys(&self, add: &mut impl FnMut(&[&str], String)) {
         let Description { run, spare, addresses, http, driver, files, sidecars, services, .. } =
             self.description;
-        if run.is_none() && addresses.is_empty() {
+        let kinds = &self.description.kinds;
+        let has_own_commands = !kinds.is_empty() && kinds.iter().all(|kind| kind.run.is_some());
+        if run.is_none() && !has_own_commands && addresses.is_empty() {
             add(&["name"], "a target needs `run`, the command that starts a node".into());
         }
         let has_registers = http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write);
@@ -173,16 +177,22 @@ impl NameChecker<'_> {
                 add(&[key, name], format!("the name `{name}` cannot have a name in braces"));
             }
         }
-        for (key, line) in [("run", run), ("spare", spare)].into_iter().filter(|_| !is_apart) {
+        let of_kinds = kinds.iter().map(|kind| ("kinds", &kind.run));
+        let lines = [("run", run), ("spare", spare)].into_iter().chain(of_kinds);
+        for (key, line) in lines.filter(|_| !is_apart) {
             for name in line.iter().flat_map(|line| template::names(line)) {
-                let is_of_peers = ["all.", "others.", "previous.", "next."]
-                    .iter()
-                    .any(|nodes| name.starts_with(nodes));
-                if is_of_peers && (name.ends_with(".client") || name.ends_with(".peer")) {
-                    let what =
-                        format!("`{{{name}}}` leads past the proxies, so links could not be cut");
-                    add(&[key], format!("{what}; write `dial` instead of `client` or `peer`"));
-                }
+                let Some((nodes, rest)) = name.split_once('.') else { continue };
+                let is_of_peers =
+                    ["all", "others", "previous", "next"].contains(&nodes) || self.is_kind(nodes);
+                let advice = match rest.rsplit('.').next() {
+                    _ if !is_of_peers => continue,
+                    Some("client" | "peer") => "`dial` instead of `client` or `peer`".to_string(),
+                    Some(port) if self.is_port(port) => format!("`{{{name}.dial}}`"),
+                    _ => continue,
+                };
+                let what =
+                    format!("`{{{name}}}` leads past the proxies, so links could not be cut");
+                add(&[key], format!("{what}; write {advice}"));
             }
         }
         for row in self.description.consistency.keys() {
@@ -204,6 +214,46 @@ impl NameChecker<'_> {
         if group.is_some() && owner.as_ref().is_none_or(|owner| owner.kinds().is_empty()) {
             add(&["group"], "`group` needs `owner`, a request for the group of `{key}`".into());
         }
+    }
+
+    fn check_kinds_and_ports(&self, add: &mut impl FnMut(&[&str], String)) {
+        let Description { kinds, ports, sidecars, services, set, addresses, .. } = self.description;
+        if let Some(what) = node_kinds::problem(kinds, self.spec.nodes) {
+            add(&["kinds"], what);
+        }
+        if !ports.is_empty() && !addresses.is_empty() {
+            add(&["ports"], "nodes at given `addresses` cannot be given more ports".into());
+        }
+        // The names of kinds and ports become part of placeholders, where they must be unambiguous.
+        let others = ["kind", "port", "host", "env", "pid", "run", "timeout-ms"];
+        let built_in: [&[&str]; _] = [
+            &LISTS,
+            &RELATIVES,
+            &ADDRESSES,
+            &OF_A_PROCESS,
+            &BEFORE_CLUSTER,
+            &OF_THE_CLUSTER,
+            &others,
+        ];
+        let mut taken = built_in.concat();
+        taken.extend(sidecars.keys().chain(services.keys()).chain(set.keys()).map(String::as_str));
+        let kinds = kinds.iter().map(|kind| ("kinds", kind.name.as_str()));
+        for (key, name) in kinds.chain(ports.iter().map(|port| ("ports", port.as_str()))) {
+            if template::names(&format!("{{{name}}}")) != [name] || name.contains('.') {
+                add(&[key], format!("expected a name of letters, digits and `-`, got `{name}`"));
+            } else if taken.contains(&name) || name.parse::<NodeId>().is_ok() {
+                add(&[key], format!("`{name}` already has a meaning in braces; use another name"));
+            }
+            taken.push(name);
+        }
+    }
+
+    fn is_kind(&self, name: &str) -> bool {
+        self.description.kinds.iter().any(|kind| kind.name == name)
+    }
+
+    fn is_port(&self, name: &str) -> bool {
+        self.description.ports.iter().any(|port| port == name)
     }
 
     /// Checks that each request has one kind, and that pointers have the form of RFC 6901.
@@ -236,6 +286,8 @@ impl NameChecker<'_> {
         let steps = description.after.iter().map(|request| (vec!["after"], request));
         let of_each = description.after_each.iter().map(|request| (vec!["after-each"], request));
         let of_clients = http.iter().map(|(kind, request)| (vec!["http", kind.as_str()], *request));
+        let of_kinds = description.kinds.iter().flat_map(|kind| [&kind.ready, &kind.status]);
+        let single = single.chain(of_kinds.flatten().map(|request| (vec!["kinds"], request)));
         for (path, request) in single.chain(steps).chain(of_each).chain(of_clients) {
             if let [first, second, ..] = request.kinds()[..] {
                 add(&path, format!("a request has either `{first}` or `{second}`, not both"));
@@ -288,9 +340,10 @@ impl NameChecker<'_> {
         for word in text.split_whitespace() {
             let groups =
                 template::names(word).into_iter().filter_map(|name| name.split('.').next());
-            let groups: BTreeSet<&str> = groups.filter(|group| LISTS.contains(group)).collect();
+            let groups: BTreeSet<&str> =
+                groups.filter(|group| LISTS.contains(group) || self.is_kind(group)).collect();
             if groups.len() > 1 {
-                messages.push(format!("`{word}` has lists of different nodes; use only one of `all`, `others` and `spares`"));
+                messages.push(format!("`{word}` has lists of different nodes; use only one of `all`, `others`, `spares` and the kinds"));
             }
         }
         for (written, name) in template::near_misses(text) {
@@ -375,14 +428,20 @@ impl NameChecker<'_> {
         let processes = usize::from(members) + self.description.numbered_sidecars(members).len();
         let is_node = |word: &str| {
             LISTS.contains(&word)
-                || ["seed", "previous", "next"].contains(&word)
-                || (word == "member" && has_member)
+                || self.is_kind(word)
+                || (RELATIVES.contains(&word) && (word != "member" || has_member))
                 || word.parse::<NodeId>().is_ok_and(|node| usize::from(node.0) <= processes)
         };
         let parts: Vec<&str> = name.split('.').collect();
         let parts = &parts[usize::from(is_node(parts[0]))..];
         let is_sidecar = |word: &&str| services.contains_key(*word) || sidecars.contains_key(*word);
         match parts[usize::from(parts.first().is_some_and(is_sidecar))..] {
+            ["kind"] => !self.description.kinds.is_empty(),
+            [port, ref rest @ ..] if self.is_port(port) => matches!(
+                rest,
+                [] | ["dial" | "advertised" | "host" | "port"]
+                    | ["dial" | "advertised", "host" | "port"]
+            ),
             [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
             [address, "host" | "port"] => ADDRESSES.contains(&address),
             _ => false,

@@ -21,6 +21,7 @@ use super::driver::DriverClient;
 use super::faketime;
 use super::http::{self, HttpClient};
 use super::names::Names;
+use super::node_kinds::{self, NodeKind};
 use super::program::{output, program_of};
 use super::request::{self, Request, Response};
 use super::{
@@ -71,11 +72,11 @@ impl Target {
             what: missing.what,
         };
         let found = |program: &str| program_of(program).map_err(missing);
+        let programs =
+            description.node_commands().map(|line| found(&names.words(line).map_err(unusable)?[0]));
+        let programs = programs.collect::<Result<Vec<_>, _>>()?;
         // An external cluster has no program.
-        let program = match line(&description.run)? {
-            Some(words) => found(&words[0])?,
-            None => PathBuf::new(),
-        };
+        let program = programs.into_iter().next().unwrap_or_default();
         if let Some(words) = line(&description.driver)? {
             found(&words[0])?;
         }
@@ -217,6 +218,38 @@ impl Target {
         self.spec.nodes
     }
 
+    /// Returns the initial members with their kinds; none if the description has no `kinds`.
+    pub fn kinds(&self) -> impl Iterator<Item = (NodeId, &NodeKind)> {
+        node_kinds::assign(&self.description.kinds, self.spec.nodes)
+    }
+
+    fn kind(&self, node: NodeId) -> Option<&NodeKind> {
+        self.kinds().find_map(|(member, kind)| (member == node).then_some(kind))
+    }
+
+    /// Returns the initial members to which clients send operations. There is at least one.
+    pub fn client_nodes(&self) -> Vec<NodeId> {
+        let has_clients = |node: &NodeId| self.kind(*node).is_none_or(|kind| kind.clients);
+        NodeId::first(self.nodes()).filter(has_clients).collect()
+    }
+
+    /// Returns whether a node holds replicas, unlike a router or a controller.
+    pub fn holds_data(&self, node: NodeId) -> bool {
+        self.kind(node).is_none_or(|kind| kind.data)
+    }
+
+    /// Returns a node's `ready` request, or else its `status`.
+    fn ready_request(&self, node: NodeId) -> Option<&Request> {
+        let own = self.kind(node).and_then(|kind| kind.ready.as_ref().or(kind.status.as_ref()));
+        own.or(self.description.ready.as_ref()).or(self.description.status.as_ref())
+    }
+
+    /// Returns a node's `status` request. That of the description is meant for nodes with data.
+    fn status_request(&self, node: NodeId) -> Option<&Request> {
+        let common = self.description.status.as_ref().filter(|_| self.holds_data(node));
+        self.kind(node).and_then(|kind| kind.status.as_ref()).or(common)
+    }
+
     /// Returns the number of nodes that can join later. They are numbered after the initial members.
     pub fn spares(&self) -> u16 {
         self.spec.spares()
@@ -278,7 +311,7 @@ impl Target {
             Some(Sidecar { name, of: None }) => Some(&services[name].run),
             Some(Sidecar { name, .. }) => Some(&sidecars[name]),
             None if node.0 > self.spec.nodes || topology.has_rejoined(node) => spare.as_ref(),
-            None => run.as_ref(),
+            None => self.kind(node).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
         };
         let mut words = Vec::new();
         for line in [line, more].into_iter().flatten() {
@@ -366,8 +399,9 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Option<NodeClock> {
-        let Description { status, running, time, .. } = &*self.description;
-        let answer = self.ask(status.as_ref()?, topology, node, None, limit).await.ok()?;
+        let Description { running, time, .. } = &*self.description;
+        let answer =
+            self.ask(self.status_request(node)?, topology, node, None, limit).await.ok()?;
         let time = template::plain(&answer.find(time.as_ref()?));
         let wall = chrono::DateTime::parse_from_rfc3339(&time).ok()?.timestamp_micros();
         Some(NodeClock {
@@ -383,12 +417,12 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), String> {
-        let Description { services, ready, status, .. } = &*self.description;
+        let Description { services, .. } = &*self.description;
         let request = match topology.sidecars.get(&node) {
             // A sidecar need not listen anywhere.
             Some(Sidecar { of: Some(_), .. }) => return Ok(()),
             Some(Sidecar { name, .. }) => services[name].ready.as_ref(),
-            None => ready.as_ref().or(status.as_ref()),
+            None => self.ready_request(node),
         };
         let request = request.cloned().unwrap_or_default();
         let answer = self.ask(&request, topology, node, None, limit).await;
@@ -403,10 +437,13 @@ impl Target {
         limit: Duration,
     ) -> Option<NodeStatus> {
         let description = &*self.description;
-        let request = description.status.as_ref().or(description.ready.as_ref());
+        let request = self.status_request(node).or(self.ready_request(node));
         let request = request.cloned().unwrap_or_default();
 
         let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
+        if !self.holds_data(node) {
+            return Some(NodeStatus { replicas: Vec::new() });
+        }
         if let Some(id) =
             description.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null())
         {
@@ -503,11 +540,10 @@ impl Target {
         is_late: bool,
         limit: Duration,
     ) -> Option<String> {
-        let Description { status, leader, role, epoch, applied, committed, lag, .. } =
-            &*self.description;
+        let Description { leader, role, epoch, applied, committed, lag, .. } = &*self.description;
         let (mut answers, mut refused) = (Vec::new(), None);
-        for node in NodeId::first(self.spec.nodes) {
-            match self.ask(status.as_ref()?, topology, node, None, limit).await {
+        for node in NodeId::first(self.spec.nodes).filter(|node| self.holds_data(*node)) {
+            match self.ask(self.status_request(node)?, topology, node, None, limit).await {
                 Ok(answer) => answers.push(answer),
                 Err(why) => refused = Some(format!("`status` of {node}: {}", String::from(why))),
             }

@@ -24,10 +24,23 @@ pub struct Endpoints {
     pub dial: BTreeMap<NodeId, SocketAddr>,
     /// The address that it advertises to all peers: a proxy that identifies each caller.
     pub advertised: Option<SocketAddr>,
+    /// Its additional ports, by their names in the description.
+    pub ports: BTreeMap<String, Port>,
     /// The directory with its logs and its data.
     pub folder: PathBuf,
     /// The length of each log at its last start.
     pub(super) logged_before: [AtomicU64; LOGS.len()],
+}
+
+/// The addresses of one port on which a process listens for other nodes.
+#[derive(Clone, Debug)]
+pub struct Port {
+    /// The real listen address.
+    pub listen: SocketAddr,
+    /// The address to advertise to all peers: a proxy that identifies each caller.
+    pub advertised: SocketAddr,
+    /// The proxy through which each other process must connect to this port.
+    pub dialled_by: BTreeMap<NodeId, SocketAddr>,
 }
 
 /// The logs of a node.
@@ -42,6 +55,7 @@ impl Endpoints {
             peer,
             dial,
             advertised: None,
+            ports: BTreeMap::new(),
             folder,
             logged_before: Default::default(),
         }
@@ -82,6 +96,8 @@ pub struct Topology {
     pub nodes: BTreeMap<NodeId, Endpoints>,
     /// The services and sidecars among `nodes`.
     pub sidecars: BTreeMap<NodeId, Sidecar>,
+    /// The name of each member's kind; empty if the description has no kinds.
+    pub kinds: BTreeMap<NodeId, String>,
     /// Runs the description's commands.
     pub commands: Option<Arc<dyn Launcher>>,
     /// The running driver, if the description has one.
@@ -160,9 +176,13 @@ impl Topology {
         self.nodes.iter().find_map(|(node, at)| {
             let own = [Some(at.client), Some(at.peer), at.advertised];
             let dialled = self.nodes.values().filter_map(|other| other.dial.get(node).copied());
+            let named = at.ports.values().flat_map(|port| {
+                [port.listen, port.advertised].into_iter().chain(port.dialled_by.values().copied())
+            });
             own.into_iter()
                 .flatten()
                 .chain(dialled)
+                .chain(named)
                 .any(|address| is_named(&address))
                 .then_some(*node)
         })

@@ -329,6 +329,7 @@ fn complete_targets(
         if spec.nodes == 0 && !spec.kind.is_empty() {
             spec.nodes = whole
                 .as_ref()
+                .or_else(|| spec.kind_in(kinds))
                 .and_then(Description::size)
                 .unwrap_or(crate::store::spec::DEFAULT_NODES);
         }

@@ -59,7 +59,8 @@ impl UnproxiedTraffic<'_> {
     pub(super) fn correct(&self, (result, why): Decision) -> Decision {
         let Some(found) = self.describe() else { return (result, why) };
         let bypass = self.bypasses.first().copied();
-        let help = bypass.map_or("make the nodes use TCP between each other", Bypass::help);
+        let for_udp = "make the nodes use TCP between each other, or set `links: namespaces`";
+        let help = bypass.map_or(for_udp, Bypass::help);
         match result {
             RunResult::Pass if bypass.is_none() => (result, why),
             RunResult::Fail if self.dropped.is_empty() => (result, why),

@@ -364,8 +364,8 @@ fn final_reads(history: &History, reads: &[Op]) -> Check {
     let key = |op: &Op, node: Option<NodeId>| (op.to_string(), node.filter(|_| op.is_local()));
     let answered: HashSet<_> = finals.map(|read| key(&read.op, read.node)).collect();
     let required = reads.iter().flat_map(|op| {
-        let nodes = if op.is_local() { history.header.nodes } else { 1 };
-        NodeId::first(nodes).map(move |node| key(op, Some(node)))
+        let count = if op.is_local() { usize::MAX } else { 1 };
+        history.header.client_nodes().take(count).map(move |node| key(op, Some(node)))
     });
     let required: Vec<_> = required.collect();
     let count = required.iter().filter(|read| answered.contains(*read)).count();

@@ -29,7 +29,7 @@ pub struct Coverage {
 impl Coverage {
     /// Counts the successful operations of a history.
     pub fn of(history: &History) -> Coverage {
-        let nodes = NodeId::first(history.header.nodes).map(|node| (node, 0)).collect();
+        let nodes = history.header.client_nodes().map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
         for operation in history.operations.iter().filter(|operation| !operation.is_final) {
             let is_swap = operation.op.kind() == OpKind::CompareAndSet;
@@ -52,17 +52,18 @@ impl Coverage {
 /// Counts the operations that were pending at each victim at some time between the start of the
 /// fault and the request to heal it, whatever their outcome.
 ///
-/// For a victim that is not a node, such as a lock service, all operations count, because all nodes
+/// For a victim without clients, such as a lock service, all operations count, because all nodes
 /// use it. The result is empty if the fault never took effect.
 pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
     let Some(from) = fault.in_force else { return BTreeMap::new() };
     let to = fault.heal_requested.or(fault.healed).unwrap_or(Micros(u64::MAX));
-    let (window, nodes) = (Window { from, to }, history.header.nodes);
+    let window = Window { from, to };
+    let served: Vec<NodeId> = history.header.client_nodes().collect();
     let mut asked: BTreeMap<NodeId, u64> = fault.victims.iter().map(|node| (*node, 0)).collect();
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {
         let ended = operation.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);
         if window.touches(operation.invoked.at, ended) {
-            let is_asked = |node: NodeId| Some(node) == operation.node || node.0 > nodes;
+            let is_asked = |node: NodeId| Some(node) == operation.node || !served.contains(&node);
             let asked = asked.iter_mut().filter(|(node, _)| is_asked(**node));
             asked.for_each(|(_, count)| *count += 1);
         }

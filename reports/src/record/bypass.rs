@@ -69,7 +69,7 @@ impl Bypass {
             }
             Bypass::Datagrams { .. } => {
                 "the proxies carry and cut only TCP: switch UDP off in the store, or set `links: \
-                 namespaces`, which drops it"
+                 namespaces`, which also carries and cuts UDP"
             }
             Bypass::Driver { .. } => {
                 "let the driver send each operation to the address in its request, and switch off its \

@@ -46,6 +46,9 @@ pub struct Header {
     pub kind: Kind,
     /// The number of nodes of the target.
     pub nodes: u16,
+    /// The nodes to which clients send no operations, such as controllers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_clients: Vec<NodeId>,
     /// The target's consistency level, if it is not the strongest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
@@ -69,11 +72,17 @@ impl Header {
             history: FORMAT_VERSION,
             kind: kind.into(),
             nodes,
+            without_clients: Vec::new(),
             consistency: None,
             reads_by_condition: false,
             no_pass_reason: None,
             lacks_real_time: false,
         }
+    }
+
+    /// Returns the nodes that serve clients.
+    pub fn client_nodes(&self) -> impl Iterator<Item = NodeId> {
+        NodeId::first(self.nodes).filter(|node| !self.without_clients.contains(node))
     }
 }
 

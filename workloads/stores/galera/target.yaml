@@ -22,9 +22,8 @@ set:
 run: sh {folder}/start.sh [{options}...]
 first: --wsrep-new-cluster
 one-by-one: true
-# A joining server needs two more ports, for full (SST) and incremental (IST) state transfer. These idle
-# sidecars only reserve the addresses.
-sidecars: { sst: sleep infinity, ist: sleep infinity }
+# A joining server needs two more ports, for full (SST) and incremental (IST) state transfer.
+ports: [sst, ist]
 before: ["sh {folder}/prepare.sh"]
 links: namespaces
 start-timeout: 50s

@@ -7,8 +7,7 @@ set:
   reads: { default: plain, values: [sync, plain], about: "whether clients send `sync` before each read" }
   options: { about: "more options for Java, such as `-Dzookeeper.forceSync=no`" }
 run: sh {folder}/start.sh [{options}...]
-# A server needs a second port for elections. This idle sidecar only reserves the address.
-sidecars: { election: sleep infinity }
+ports: [election]
 before: ["cc -shared -fPIC -O2 -o {folder}/proxied.so {folder}/proxied.c -ldl"]
 env: { LD_PRELOAD: "{folder}/proxied.so" }
 links: namespaces

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::results::directory::RunDirectory;
 use crate::store::description::Links;
-use crate::store::{Endpoints, Target, Topology, template};
+use crate::store::{Endpoints, Port, Target, Topology, template};
 use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::network::Network;
@@ -36,8 +36,9 @@ pub(super) async fn assign(
     let password =
         description.mentions(|name| name == "cluster.password").then(password).transpose()?;
     let sidecars = target.sidecars();
+    let kinds = target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect();
     let mut topology =
-        Topology { token, password, link_directory, sidecars, ..Topology::default() };
+        Topology { token, password, link_directory, sidecars, kinds, ..Topology::default() };
     let mut nodes = BTreeMap::new();
     for node in NodeId::first(target.processes()) {
         let owner = topology.owner(node);
@@ -62,36 +63,60 @@ pub(super) async fn assign(
         }
         nodes.insert(node, Endpoints::at(client, peer));
     }
-    let listening: Vec<(NodeId, SocketAddr, SocketAddr)> =
-        nodes.iter().map(|(id, endpoints)| (*id, endpoints.peer, endpoints.client)).collect();
-    for (node, endpoints) in &mut nodes {
-        let owner = topology.owner(*node);
-        endpoints.folder = root.join(directory.node(*node).strip_prefix(directory.path())?);
-        let has_namespace = network.namespace(owner).is_some();
-        endpoints.advertised = Some(if has_namespace {
-            network.open_bypass(owner, endpoints.client).await?;
-            network.open_bypass(owner, endpoints.peer).await?;
-            endpoints.peer
-        } else {
-            network.advertised_port_to(owner, endpoints.peer).await?
-        });
-        for (other, peer, client) in &listening {
-            let acceptor = topology.owner(*other);
-            if acceptor == owner {
-                continue;
-            }
-            let dial = if has_namespace {
-                network.open_inside(owner, acceptor, *peer).await?;
-                network.open_inside(owner, acceptor, *client).await?;
-                *peer
-            } else {
-                network.port_to(owner, acceptor, *peer).await?
-            };
-            endpoints.dial.insert(*other, dial);
+    let mut dials = Vec::new();
+    for (&node, endpoints) in &mut nodes {
+        endpoints.folder = root.join(directory.node(node).strip_prefix(directory.path())?);
+        let owner = topology.owner(node);
+        let callers = NodeId::first(target.processes()).map(|other| (other, topology.owner(other)));
+        let callers: Vec<_> = callers.filter(|(_, of)| *of != owner).collect();
+        let peer = open_port(network, owner, endpoints.peer, &callers).await?;
+        endpoints.advertised = Some(peer.advertised);
+        dials.push((node, peer.dialled_by));
+        let namespace = network.namespace(owner);
+        if namespace.is_some() {
+            open_port(network, owner, endpoints.client, &callers).await?;
         }
+        let address = namespace.as_ref().map_or(address, Namespace::address);
+        for name in description.ports.iter().filter(|_| node.0 <= members) {
+            let listen = address.port_at(description.host, format!("{node} {name}"))?;
+            endpoints
+                .ports
+                .insert(name.clone(), open_port(network, owner, listen, &callers).await?);
+        }
+    }
+    for (node, endpoints) in &mut nodes {
+        let own = dials.iter().filter_map(|(other, by)| Some((*other, *by.get(node)?)));
+        endpoints.dial = own.collect();
     }
     topology.nodes = nodes;
     Ok(topology)
+}
+
+/// Opens the proxies in front of the port `listen` of the node `acceptor`. `callers` are the
+/// processes that may connect, each with the node that it belongs to.
+async fn open_port(
+    network: &Network,
+    acceptor: NodeId,
+    listen: SocketAddr,
+    callers: &[(NodeId, NodeId)],
+) -> anyhow::Result<Port> {
+    let mut port = Port { listen, advertised: listen, dialled_by: BTreeMap::new() };
+    let has_namespace = network.namespace(acceptor).is_some();
+    if has_namespace {
+        network.open_bypass(acceptor, listen).await?;
+    } else {
+        port.advertised = network.advertised_port_to(acceptor, listen).await?;
+    }
+    for &(process, dialler) in callers {
+        let dial = if has_namespace {
+            network.open_inside(dialler, acceptor, listen).await?;
+            listen
+        } else {
+            network.port_to(dialler, acceptor, listen).await?
+        };
+        port.dialled_by.insert(process, dial);
+    }
+    Ok(port)
 }
 
 /// Returns 128 random bits in hexadecimal. They do not come from the seed, which reports publish.

@@ -45,6 +45,8 @@ pub struct LinkEvidence {
     pub offered_while_cut: u64,
     /// Bytes forwarded after a cut was reported complete. Anything but zero is a bug.
     pub passed_while_cut: u64,
+    /// UDP datagrams that were dropped because the link was cut.
+    pub datagrams_dropped: u64,
     /// Connections that were held because they were opened during a cut. A connection counts on the
     /// link from its dialler to its acceptor if that is cut, and otherwise on the reverse link.
     pub dials_held: u64,
@@ -124,6 +126,7 @@ impl LinkEvidence {
             passed: self.passed.saturating_sub(earlier.passed),
             offered_while_cut: self.offered_while_cut.saturating_sub(earlier.offered_while_cut),
             passed_while_cut: self.passed_while_cut.saturating_sub(earlier.passed_while_cut),
+            datagrams_dropped: self.datagrams_dropped.saturating_sub(earlier.datagrams_dropped),
             dials_held: self.dials_held.saturating_sub(earlier.dials_held),
             dials_passed: self.dials_passed.saturating_sub(earlier.dials_passed),
             dials_refused: self.dials_refused.saturating_sub(earlier.dials_refused),

@@ -8,8 +8,8 @@
 //! - The kernel is asked (`peer_identity`), if nodes advertise one address to all.
 //! - The listener is inside the source's network namespace, if each node has its own.
 //!
-//! Each client has a [`ClientProxy`]. `monitor` detects traffic that bypasses the proxies. This
-//! module knows nothing about faults, plans or targets.
+//! Each client has a [`ClientProxy`]. `udp` relays datagrams between namespaces, and `monitor`
+//! detects traffic that bypasses the proxies. This module knows nothing about faults, plans or targets.
 
 mod client_proxy;
 mod diag;
@@ -21,6 +21,7 @@ mod proxy;
 mod pump;
 mod splice;
 mod timer;
+mod udp;
 
 use std::collections::{BTreeMap, HashSet};
 use std::io;
@@ -125,6 +126,7 @@ pub(crate) struct SharedState {
     /// The connections that the proxies have opened to nodes. Port reuse bounds its size.
     dialled: Mutex<HashSet<monitor::Endpoints>>,
     routes: Mutex<Routes>,
+    relays: udp::Relays,
 }
 
 #[derive(Default)]
@@ -136,7 +138,7 @@ struct Routes {
     /// The listeners between nodes, by source (`None` for any node) and upstream address.
     listeners: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
     client_proxies: Vec<Proxy>,
-    /// A UDP socket at the address of each of those listeners, to detect datagrams.
+    /// A UDP socket at the address of each of those listeners on the host, to detect datagrams.
     sinks: Vec<(DroppedUdp, UdpSocket)>,
 }
 
@@ -220,6 +222,7 @@ impl Network {
             exhausted: OnceLock::new(),
             dialled: Mutex::default(),
             routes: Mutex::new(Routes::default()),
+            relays: udp::Relays::default(),
         };
         (Network { shared: Arc::new(shared) }, reports)
     }
@@ -251,7 +254,8 @@ impl Network {
         self.shared.namespace(node)
     }
 
-    /// Listens inside the namespace of `dialler` at `address`, the real address of `acceptor`.
+    /// Listens inside the namespace of `dialler` at `address`, the real address of `acceptor`, for
+    /// TCP and UDP.
     pub async fn open_inside(
         &self,
         dialler: NodeId,
@@ -259,6 +263,10 @@ impl Network {
         address: SocketAddr,
     ) -> Result<(), NetworkError> {
         let namespace = self.namespace(dialler).ok_or(NetworkError::NoNode(dialler))?;
+        let route = udp::Route { from: dialler, to: acceptor, address };
+        udp::open(&self.shared, route, udp::Lifetime::Run).map_err(|source| {
+            NetworkError::Listen { address, what: format!("UDP on {dialler}->{acceptor}"), source }
+        })?;
         self.open_listener(Some(dialler), acceptor, address, ListenerKind::Inside(namespace))
             .await
             .map(|_| ())
@@ -470,6 +478,7 @@ impl Network {
     /// Closes all connections and listeners. A network that is merely dropped runs until its
     /// runtime ends.
     pub async fn shutdown(&self) {
+        self.shared.relays.close();
         let proxies: Vec<Proxy> = {
             let mut routes = self.shared.routes();
             let listeners = std::mem::take(&mut routes.listeners);

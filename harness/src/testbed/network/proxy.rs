@@ -21,7 +21,7 @@ use super::link_state::LinkState;
 use super::peer_identity::{PeerIdentity, is_own_socket};
 use super::pump::{self, LinkPair, Upstream};
 use super::{SharedState, UnknownPeer};
-use crate::testbed::host::local::namespace::{Namespace, SocketKind};
+use crate::testbed::host::local::namespace::Namespace;
 
 /// The limit on open connections per listener. A node needs a few; far more indicates a leak in the
 /// target, which would otherwise exhaust the harness's file descriptors.
@@ -52,15 +52,11 @@ pub(crate) enum ListenerKind {
 }
 
 impl ListenerKind {
-    /// Binds a non-blocking UDP socket to the address of a listener that nodes dial.
+    /// Binds a non-blocking UDP socket to the address of a listener that nodes dial, unless UDP is
+    /// relayed there.
     pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
-        let socket = match self {
-            ListenerKind::Host => SocketKind::Udp.open(),
-            ListenerKind::Inside(namespace) => namespace.socket(SocketKind::Udp),
-            ListenerKind::Bypass => return None,
-        };
-        let socket = std::net::UdpSocket::from(socket.ok()?);
-        rustix::net::bind(&socket, &address).ok()?;
+        let ListenerKind::Host = self else { return None };
+        let socket = std::net::UdpSocket::bind(address).ok()?;
         socket.set_nonblocking(true).ok()?;
         Some(socket)
     }

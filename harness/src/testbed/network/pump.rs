@@ -81,9 +81,8 @@ impl Upstream {
         let socket = socket.await.map_err(io::Error::other)??;
         socket.set_nonblocking(true)?;
         let socket = TcpSocket::from_std_stream(socket);
-        if let Some(caller) = self.caller {
-            socket.bind((caller, 0).into())?;
-        }
+        // Otherwise a client would seem to connect from the acceptor's own address.
+        socket.bind((self.caller.unwrap_or(Ipv4Addr::LOCALHOST), 0).into())?;
         socket.connect(self.address).await
     }
 }

@@ -70,7 +70,7 @@ impl<'h> FinalReads<'h> {
         }
         let is_eventual = level.is_some_and(|level| *level.spec == EVENTUAL);
         if !nodes.is_empty() {
-            nodes.extend(NodeId::first(history.header.nodes));
+            nodes.extend(history.header.client_nodes());
         } else if is_eventual && history.header.nodes > 1 {
             // An ordinary read may be stale, so it does not show what the other nodes hold.
             last.clear();

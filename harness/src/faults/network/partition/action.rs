@@ -34,6 +34,7 @@ struct CutStats {
     offered: u64,
     dials: u64,
     turned_away: u64,
+    datagrams: u64,
     /// Bytes that passed a cut link, by link. Any entry disproves the fault.
     passed: BTreeMap<Link, u64>,
     /// The reason why the counters could not be read.
@@ -82,12 +83,14 @@ impl CutStats {
         if stats.passed > 0 {
             *self.passed.entry(link).or_default() += stats.passed;
         }
-        if stats.offered_while_cut + stats.dials_held + stats.dials_turned_away > 0 {
+        let dials = stats.dials_held + stats.dials_turned_away;
+        if stats.offered_while_cut + dials + stats.datagrams_dropped > 0 {
             self.used.insert(link);
         }
         self.offered += stats.offered_while_cut;
         self.dials += stats.dials_held;
         self.turned_away += stats.dials_turned_away;
+        self.datagrams += stats.datagrams_dropped;
     }
 
     /// Requires that bytes were sent on every part of the cut, and that none passed.
@@ -121,6 +124,9 @@ impl CutStats {
         if self.turned_away > 0 {
             let turned_away = units::counted(self.turned_away, "new connection");
             text.push_str(&format!(", refused {turned_away}"));
+        }
+        if self.datagrams > 0 {
+            text.push_str(&format!(", dropped {}", units::counted(self.datagrams, "datagram")));
         }
         text.push_str(", nothing passed");
         let idle: Vec<String> = self.cut.difference(&self.used).map(Link::to_string).collect();

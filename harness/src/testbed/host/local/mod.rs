@@ -12,6 +12,7 @@ mod host;
 mod ipc_cleanup;
 mod launch;
 pub mod limits;
+mod loopback;
 mod message;
 pub mod namespace;
 mod preloaded;

@@ -11,7 +11,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -22,8 +22,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::sockopt::ReuseAddr;
 use nix::sys::socket::{
-    AddressFamily, Backlog, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, SockaddrIn,
-    bind, listen, recv, sendto, setsockopt, socket,
+    AddressFamily, Backlog, SockFlag, SockProtocol, SockType, SockaddrIn, bind, listen, setsockopt,
+    socket,
 };
 use nix::unistd::{getegid, geteuid};
 use rustix::net::{
@@ -32,6 +32,7 @@ use rustix::net::{
 };
 
 use super::address::RunAddress;
+use super::loopback;
 
 /// The hidden subcommand of the helper.
 pub(crate) const COMMAND: &str = "__namespace";
@@ -100,7 +101,8 @@ impl Namespace {
     /// If the kernel refuses; see [`HELP`].
     pub fn make() -> Result<Namespace> {
         let address = RunAddress::take()?;
-        let (sockets, theirs) = UnixStream::pair().context("cannot make a socket")?;
+        let (mut sockets, theirs) = UnixStream::pair().context("cannot make a socket")?;
+        sockets.write_all(&address.ip().octets())?;
         let process = Command::new(std::env::current_exe()?)
             .arg(COMMAND)
             .stdin(Stdio::from(OwnedFd::from(theirs)))
@@ -167,11 +169,12 @@ impl Namespace {
     }
 }
 
-/// Runs the helper: creates a namespace and serves sockets until standard input closes.
+/// Runs the helper: reads the four bytes of the node's address from standard input, creates a
+/// namespace, and serves sockets until standard input closes.
 pub(crate) fn main() -> ExitCode {
     let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
     let mut harness = UnixStream::from(harness);
-    let created = make();
+    let created = make(&mut harness);
     let reply = match &created {
         Ok(()) => "ready\n".to_string(),
         Err(error) => format!("{error:#}\n"),
@@ -197,10 +200,12 @@ pub(crate) fn gain_namespace_privileges() -> Result<()> {
     Ok(())
 }
 
-fn make() -> Result<()> {
+fn make(harness: &mut UnixStream) -> Result<()> {
+    let mut address = [0; 4];
+    harness.read_exact(&mut address)?;
     gain_namespace_privileges()?;
     unshare(CloneFlags::CLONE_NEWNET).context("cannot make a network namespace")?;
-    raise_loopback().context("cannot switch on the loopback device of a namespace")
+    loopback::configure(Ipv4Addr::from(address)).context("cannot configure a network namespace")
 }
 
 fn serve(harness: &mut UnixStream) -> io::Result<()> {
@@ -214,41 +219,6 @@ fn serve(harness: &mut UnixStream) -> io::Result<()> {
         sendmsg(&*harness, &[IoSlice::new(&byte)], &mut control, SendFlags::empty())?;
     }
     Ok(())
-}
-
-// linux/rtnetlink.h, linux/if.h
-const RTM_NEWLINK: u16 = 16;
-const NLM_F_REQUEST_ACK: u16 = 1 | 4;
-const NLMSG_ERROR: u16 = 2;
-const IFF_UP: u32 = 1;
-
-/// Brings up the loopback device, which is down in a new namespace. It provides all of 127.0.0.0/8.
-fn raise_loopback() -> Result<()> {
-    let netlink = socket(
-        AddressFamily::Netlink,
-        SockType::Datagram,
-        SockFlag::SOCK_CLOEXEC,
-        SockProtocol::NetlinkRoute,
-    )?;
-    // `struct nlmsghdr` and `struct ifinfomsg`; the loopback device is the first.
-    let mut request = Vec::new();
-    request.extend(32_u32.to_ne_bytes());
-    request.extend(RTM_NEWLINK.to_ne_bytes());
-    request.extend(NLM_F_REQUEST_ACK.to_ne_bytes());
-    request.extend([0; 12]); // sequence, port id, family and type
-    request.extend(1_u32.to_ne_bytes());
-    request.extend(IFF_UP.to_ne_bytes());
-    request.extend(IFF_UP.to_ne_bytes());
-    sendto(netlink.as_raw_fd(), &request, &NetlinkAddr::new(0, 0), MsgFlags::empty())?;
-    let mut reply = [0; 512];
-    let length = recv(netlink.as_raw_fd(), &mut reply, MsgFlags::empty())?;
-    // `struct nlmsghdr` and `struct nlmsgerr`.
-    let kind = u16::from_ne_bytes([reply[4], reply[5]]);
-    ensure!(length >= 20 && kind == NLMSG_ERROR, "an answer of {length} bytes and type {kind}");
-    match i32::from_ne_bytes([reply[16], reply[17], reply[18], reply[19]]) {
-        0 => Ok(()),
-        error => Err(io::Error::from_raw_os_error(-error).into()),
-    }
 }
 
 /// Execs a program in the namespace of a helper. `args` are the helper's ID, the program and its
