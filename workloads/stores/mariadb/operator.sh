@@ -1,19 +1,11 @@
 #!/bin/sh
 # Does what a human operator would do on one node: operator.sh COMMAND [ARGUMENT...]
-# The file `leads` marks a node that is, or last ran as, the primary.
+# The file `leads` marks a node that is, or last ran as, the primary, and `follows` one that is set up as a replica.
+# The store `mysql` uses this script too, with its own dialect.sh.
 set -eu
 . "${0%/*}/vars.sh"
-if [ "$(id -u)" = 0 ]; then
-    chown -h mysql "$DIR/tables.sql" "$DIR"
-    exec setpriv --reuid=mysql --regid=mysql --init-groups --pdeathsig=KILL sh "$0" "$@"
-fi
+. "$DIR/dialect.sh"
 cd "$DIR"
-export MYSQL_PWD="$PASSWORD"
-
-# query HOST PORT STATEMENTS: prints the result without its header line.
-query() {
-    printf '%s\n' "$3" | mariadb --no-defaults --connect-timeout=2 -h "$1" -P "$2" -u operator -B | sed 1d
-}
 
 # Prints one line `NODE HOST PORT` for each other node.
 peers() {
@@ -23,12 +15,9 @@ peers() {
 # follow NODE: prints the statements that make this server a replica of NODE.
 follow() {
     peers | while read -r node host port; do
-        [ "$node" != "$1" ] || echo "CHANGE MASTER TO MASTER_HOST='$host', MASTER_PORT=$port," \
-            "MASTER_USER='operator', MASTER_PASSWORD='$MYSQL_PWD'," \
-            "MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=1," \
-            "MASTER_HEARTBEAT_PERIOD=1, MASTER_DELAY=$REPLICA_DELAY;"
+        [ "$node" != "$1" ] || change_source "$host" "$port"
     done
-    echo "START SLAVE;"
+    echo "START REPLICA;"
 }
 
 # Prints the name of another node that is a primary, if there is one.
@@ -48,14 +37,9 @@ rejoin() {
 case $1 in
 prepare)
     mkdir tmp
-    if [ "$NODE" = n1 ]; then
-        # A starting server deletes all temporary tables in TMPDIR, including those of other servers.
-        TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --datadir="$DIR/new" --skip-test-db
-        touch leads
-    else
-        cp -r ../n1/new new
-    fi
-    cp -r new data
+    [ "$NODE" != n1 ] || touch leads
+    initialize
+    copy_empty_data
     ;;
 start)
     shift
@@ -65,51 +49,33 @@ start)
     if [ -e leads ] && [ -n "$primary" ]; then
         # A replaced primary may have commits that no other node has. It starts again without data,
         # and replays the binary log of the new primary.
-        rm -r leads data
-        cp -r new data
+        rm -f leads follows
+        # In a run with disk faults, the directory itself is a mount point.
+        find data -mindepth 1 -delete
+        copy_empty_data
     fi
-    cp tables.sql init.sql
+    cat tables.sql grants.sql >init.sql
     if [ -e leads ]; then
         # The very first commit must not wait for a replica.
         [ -d data/splitbrain ] || echo "INSERT INTO splitbrain.promotions VALUES ();" >>init.sql
         cat lead.sql >>init.sql
-    elif [ ! -e data/master.info ]; then
+    elif [ ! -e follows ]; then
         follow "$primary" >>init.sql
+        touch follows
     fi
-    exec mariadbd --defaults-file="$DIR/my.cnf" "$@"
-    ;;
-backup)
-    [ "$BACKUP_OF" = primary ] || HOST=$REPLICA_HOST PORT=$REPLICA_PORT
-    # The dump is restored to a separate server on a Unix socket, whose path must be short.
-    copy=$(mktemp -d)
-    trap 'rm -r "$copy"' EXIT
-    {
-        mariadb-dump --no-defaults -h "$HOST" -P "$PORT" -u operator --single-transaction splitbrain >"$copy/dump"
-        cp -r new "$copy/data"
-    } 2>backup.log || { cat backup.log; exit 1; }
-    mariadbd --no-defaults --datadir="$copy/data" --tmpdir="$copy" --socket="$copy/socket" \
-        --skip-networking --skip-grant-tables 2>>backup.log &
-    trap 'kill -9 $!; wait || true; rm -r "$copy"' EXIT
-    restored() { mariadb --no-defaults --socket="$copy/socket" -u root -N "$@" 2>>backup.log; }
-    until restored -e 'CREATE DATABASE splitbrain'; do sleep 0.1; done
-    restored splitbrain <"$copy/dump"
-    restored splitbrain -e "SELECT CONCAT(name, ' ', value) FROM pairs"
+    exec "$PROGRAM" --defaults-file="$DIR/my.cnf" "$@"
     ;;
 leave)
-    # Stops receiving, applies the relay log, and prints the last sequence number.
-    query "$HOST" "$PORT" 'STOP SLAVE IO_THREAD'
-    received=$(query "$HOST" "$PORT" 'SHOW SLAVE STATUS\G' | sed -n 's/^ *Gtid_IO_Pos: //p')
-    [ -n "$received" ]
-    [ "$(query "$HOST" "$PORT" "SELECT MASTER_GTID_WAIT('$received', 10)")" = 0 ]
-    echo "${received##*-}"
+    query "$HOST" "$PORT" 'STOP REPLICA IO_THREAD'
+    apply_relay_log
     ;;
 lead)
     query "$HOST" "$PORT" \
-        "STOP SLAVE; RESET SLAVE ALL; INSERT INTO splitbrain.promotions VALUES (); $(cat lead.sql)"
+        "STOP REPLICA; RESET REPLICA ALL; INSERT INTO splitbrain.promotions VALUES (); $(cat lead.sql)"
     touch leads
     ;;
 join)
-    query "$HOST" "$PORT" "STOP SLAVE; $(follow "$2")"
+    query "$HOST" "$PORT" "STOP REPLICA; $(follow "$2")"
     ;;
 promote)
     touch promotion

@@ -1,4 +1,4 @@
-# Every server creates the same tables itself, outside of replication.
+# Every server creates the same tables itself, outside of replication. grants.sql continues this file.
 SET sql_log_bin = 0;
 CREATE USER IF NOT EXISTS operator@'%' IDENTIFIED BY '{cluster.password}';
 GRANT ALL PRIVILEGES ON *.* TO operator@'%' WITH GRANT OPTION;
@@ -9,5 +9,3 @@ CREATE TABLE IF NOT EXISTS splitbrain.promotions (number BIGINT AUTO_INCREMENT P
 # Clients lack the privilege to write to a read-only server.
 CREATE USER IF NOT EXISTS splitbrain@'%' IDENTIFIED BY '{cluster.password}';
 GRANT SELECT, INSERT, UPDATE, DELETE ON splitbrain.* TO splitbrain@'%';
-GRANT REPLICA MONITOR ON *.* TO splitbrain@'%';
-SET sql_log_bin = 1;

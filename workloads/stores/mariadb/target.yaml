@@ -29,16 +29,17 @@ applied: /applied
 committed: /received
 seconds-behind: /behind
 promote: { command: "sh {folder}/operator.sh promote" }
-backup: sh {folder}/operator.sh backup
+backup: sh {folder}/backup.sh
 refuses:
   wipe: an operator would have to copy the data of the primary again
 
 driver: splitbrain-mariadb --transaction-reads {transaction-reads}
 can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, transaction]
 
-include: [operator.sh, check.sh, my.cnf, tables.sql, lead.sql]
+include: [operator.sh, dialect.sh, backup.sh, check.sh, my.cnf, tables.sql, grants.sql, lead.sql]
 vars:
   DIR: "{folder}"
+  PROGRAM: mariadbd
   NODE: "{node}"
   PASSWORD: "{cluster.password}"
   HOST: "{client.host}"

@@ -1,8 +1,10 @@
-//! A driver for MariaDB. The store's SQL files create the tables `pairs`, `lists` and `promotions`.
-//! Transactions use the server's isolation level.
+//! A driver for MariaDB and MySQL. The store's SQL files create the tables `pairs`, `lists` and
+//! `promotions`. Transactions use the server's isolation level.
+
+use std::time::{Duration, SystemTime};
 
 use mysql_async::prelude::{FromRow, Queryable, StatementLike};
-use mysql_async::{Conn, Error, OptsBuilder, Params, TxOpts, params};
+use mysql_async::{Conn, Error, OptsBuilder, Params, Row, TxOpts, params};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{
     Consistency, OpError, Operation, Step, Store, Transaction, result, serve, usage,
@@ -28,7 +30,7 @@ const APPEND: &str = "INSERT INTO lists VALUES (:name, :value)
     ON DUPLICATE KEY UPDATE items = CONCAT(items, ',', :value)";
 
 const INCREMENT: &str = "INSERT INTO pairs VALUES (:name, :value)
-    ON DUPLICATE KEY UPDATE value = value + :value RETURNING value";
+    ON DUPLICATE KEY UPDATE value = value + :value";
 
 const DELETE: &str = "DELETE FROM pairs WHERE name = :name";
 
@@ -37,12 +39,44 @@ const HOLD: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
 /// Every promotion adds a replicated row to `promotions`, which serves as the epoch.
 const STATUS: &str = "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@gtid_current_pos";
 
-struct MariaDb {
-    /// The suffix of reads in a transaction: empty, or `FOR UPDATE`.
-    locks: &'static str,
+const MYSQL_STATUS: &str =
+    "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@global.gtid_executed";
+
+/// A view is a membership of the group. Its ID is `PREFIX:NUMBER`, and the number serves as the epoch.
+/// The query must use only tables of the Performance Schema, or the consistency level makes it wait.
+const GROUP_STATUS: &str = "SELECT @@read_only, @@global.gtid_executed,
+    (SELECT member_state FROM performance_schema.replication_group_members
+        WHERE member_id = @@server_uuid),
+    (SELECT view_id FROM performance_schema.replication_group_member_stats
+        WHERE member_id = @@server_uuid)";
+
+const USAGE: &str = "splitbrain-mariadb [--server mariadb|mysql|mysql-group] \
+    [--transaction-reads plain|for-update] [--reads primary|any] [--writes plain|now|sysdate]";
+
+/// How long the condition of a write with a deadline stays true.
+const WRITE_DEADLINE: Duration = Duration::from_secs(1);
+
+/// The kinds of servers, which differ in how they report their status.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Server {
+    #[default]
+    MariaDb,
+    MySql,
+    MySqlGroup,
 }
 
-impl Store for MariaDb {
+#[derive(Default)]
+struct Driver {
+    server: Server,
+    /// The suffix of reads in a transaction: empty, or `FOR UPDATE`.
+    locks: &'static str,
+    /// Whether read-only servers answer all reads but the final ones.
+    reads_at_replicas: bool,
+    /// The SQL function that single writes compare with their deadline, if they have one.
+    clock: Option<&'static str>,
+}
+
+impl Store for Driver {
     type Connection = Conn;
 
     async fn connect(&self, node: &str) -> Result<Conn, OpError> {
@@ -58,27 +92,39 @@ impl Store for MariaDb {
     }
 
     async fn execute(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
-        if operation.is_final() {
+        if operation.is_final() && self.server == Server::MariaDb {
             // A Galera node may lag. Other servers may not have this variable.
             server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
+        let replica_may_answer = self.reads_at_replicas && !operation.is_final();
+        let needs_primary = |level| level == Consistency::Linearizable && !replica_may_answer;
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
-                let rows = read(server, READ, key, consistency).await?;
+                let rows = read(server, READ, key, needs_primary(consistency)).await?;
                 json!({ "value": rows.into_iter().flatten().next() as Option<i64> })
             }
             Operation::List { prefix, consistency, .. } => {
-                let rows = read(server, LIST, prefix, consistency).await?;
+                let rows = read(server, LIST, prefix, needs_primary(consistency)).await?;
                 json!({ "values": rows.into_iter().flatten().collect::<Vec<i64>>() })
             }
             Operation::ReadList { key, consistency, .. } => {
-                let rows: Vec<Option<String>> = read(server, READ_LIST, key, consistency).await?;
+                let rows: Vec<Option<String>> =
+                    read(server, READ_LIST, key, needs_primary(consistency)).await?;
                 list(rows.into_iter().flatten().next())?
             }
-            Operation::Write { key, value } => self.step(server, Step::Write(key, value)).await?,
+            Operation::Write { key, value } => match self.clock {
+                Some(clock) => write_before_deadline(server, clock, key, value).await?,
+                None => self.step(server, Step::Write(key, value)).await?,
+            },
             Operation::Append { key, value } => self.step(server, Step::Append(key, value)).await?,
             Operation::Delete { key } => self.step(server, Step::Delete(key)).await?,
-            Operation::Increment { key, by } => self.step(server, Step::Increment(key, by)).await?,
+            Operation::Increment { key, by } => {
+                let mut txn =
+                    server.start_transaction(TxOpts::default()).await.map_err(classify)?;
+                let sum = self.step(&mut txn, Step::Increment(key, by)).await?;
+                txn.commit().await.map_err(classify)?;
+                sum
+            }
             Operation::CompareAndSet { key, expect, value } => {
                 let mut txn =
                     server.start_transaction(TxOpts::default()).await.map_err(classify)?;
@@ -91,14 +137,18 @@ impl Store for MariaDb {
                 json!({ "done": current == expect, "value": current })
             }
             Operation::Transaction(transaction) => self.transact(server, transaction).await?,
-            Operation::Status {} => status(server).await?,
+            Operation::Status {} => match self.server {
+                Server::MariaDb => mariadb_status(server).await?,
+                Server::MySql => mysql_status(server).await?,
+                Server::MySqlGroup => group_status(server).await?,
+            },
             Operation::Prepare {} => json!({}),
             other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         })
     }
 }
 
-impl MariaDb {
+impl Driver {
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
         // Another node may have newer values.
@@ -140,7 +190,9 @@ impl MariaDb {
             }
             Step::Delete(key) => change(server, DELETE, params! { "name" => key }).await,
             Step::Increment(key, by) => {
-                let sum = server.exec_first(INCREMENT, params! { "name" => key, "value" => by });
+                // MySQL has no `RETURNING`. The row stays locked until the transaction ends.
+                change(server, INCREMENT, params! { "name" => &key, "value" => by }).await?;
+                let sum = server.exec_first(HOLD, params! { "name" => key });
                 let sum: Option<i64> = sum.await.map_err(classify)?;
                 Ok(json!({ "value": sum }))
             }
@@ -162,38 +214,55 @@ async fn change(
     Ok(json!({}))
 }
 
-/// Returns the second column of all rows. A linearizable read fails on a read-only server.
+/// Writes with a statement that does nothing once the SQL function `clock` has passed a deadline. With
+/// `binlog_format=STATEMENT`, every replica evaluates that condition again.
+async fn write_before_deadline(
+    server: &mut Conn,
+    clock: &str,
+    name: String,
+    value: i64,
+) -> Result<Json, OpError> {
+    let deadline = (SystemTime::UNIX_EPOCH.elapsed()? + WRITE_DEADLINE).as_secs_f64();
+    let statement = format!(
+        "INSERT INTO pairs SELECT :name, :value FROM DUAL WHERE UNIX_TIMESTAMP({clock}) < :deadline
+        ON DUPLICATE KEY UPDATE value = :value"
+    );
+    change(server, statement, params! { name, value, deadline }).await?;
+    match server.affected_rows() {
+        // Either the deadline had passed, or the row had this value already.
+        0 => Err(OpError::Unknown("no row was changed".to_string())),
+        _ => Ok(json!({})),
+    }
+}
+
+/// Returns the second column of all rows. With `needs_primary`, it fails on a read-only server.
 async fn read<T>(
     server: &mut Conn,
     statement: &str,
     name: String,
-    consistency: Consistency,
+    needs_primary: bool,
 ) -> Result<Vec<Option<T>>, OpError>
 where
     (bool, Option<T>): FromRow + Send + 'static,
 {
     let rows: Vec<(bool, Option<T>)> =
         server.exec(statement, params! { "name" => name }).await.map_err(classify)?;
-    if consistency == Consistency::Linearizable && rows.iter().any(|(read_only, _)| *read_only) {
+    if needs_primary && rows.iter().any(|(read_only, _)| *read_only) {
         return Err(OpError::Failed("this node is read-only".to_string()));
     }
     Ok(rows.into_iter().map(|(_, value)| value).collect())
 }
 
-async fn status(server: &mut Conn) -> Result<Json, OpError> {
+async fn mariadb_status(server: &mut Conn) -> Result<Json, OpError> {
     let row: Option<(bool, Option<u64>, String)> = server.query_first(STATUS).await?;
     let (read_only, promotions, position) = row.expect("there is always one row");
-    let replica: Option<mysql_async::Row> = server.query_first("SHOW SLAVE STATUS").await?;
+    let replica: Option<Row> = server.query_first("SHOW SLAVE STATUS").await?;
     let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
     // A position is `domain-server-number`.
     let number =
         |position: String| position.rsplit('-').next().and_then(|last| last.parse::<u64>().ok());
     let applied = number(position);
-    let role = match (read_only, column("Slave_IO_Running").as_deref()) {
-        (false, _) => "primary",
-        (true, Some("Yes")) => "replica",
-        (true, _) => "alone",
-    };
+    let role = role(read_only, column("Slave_IO_Running").as_deref() == Some("Yes"));
     Ok(json!({
         "role": role,
         "promotions": promotions.filter(|_| role != "alone"),
@@ -201,6 +270,52 @@ async fn status(server: &mut Conn) -> Result<Json, OpError> {
         "received": column("Gtid_IO_Pos").and_then(number).max(applied),
         "behind": column("Seconds_Behind_Master"),
     }))
+}
+
+async fn mysql_status(server: &mut Conn) -> Result<Json, OpError> {
+    let row: Option<(bool, Option<u64>, String)> = server.query_first(MYSQL_STATUS).await?;
+    let (read_only, promotions, executed) = row.expect("there is always one row");
+    let replica: Option<Row> = server.query_first("SHOW REPLICA STATUS").await?;
+    let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
+    let role = role(read_only, column("Replica_IO_Running").as_deref() == Some("Yes"));
+    Ok(json!({
+        "role": role,
+        "promotions": promotions.filter(|_| role != "alone"),
+        "applied": count_gtids(&executed)?,
+        "behind": column("Seconds_Behind_Source"),
+    }))
+}
+
+async fn group_status(server: &mut Conn) -> Result<Json, OpError> {
+    let row: Option<(bool, String, Option<String>, Option<String>)> =
+        server.query_first(GROUP_STATUS).await?;
+    let (read_only, executed, state, view) = row.expect("there is always one row");
+    let role = role(read_only, state.as_deref() == Some("ONLINE"));
+    let view = view.and_then(|id| id.rsplit(':').next()?.parse::<u64>().ok());
+    Ok(json!({
+        "role": role,
+        "view": view.filter(|_| role != "alone"),
+        "applied": count_gtids(&executed)?,
+    }))
+}
+
+fn role(read_only: bool, replicates: bool) -> &'static str {
+    match (read_only, replicates) {
+        (false, _) => "primary",
+        (true, true) => "replica",
+        (true, false) => "alone",
+    }
+}
+
+/// Counts the transactions in a GTID set of MySQL, such as `UUID:1-30:32,UUID:1-5`. The last number is
+/// no position: each source has its own numbers, and Group Replication leaves gaps.
+fn count_gtids(set: &str) -> Result<u64, OpError> {
+    let mut count = 0;
+    for interval in set.split(',').flat_map(|source| source.split(':').skip(1)) {
+        let (first, last) = interval.split_once('-').unwrap_or((interval, interval));
+        count += last.parse::<u64>()? - first.parse::<u64>()? + 1;
+    }
+    Ok(count)
 }
 
 fn classify(error: Error) -> OpError {
@@ -216,10 +331,21 @@ fn classify(error: Error) -> OpError {
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let locks = match args[..] {
-        [] | ["--transaction-reads", "plain"] => "",
-        ["--transaction-reads", "for-update"] => "FOR UPDATE",
-        _ => usage("splitbrain-mariadb [--transaction-reads plain|for-update]"),
-    };
-    serve(MariaDb { locks }).await;
+    let mut driver = Driver::default();
+    for option in args.chunks(2) {
+        match option {
+            ["--server", "mariadb"] => driver.server = Server::MariaDb,
+            ["--server", "mysql"] => driver.server = Server::MySql,
+            ["--server", "mysql-group"] => driver.server = Server::MySqlGroup,
+            ["--transaction-reads", "plain"] => driver.locks = "",
+            ["--transaction-reads", "for-update"] => driver.locks = "FOR UPDATE",
+            ["--reads", "primary"] => driver.reads_at_replicas = false,
+            ["--reads", "any"] => driver.reads_at_replicas = true,
+            ["--writes", "plain"] => driver.clock = None,
+            ["--writes", "now"] => driver.clock = Some("NOW(6)"),
+            ["--writes", "sysdate"] => driver.clock = Some("SYSDATE(6)"),
+            _ => usage(USAGE),
+        }
+    }
+    serve(driver).await;
 }

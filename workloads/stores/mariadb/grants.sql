@@ -1,0 +1,2 @@
+GRANT REPLICA MONITOR ON *.* TO splitbrain@'%';
+SET sql_log_bin = 1;

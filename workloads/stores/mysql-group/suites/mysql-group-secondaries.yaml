@@ -1,0 +1,22 @@
+# Reads at the secondaries of MySQL Group Replication, with three consistency levels. ../README.md explains
+# the results.
+suite: mysql-group-secondaries
+# With the default exit action, a member that was expelled during a commit refuses clients until an operator acts.
+target: { mysql-group: { set: { reads: any, expel-timeout: 0, options: --group-replication-exit-state-action=READ_ONLY } } }
+defaults: { clients: 12, rate: 60, duration: 7s, timeout: 500ms }
+runs:
+  # The partition is too short for the group to expel the secondary.
+  - name: secondary-cut-off
+    workload: &register { register: { keys: 2, reads: 70, compare-and-sets: 0 } }
+    faults: [{ partition: { isolate: follower, scope: peers, at: 2s, for: 3s } }]
+    expect: { fail-without-faults: stale-read }
+    control: { set: { consistency-level: AFTER } }
+
+  # AFTER waits only for members. An expelled secondary does not know that it was expelled.
+  - name: secondary-expelled
+    target: { set: { consistency-level: AFTER } }
+    workload: *register
+    duration: 13s
+    faults: [{ partition: { isolate: follower, scope: peers, at: 1s, for: 11s } }]
+    expect: { fail: stale-read }
+    control: { set: { consistency-level: BEFORE_AND_AFTER } }

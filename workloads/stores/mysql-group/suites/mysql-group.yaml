@@ -1,0 +1,20 @@
+# MySQL with Group Replication: three members that elect a primary. ../README.md explains the results.
+suite: mysql-group
+# The group expels a member after 5 s of silence, and not after 10 s.
+target: { mysql-group: { set: { expel-timeout: 0 } } }
+defaults: { clients: 12, rate: 60, duration: 13s, timeout: 500ms }
+runs:
+  - name: primary-killed
+    workload: set
+    faults: [{ kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 11500ms } }]
+
+  - name: primary-paused
+    workload: { set: { lists: 0 } }
+    faults: [{ pause: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 11500ms } }]
+
+  # A primary without a majority cannot commit, but it answers reads after another one has been elected.
+  - name: primary-cut-off
+    workload: { register: { keys: 2, reads: 80, compare-and-sets: 0 } }
+    faults: [{ partition: { isolate: leader, scope: peers, at: 1s, for: 11s } }]
+    expect: { fail: stale-read }
+    control: { set: { consistency-level: BEFORE } }

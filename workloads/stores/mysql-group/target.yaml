@@ -1,0 +1,38 @@
+# MySQL 8.4 or later with Group Replication in single-primary mode. Sources: the chapter "Group Replication"
+# of the manual, and experiments. A member advertises its listen address, so each needs its own network
+# namespace.
+name: mysql-group
+like: mysql
+about: MySQL with Group Replication; the group elects its primary
+set:
+  consistency-level:
+    default: BEFORE_ON_PRIMARY_FAILOVER
+    values: [EVENTUAL, BEFORE_ON_PRIMARY_FAILOVER, BEFORE, AFTER, BEFORE_AND_AFTER]
+    about: group_replication_consistency
+  reads: { default: primary, values: [primary, any], about: which members answer reads }
+  expel-timeout:
+    default: "5"
+    about: "group_replication_member_expel_timeout: how many seconds the group waits for a member that has been silent for 5 s"
+  semi-sync: null
+  semi-sync-timeout: null
+  wait-point: null
+  replica-delay: null
+  binlog-format: null
+  writes: null
+run: sh {folder}/member.sh start [{options}...]
+first: --group-replication-bootstrap-group=ON
+check: null
+before: ["sh {folder}/member.sh prepare"]
+after: [{ command: "sh {folder}/member.sh formed" }]
+links: namespaces
+install: "install it: scripts/install-targets.sh mysql-group; or name your own with --set program=/usr/sbin/mysqld"
+
+epoch: /view
+seconds-behind: null
+promote: null
+
+driver: splitbrain-mariadb --server mysql-group --transaction-reads {transaction-reads} --reads {reads}
+
+include: [member.sh, replication.cnf]
+files: { operator.sh: null, check.sh: null, lead.sql: null }
+vars: { NODES: "{nodes}", PEERS: null, SEMI_SYNC: null, REPLICA_DELAY: null }

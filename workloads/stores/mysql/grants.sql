@@ -1,0 +1,3 @@
+GRANT REPLICATION CLIENT ON *.* TO splitbrain@'%';
+GRANT SELECT ON performance_schema.* TO splitbrain@'%';
+SET sql_log_bin = 1;

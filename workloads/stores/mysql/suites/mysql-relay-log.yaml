@@ -1,0 +1,17 @@
+# A semi-synchronous MySQL replica confirms commits that it has not synced. ../README.md explains the results.
+suite: mysql-relay-log
+target: { mysql: { nodes: 2, set: { semi-sync: 1, semi-sync-timeout: 3600000, replica-delay: 2 } } }
+runs:
+  # The replica's disk stalls, the source is killed, and the replica loses power. It is promoted when it has
+  # had the time to start again. It applies commits late, so that the newest are only in its relay log.
+  - name: replica-loses-power
+    workload: { set: { lists: 0 } }
+    clients: 4
+    rate: 60
+    duration: 20s
+    faults:
+      - disk-loss: { node: n2, at: 3s, for: 1s }
+      - kill: { node: n1, at: 3500ms, until: { other_leader: true }, at_most: 16s }
+      - promote: { node: n2, at: 14s, for: 1s }
+    expect: { fail: lost-write }
+    control: { set: { options: --sync-relay-log=1 } }

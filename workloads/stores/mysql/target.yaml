@@ -1,0 +1,48 @@
+# MySQL 8.4 or later: a source and replicas with GTIDs. There is no automatic failover; the operator is that
+# of MariaDB, with another dialect.sh. Sources: the chapter "Replication" of the manual, and experiments.
+name: mysql
+like: mariadb
+about: MySQL with GTIDs and, if wanted, semi-synchronous replication; an operator promotes replicas
+set:
+  program: { default: conda-forge, about: "the server, such as `/usr/sbin/mysqld`; `conda-forge` is the one from scripts/install-targets.sh" }
+  wait-point:
+    default: AFTER_SYNC
+    values: [AFTER_SYNC, AFTER_COMMIT]
+    about: "whether a commit waits for a replica before other clients can see it, or after"
+  binlog-format: { default: ROW, values: [ROW, STATEMENT, MIXED], about: what the binary log stores }
+  writes:
+    default: plain
+    values: [plain, now, sysdate]
+    about: "whether a write has a condition that compares `NOW()` or `SYSDATE()` with a deadline, 1 s ahead"
+  isolation:
+    default: REPEATABLE-READ
+    values: [READ-UNCOMMITTED, READ-COMMITTED, REPEATABLE-READ, SERIALIZABLE]
+    about: transaction_isolation
+  replica-delay: { about: "for how many seconds replicas wait before they apply a commit (SOURCE_DELAY)" }
+  options: { about: "more options for the servers, such as `--innodb-flush-log-at-trx-commit=2`" }
+  backup-of: null
+start-timeout: 90s
+on-disk: { log: "#innodb_redo/#ib_redo*" }
+version: "{program} --version"
+console: env MYSQL_PWD={cluster.password} {installed}/mysql/bin/mysql -h {client.host} -P {client.port} -u splitbrain splitbrain
+install: "install it: scripts/install-targets.sh mysql; or name your own with --set program=/usr/sbin/mysqld"
+
+committed: /applied
+backup: null
+
+driver: splitbrain-mariadb --server mysql --transaction-reads {transaction-reads} --writes {writes}
+
+include: [dialect.sh, my.cnf, replication.cnf, grants.sql, lead.sql]
+files: { backup.sh: null }
+vars:
+  PROGRAM: "{program}"
+  CACHE: "{installed}/mysql-empty-data"
+  BACKUP_OF: null
+  REPLICA_HOST: null
+  REPLICA_PORT: null
+
+when:
+  program:
+    conda-forge:
+      version: "{installed}/mysql/bin/mysqld --version"
+      vars: { PROGRAM: "{installed}/mysql/bin/mysqld" }
