@@ -113,7 +113,17 @@ impl Toy {
     /// Sequences of whitespace in the report count as one space. Returns the report in that form.
     #[track_caller]
     pub(crate) fn ends(self, code: i32, expected: &[&str]) -> String {
-        let directory = tempfile::tempdir().unwrap();
+        self.ends_in(&tempfile::tempdir().unwrap(), code, expected)
+    }
+
+    /// Like [`Toy::ends`], in a directory that the caller can inspect.
+    #[track_caller]
+    pub(crate) fn ends_in(
+        self,
+        directory: &tempfile::TempDir,
+        code: i32,
+        expected: &[&str],
+    ) -> String {
         // The flaws go into the script, because braces in a command line are template names.
         let flaws: Vec<&str> = self.flaws.iter().flat_map(|flaw| ["--flaw", flaw]).collect();
         let flaws = serde_json::to_string(&flaws).unwrap();

@@ -125,8 +125,7 @@ fn an_unknown_placeholder_is_rejected_in_every_key() {
         "first: '${x} {print:literal} {env.A} {all.dial.port}', role: '/{a}', set: { a: 1 }";
     let project = Project::with_target(&format!("{{ {MINIMAL}, {right} }}"));
     project.parse().unwrap();
-    let fault =
-        "faults: [{ command: { node: n1, inject: 'x {pid}', proof: 'y {pdi}', at: 1s } }], rate";
+    let fault = "faults: [{ command: { node: n1, inject: 'x {pid}', heal: z, proof: 'y {pdi}', at: 1s } }], rate";
     project.write("suite.yaml", &project.read("suite.yaml").replace("rate", fault));
     assert_contains(&project.parse().unwrap_err(), &["`{pdi}` means nothing"]);
 }

@@ -23,6 +23,7 @@ mod network;
 mod no_harm;
 mod power_cut;
 mod replay;
+mod routing;
 mod schema;
 mod search;
 mod start;

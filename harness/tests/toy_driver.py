@@ -1,26 +1,37 @@
-"""A driver for toy_store.py that passes the store's answers on unchanged."""
+"""A driver for toy_store.py that passes the store's answers on unchanged, and follows its redirects."""
 
 import http.client
 import json
 import sys
 
 connections = {}
-for request in map(json.loads, sys.stdin):
-    kind = next(name for name in request if name not in ("id", "node", "timeout_ms"))
-    parameters = request[kind]
-    parameters.setdefault("key", parameters.get("prefix"))
-    if request["node"] not in connections:
-        connections[request["node"]] = http.client.HTTPConnection(request["node"], timeout=2)
-    connection = connections[request["node"]]
+
+
+def ask(address, kind, parameters):
+    if address not in connections:
+        connections[address] = http.client.HTTPConnection(address, timeout=2)
+    connection = connections[address]
     try:
         connection.request("POST", "/" + kind, json.dumps(parameters))
         response = connection.getresponse()
         body = json.loads(response.read())
+        if "leader" in body:
+            return {"failed": body["leader"]}
         answer = {200: {"ok": True, **body}, 404: {"ok": True, "value": None}}.get(response.status)
-        answer = answer or {"unknown": body["error"]}
+        return answer or {"unknown": body["error"]}
     except json.JSONDecodeError as error:
-        answer = {"malformed": error.doc}
+        return {"malformed": error.doc}
     except (OSError, http.client.HTTPException):
         connection.close()
-        answer = {"unknown": "disconnected"}
+        return {"unknown": "disconnected"}
+
+
+for request in map(json.loads, sys.stdin):
+    kind = next(name for name in request if name not in ("id", "node", "nodes", "timeout_ms"))
+    parameters = request[kind]
+    parameters.setdefault("key", parameters.get("prefix"))
+    answer = ask(request["node"], kind, parameters)
+    for node in request.get("nodes", []):
+        if answer.get("failed") == node["name"]:
+            answer = {**ask(node["proxy"], kind, parameters), "by": node["name"]}
     print(json.dumps({"id": request["id"], **answer}), flush=True)

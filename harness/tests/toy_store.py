@@ -203,6 +203,13 @@ class Handler(BaseHTTPRequestHandler):
         # useless-after-restart: a node that was restarted answers every client with an error.
         if "useless-after-restart" in FLAWS and WAS_RESTARTED:
             return self.reply(500, {"error": "not-loaded"})
+        # refuse: a follower refuses what it would forward.
+        if "refuse" in FLAWS and not IS_LEADER and not request.get("local"):
+            return self.reply(503, {"error": "not-leader", "leader": "n1"})
+        # redirect: a follower answers with status 307 and the leader's address.
+        if "redirect" in FLAWS and not IS_LEADER and not request.get("local"):
+            head = f"HTTP/1.1 307 -\r\nLocation: http://{LEADER}/\r\nContent-Length: 0\r\n\r\n"
+            return self.wfile.write(head.encode())
         if not IS_LEADER and not request.get("local"):
             return self.reply(*ask_leader(self.path, request))
         with lock:

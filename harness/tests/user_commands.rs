@@ -52,3 +52,29 @@ fn a_failing_promote_command_is_not_the_fault_of_the_store() {
         .run("faults: [{ promote: { node: n2, at: 500ms, for: 500ms } }]")
         .ends(ENVIRONMENT, &["the command of `promote` failed for n2"]);
 }
+
+fn with_task(steps: &str, observe: &str) -> Toy {
+    Toy::new()
+        .target(&format!("tasks: {{ flag: {{ steps: ['{steps}'], observe: '{observe}' }} }}"))
+        .run("duration: 4s")
+        .run("faults: [{ task: { name: flag, at: 500ms, for: 1s } }]")
+}
+
+const SHOW: &str = r#"sh -c "test -e {folder}/flag && echo set || echo clear""#;
+
+#[test]
+fn a_task_counts_if_it_changes_what_is_observed() {
+    with_task(SET, SHOW).ends(PASS, &[r#""clear" before the task and "set" after it"#]);
+}
+
+#[test]
+fn a_task_that_fails_or_changes_nothing_had_no_effect() {
+    with_task("true", SHOW).ends(UNDECIDED, &[r#"still answers "clear""#]);
+    with_task("false", SHOW).ends(UNDECIDED, &["the task was not done in time"]);
+    with_task("true", "date +%N").ends(UNDECIDED, &["changes without the task"]);
+}
+
+#[test]
+fn a_task_that_cannot_be_run_is_not_the_fault_of_the_store() {
+    with_task("sh -c reshrad", SHOW).ends(ENVIRONMENT, &["fault 1 (task)", "exit code 127"]);
+}

@@ -23,6 +23,8 @@ pub struct Needs {
     pub files: Option<FileRole>,
     /// The command lines that the fault runs, each with its key.
     pub commands: Vec<(&'static str, String)>,
+    /// The task of the description that the fault runs.
+    pub task: Option<String>,
     /// The time between the start of the fault and the moment it becomes active.
     pub preparation: Time,
     /// The processes that a suite may name as victims.
@@ -79,6 +81,8 @@ pub enum Resource {
     Node,
     /// The node's clocks. Their evidence is independent of all other faults.
     Clock,
+    /// The node's tasks. They are meant to overlap with other kinds of fault.
+    Task,
 }
 
 /// The reason why a target does not support a fault.
@@ -116,6 +120,7 @@ impl Needs {
     /// Returns the part of its victims that the fault holds exclusively.
     pub fn resource(&self) -> Resource {
         match self.instrument() {
+            _ if self.task.is_some() => Resource::Task,
             Some(Instrument::Clock) => Resource::Clock,
             Some(Instrument::Disk) | None => Resource::Node,
         }
@@ -187,6 +192,14 @@ impl Feature {
 impl AnyFault {
     /// Returns why `target` does not support this fault with `schedule`, if it does not.
     pub fn refusal(&self, schedule: &Schedule, target: &Description) -> Option<Refusal> {
+        if let Some(name) = self.needs().task.filter(|name| !target.tasks.contains_key(name)) {
+            let names: Vec<&str> = target.tasks.keys().map(String::as_str).collect();
+            let help = match names.is_empty() {
+                true => "add it to `tasks` of the description; see docs/targets.md".to_string(),
+                false => format!("it has the tasks {}", names.join(", ")),
+            };
+            return Some(Refusal { reason: format!("its description has no task `{name}`"), help });
+        }
         let declared = target.refuses.get(self.kind()).cloned();
         if let Some(reason) = declared.or_else(|| self.needs().unmet_by(target)) {
             let help = format!("it supports {}", supported_kinds(target).join(", "));
@@ -213,6 +226,7 @@ fn supported_kinds(target: &Description) -> Vec<&'static str> {
         let examples = (kind.examples)();
         let is_met = |fault: &AnyFault| fault.needs().unmet_by(target).is_none();
         !target.refuses.contains_key(kind.name)
+            && (kind.name != "task" || !target.tasks.is_empty())
             && (examples.is_empty() || examples.iter().any(is_met))
     });
     kinds.map(|kind| kind.name).collect()

@@ -61,9 +61,12 @@ mod tests {
         for kind in KINDS {
             let section = kind.markdown();
             let examples = section.split("```").nth(1).unwrap().strip_prefix("yaml").unwrap();
+            let target = match kind.name {
+                "task" => "{ like: store, tasks: { reshard: { steps: [a], observe: b } } }",
+                _ => "{ store: { spares: 1 } }",
+            };
             let text = format!(
-                "suite: s\ntarget: {{ store: {{ spares: 1 }} }}\nruns:\n- name: a\n  workload: set\n  \
-                 faults:{}",
+                "suite: s\ntarget: {target}\nruns:\n- name: a\n  workload: set\n  faults:{}",
                 examples.replace('\n', "\n  ")
             );
             let suite = suite::parse("suite.yaml", &text, &suite::tests::kinds())

@@ -136,6 +136,8 @@ registry! {
         "make the clocks of nodes run too slow or too fast",
     clock::jump::ClockJump.node = "clock-jump":
         "set a clock of nodes forward or back",
+    admin::task::RunTask.node = "task":
+        "run an operator's task of the description, such as resharding",
     admin::command::Command.node = "command":
         "run a command that breaks something, and one that heals it",
 }

@@ -256,7 +256,7 @@ impl RunDirectory {
 
     /// Overwrites secrets in all files that the store, its commands or its driver wrote.
     pub(crate) fn erase_secrets(&self) -> io::Result<()> {
-        crate::results::secret::erase(self.path(), &[NODES, "after.log", "driver.log"])
+        crate::results::secret::erase(self.path(), &[NODES, "after.log", "tasks.log", "driver.log"])
     }
 
     /// The resolved plan, a suite of one run.

@@ -15,7 +15,7 @@ use splitbrain_workloads::history::{
     History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::judge::{Options, judge};
-use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
+use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome, Reason};
 use tokio::time::sleep;
 
 use super::Run;
@@ -160,7 +160,10 @@ impl Run<'_> {
         let mut answers = Answers::new();
         'reads: for &index in asked {
             for _ in 0..ATTEMPTS {
-                let outcome = client.call_final(&reads[index]).await;
+                let mut outcome = client.call_final(&reads[index]).await;
+                if client.redirected_to().is_some_and(|other| other != node) {
+                    outcome = Outcome::Fail(Reason::new("redirected"));
+                }
                 // A follower may refuse all ordinary reads.
                 let has_no_copy = match reads[index].is_local() {
                     true => outcome.is_no_replica(),
@@ -219,6 +222,7 @@ fn with_final_reads(
             node: Some(node),
             op,
             is_final: true,
+            via: None,
             waited: Micros(0),
             invoked: Timestamp { seq, at },
             completed: Some(Timestamp { seq: seq + 1, at }),

@@ -167,7 +167,7 @@ impl Run<'_> {
     ) -> anyhow::Result<Answers> {
         let mut by_node = Vec::new();
         for node in nodes {
-            by_node.push(self.worker(*node).await?);
+            by_node.push(self.clients.worker(*node).await?);
         }
         let pending = || pending.lock().expect("no holder of this lock panics");
         let mut answers = Answers::new();

@@ -113,6 +113,7 @@ impl Run<'_> {
                 Outcome::Ok(_) if is_write => {
                     pending = &pending - &groups;
                     if pending.is_empty() {
+                        let node = client.redirected_to().unwrap_or(node);
                         return FinalWrite::Accepted { node, after: micros(began.elapsed()) };
                     }
                     refusals.retain(|(groups, _)| !groups.is_disjoint(&pending));

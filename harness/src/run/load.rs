@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::Outcome;
 use splitbrain_workloads::seed::Stream;
 use splitbrain_workloads::workload::Generator;
 use tokio::sync::{mpsc, watch};
@@ -18,12 +19,15 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::clients::Worker;
+use super::routing::Router;
 use crate::testbed::clock::micros;
 
 /// The parameters and clients of the load.
 pub(super) struct Load {
     /// The clients. The index of a client is its slot.
     pub workers: Vec<Worker>,
+    /// Moves clients to the leader.
+    pub router: Arc<Router>,
     /// The source of operations.
     pub generator: Arc<Mutex<Box<dyn Generator + Send>>>,
     /// Arrivals per second over all clients; `None` for a closed loop.
@@ -56,7 +60,8 @@ impl Load {
             // A capacity of one is enough, because only a free client gets a turn.
             let (turn, receiver) = mpsc::channel(1);
             turns.push(turn);
-            tasks.spawn(work(slot, worker, self.generator.clone(), receiver, reports.clone()));
+            let (router, generator) = (self.router.clone(), self.generator.clone());
+            tasks.spawn(work(slot, worker, router, generator, receiver, reports.clone()));
         }
         let mut shed = 0;
         let dispatch = async {
@@ -86,15 +91,22 @@ impl Load {
 async fn work(
     slot: usize,
     mut worker: Worker,
+    router: Arc<Router>,
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
     mut turns: mpsc::Receiver<Micros>,
     reports: mpsc::UnboundedSender<WorkerState>,
 ) {
     // If the dispatcher is gone, `turns` is closed too and ends the loop.
     let report = |state| drop(reports.send(state));
+    let mut has_failed = false;
     loop {
         report(WorkerState::Free(slot));
         let Some(waited) = turns.recv().await else { return };
+        if let Some(leader) = router.destination(slot, has_failed)
+            && let Err(error) = worker.move_to(leader).await
+        {
+            tracing::warn!("a client cannot move to {leader}: {error:#}");
+        }
         let id = worker.id();
         let (next, pause) = {
             let mut generator = generator.lock().expect("a generator does not panic");
@@ -115,6 +127,14 @@ async fn work(
         }
         let outcome = worker.call(&op, false, waited).await;
         generator.lock().expect("a generator does not panic").completed(id, &op, &outcome);
+        router.observe(worker.node(), &op, &outcome);
+        has_failed = matches!(outcome, Outcome::Fail(_)) && !outcome.is_unmet_condition();
+        if has_failed && let Some(backoff) = router.backoff(slot, worker.node()) {
+            tokio::select! {
+                () = tokio::time::sleep(backoff) => {}
+                _ = turns.recv() => return,
+            }
+        }
     }
 }
 

@@ -28,6 +28,7 @@ pub mod probe;
 mod recorder;
 pub mod recording;
 mod replicas;
+mod routing;
 mod settle;
 mod setup;
 pub mod signals;
@@ -150,9 +151,8 @@ async fn begin(
     );
     let run = started.await.map(|cluster| {
         let timeout = plan.timeout.duration();
-        let mut clients = ClientPool::new(target.clone(), cluster.topology(), recorder, timeout);
-        clients.owners = cluster.status().borrow().owners();
-        let (cluster, clients, events) = (Arc::new(cluster), Arc::new(clients), events.clone());
+        let (cluster, events) = (Arc::new(cluster), events.clone());
+        let clients = Arc::new(ClientPool::new(target.clone(), cluster.clone(), recorder, timeout));
         let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
         Run { plan, target, clock, events, directory, interrupt, cluster, clients, generator }
     });

@@ -1,6 +1,7 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FusedFuture as _, FutureExt as _};
@@ -10,9 +11,9 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 use tokio::sync::watch;
 
-use super::clients::Worker;
 use super::live_check::LiveCheck;
 use super::load::Load;
+use super::routing::Router;
 use super::{Run, starvation};
 use crate::faults::{Injection, Injector};
 use crate::results::{secret, space};
@@ -149,11 +150,16 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         let plan = self.plan;
         let mut workers = Vec::new();
-        for node in self.target.client_nodes().into_iter().cycle().take(plan.clients.into()) {
-            workers.push(self.worker(node).await?);
+        let nodes = self.target.client_nodes();
+        for node in nodes.iter().cycle().take(plan.clients.into()) {
+            workers.push(self.clients.worker(*node).await?);
         }
+        let routing = self.target.description().routing;
+        let router =
+            Router::new(routing, nodes.len(), plan.rate.per_second(), self.cluster.status());
         let load = Load {
             workers,
+            router: Arc::new(router),
             generator: self.generator.clone(),
             queue_timeout: plan.timeout.duration(),
             rate: plan.rate.per_second(),
@@ -276,17 +282,6 @@ impl Run<'_> {
             clock: self.clock,
         };
         injector.start(&self.plan.fault_plan())
-    }
-
-    /// Creates a client of one node, with proxies to the other nodes if the target redirects.
-    pub(super) async fn worker(&self, node: NodeId) -> anyhow::Result<Worker> {
-        let mut others = Vec::new();
-        if self.target.description().redirect.is_some() {
-            for other in self.target.client_nodes().into_iter().filter(|other| *other != node) {
-                others.push(self.cluster.client_proxy(other).await?);
-            }
-        }
-        Ok(self.clients.worker(self.cluster.client_proxy(node).await?, others))
     }
 
     /// Waits at most `bound` until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold.

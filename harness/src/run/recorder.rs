@@ -25,6 +25,17 @@ pub(super) struct Recorder {
     succeeded: AtomicU64,
 }
 
+/// The nodes of one operation.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Route {
+    /// The node that the invocation names.
+    pub invoked_at: NodeId,
+    /// The node that was asked last.
+    pub node: NodeId,
+    /// The node that redirected the client.
+    pub via: Option<NodeId>,
+}
+
 struct Order {
     next: u64,
     /// `None` once the history is finished.
@@ -57,9 +68,24 @@ impl Recorder {
 
     /// Records that a client has read the last byte of the response, or has given up.
     pub(super) fn complete(&self, client: ClientId, node: NodeId, op: &Op, outcome: &Outcome) {
+        self.complete_route(client, Route { invoked_at: node, node, via: None }, op, outcome);
+    }
+
+    /// Like [`Recorder::complete`], for an operation that another node may have answered.
+    pub(super) fn complete_route(
+        &self,
+        client: ClientId,
+        route: Route,
+        op: &Op,
+        outcome: &Outcome,
+    ) {
+        let Route { invoked_at, node, via } = route;
         // Take the time before waiting for the lock.
         let answered = self.clock.now();
-        self.write(Some(answered), |writer, stamp| writer.complete(stamp, client, outcome));
+        let other = Some(node).filter(|node| *node != invoked_at);
+        self.write(Some(answered), |writer, stamp| {
+            writer.complete_at(stamp, client, other, via, outcome)
+        });
         let wrote =
             matches!(outcome, Outcome::Ok(_)) && !op.is_read() && !outcome.is_unmet_condition();
         if matches!(outcome, Outcome::Ok(_)) {

@@ -20,8 +20,10 @@ impl Run<'_> {
         let ask = |node: NodeId| async move {
             loop {
                 let mut client = self.clients.direct(node);
-                match client.call(read).await {
+                let outcome = client.call(read).await;
+                match outcome {
                     Outcome::Ok(_) => return None,
+                    _ if client.redirected_to().is_some_and(|other| other != node) => return None,
                     outcome if outcome.is_refusal() => return None,
                     Outcome::Fail(reason) | Outcome::Info(reason) if Instant::now() > deadline => {
                         return Some((node, reason));

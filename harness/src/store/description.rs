@@ -21,6 +21,7 @@ use super::keys::{self, Scope};
 use super::merge::merge;
 use super::node_kinds::{self, NodeKind};
 use super::request::{self, Check, Request};
+use super::task::Task;
 use super::{Sidecar, template};
 use crate::config::units::Time;
 use crate::config::{Either, from_json};
@@ -28,6 +29,12 @@ use crate::store::files::{FilePattern, FileRole};
 
 /// The script that assigns [`Description::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";
+
+/// The value of [`Description::redirect`] for the header `Location`.
+pub(super) const REDIRECT_BY_LOCATION: &str = "location";
+
+/// The value of [`Description::redirect`] for a driver that follows redirects.
+pub(super) const REDIRECT_BY_DRIVER: &str = "driver";
 
 /// The description of a store under test. Its strings are templates; docs/targets.md lists the
 /// names in braces.
@@ -184,6 +191,8 @@ pub struct Description {
     pub exits_when_removed: Vec<i32>,
     /// Whether a removed member can only join again without its data, as a spare does.
     pub rejoin_empty: bool,
+    /// The operator's tasks that the fault `task` can run, by name.
+    pub tasks: BTreeMap<String, Task>,
     /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
     pub disk: Option<String>,
     /// Arguments that make a node read clock offsets from `{file}`, or `libfaketime`.
@@ -216,8 +225,11 @@ pub struct Description {
     pub no_replica: Check,
     /// A pointer to the reason in an error answer.
     pub reason: Option<String>,
-    /// A pointer to the node that a failed answer redirects to.
+    /// How clients follow redirects: a pointer to the node that a failed answer names, `location` for
+    /// the header of a status 307 or 308, or `driver`.
     pub redirect: Option<String>,
+    /// Which clients move to the leader.
+    pub routing: Routing,
     /// A pointer to the node's position in an answer, for session reads.
     pub seen: Option<String>,
 
@@ -240,6 +252,19 @@ pub enum Links {
     Proxies,
     /// Each node has its own network namespace, in which proxies have the other nodes' addresses.
     Namespaces,
+}
+
+/// Which clients move to the leader of a store that has one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Routing {
+    /// If followers refuse writes, all but one client for each node. Otherwise none.
+    #[default]
+    Mixed,
+    /// None: every client stays at one node.
+    Stay,
+    /// All, before every operation.
+    Leader,
 }
 
 /// A parameter of a description. In YAML it is a map, or only the default value.
@@ -491,6 +516,9 @@ pub(crate) fn to_json(description: &Description) -> Json {
     if let (Json::Object(keys), Leaders::One) = (&mut json, description.leaders) {
         keys.retain(|key, _| key != "leaders");
     }
+    if let (Json::Object(keys), Routing::Mixed) = (&mut json, description.routing) {
+        keys.retain(|key, _| key != "routing");
+    }
     json
 }
 
@@ -513,7 +541,8 @@ pub(super) fn strip(json: &mut Json) {
             "refused",
             "no-replica",
         ];
-        if !VERBATIM.contains(&key.as_str()) {
+        // Unlike those of a transaction, the `steps` of a task are a list of requests.
+        if !VERBATIM.contains(&key.as_str()) || (key == "steps" && value.is_array()) {
             strip(value);
             if let Json::Array(items) = value {
                 items.iter_mut().for_each(strip);

@@ -10,7 +10,7 @@
 //! docs/drivers.md has the protocol. A protocol violation makes the outcome unknown and is blamed
 //! on the driver. The contents of a successful answer are attributed to the store.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,8 +21,9 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
+use serde::Serialize;
 use serde_json::{Value as Json, json};
-use splitbrain_workloads::operation::{Consistency, Op, Outcome, Reason, queue};
+use splitbrain_workloads::operation::{Consistency, NodeId, Op, Outcome, Reason, queue};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
@@ -31,7 +32,7 @@ use tokio::task::AbortHandle;
 use super::answer::{Answer, malformed};
 use super::program::program_of;
 use super::request::Response;
-use super::{Child, Client, Launcher, RequestError};
+use super::{Child, Client, Launcher, RequestError, Topology};
 use crate::results::secret;
 
 /// Extra time after a request's timeout, in which the driver can still report `unknown`.
@@ -215,12 +216,13 @@ impl Driver {
         is_final: bool,
         limit: Duration,
     ) -> Outcome {
-        self.outcome(op, self.answer(address, op, is_final, 0, limit).await)
+        self.outcome(op, self.answer(address, None, op, is_final, 0, limit).await)
     }
 
     async fn answer(
         &self,
         address: SocketAddr,
+        nodes: Option<&[DriverNode]>,
         op: &Op,
         is_final: bool,
         seen: u64,
@@ -245,6 +247,9 @@ impl Driver {
         {
             parameters["final"] = true.into();
         }
+        if let Some(nodes) = nodes {
+            request["nodes"] = json!(nodes);
+        }
         self.exchange(address, request, limit + op.wait()).await
     }
 
@@ -256,6 +261,7 @@ impl Driver {
         let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
         take("id");
         take("seen");
+        take("by");
         let is_no_replica = take("no_replica") == Some(Json::Bool(true));
         let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
         let outcome = match ["ok", "failed", "unknown", "malformed"].map(take) {
@@ -282,11 +288,42 @@ fn excerpt(line: &str) -> String {
     format!("{:.300}", secret::masked(line))
 }
 
+/// An item of `nodes` in a request, with which a driver follows redirects.
+#[derive(Debug, Serialize)]
+pub(super) struct DriverNode {
+    name: NodeId,
+    /// The addresses by which the store may refer to the node.
+    addresses: BTreeSet<SocketAddr>,
+    /// The address at which this client reaches the node.
+    proxy: SocketAddr,
+}
+
+impl DriverNode {
+    /// Returns an item for each of a client's routes.
+    pub(super) fn table(
+        topology: &Topology,
+        routes: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<DriverNode> {
+        let item = |(&name, &proxy): (&NodeId, &SocketAddr)| {
+            let at = &topology.nodes[&name];
+            let named = at.ports.values().flat_map(|port| [port.listen, port.advertised]);
+            let addresses =
+                [at.client, at.peer].into_iter().chain(at.advertised).chain(named).collect();
+            DriverNode { name, addresses, proxy }
+        };
+        routes.iter().map(item).collect()
+    }
+}
+
 /// One logical client of a driver.
 pub(super) struct DriverClient {
     pub(super) driver: Arc<Driver>,
     pub(super) address: SocketAddr,
+    /// `None` unless the driver follows redirects.
+    pub(super) nodes: Option<Vec<DriverNode>>,
     pub(super) limit: Duration,
+    /// The node that the last answer names in `by`.
+    pub(super) by: Option<NodeId>,
     /// The driver's answer to the last operation.
     pub(super) last: Option<Json>,
     /// The highest position in this client's answers. Session reads send it back.
@@ -303,6 +340,10 @@ impl Client for DriverClient {
         self.ask(op, true).await
     }
 
+    fn redirected_to(&self) -> Option<NodeId> {
+        self.by
+    }
+
     fn last_answer(&self) -> String {
         self.last.as_ref().map_or("nothing".to_string(), |answer| excerpt(&answer.to_string()))
     }
@@ -310,9 +351,19 @@ impl Client for DriverClient {
 
 impl DriverClient {
     async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
-        self.last = self.driver.answer(self.address, op, is_final, self.seen, self.limit).await;
+        let nodes = self.nodes.as_deref();
+        self.last =
+            self.driver.answer(self.address, nodes, op, is_final, self.seen, self.limit).await;
         let seen = self.last.as_ref().and_then(|answer| answer["seen"].as_u64());
         self.seen = self.seen.max(seen.unwrap_or(0));
+        let by = self.last.as_ref().and_then(|answer| answer.get("by")).filter(|by| !by.is_null());
+        let mut names = nodes.unwrap_or_default().iter().map(|node| node.name);
+        self.by = by.and_then(|by| names.find(|name| *by == json!(name)));
+        if let (Some(by), None) = (by, self.by) {
+            self.driver
+                .blame(format!("it answered `{op}` with \"by\":{by}, which is no name in `nodes`"));
+            return Outcome::Info(Reason::new("driver-broken"));
+        }
         self.driver.outcome(op, self.last.clone())
     }
 }

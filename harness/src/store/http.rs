@@ -20,7 +20,7 @@ use splitbrain_workloads::operation::{
 };
 
 use super::answer::{Answer, malformed};
-use super::description::Description;
+use super::description::{Description, REDIRECT_BY_LOCATION};
 use super::request::{self, Check, Request, Response, find, pointer};
 use super::{Client, Topology, stream, template};
 use crate::results::secret;
@@ -70,9 +70,10 @@ pub(super) struct HttpClient {
     pub(super) settings: Arc<BTreeMap<String, String>>,
     pub(super) client: reqwest::Client,
     pub(super) address: SocketAddr,
-    /// This client's proxies to the other nodes, for redirects. The address in a redirect would
-    /// bypass the proxies.
-    pub(super) others: BTreeMap<NodeId, SocketAddr>,
+    /// This client's proxies by node, for redirects. The address in a redirect would bypass them.
+    pub(super) routes: BTreeMap<NodeId, SocketAddr>,
+    /// The node to which the last request was redirected.
+    pub(super) redirected_to: Option<NodeId>,
     pub(super) limit: Duration,
     /// The session position from the last answer. A session read must not return older data.
     pub(super) seen: Option<String>,
@@ -84,6 +85,10 @@ pub(super) struct HttpClient {
 
 #[async_trait]
 impl Client for HttpClient {
+    fn redirected_to(&self) -> Option<NodeId> {
+        self.redirected_to
+    }
+
     fn last_answer(&self) -> String {
         match self.last.status {
             0 => "nothing".to_string(),
@@ -149,7 +154,7 @@ impl HttpClient {
     /// that is already known without them.
     async fn execute(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
         // Do not report an earlier response for an operation that gets none.
-        self.last = Response::default();
+        (self.last, self.redirected_to) = (Response::default(), None);
         let description = self.description.clone();
         let request =
             request_of(&description, op).ok_or(Outcome::Fail(Reason::new("not-offered")))?;
@@ -202,15 +207,15 @@ impl HttpClient {
         parts
     }
 
-    /// Sends a request, and follows one redirect if the first node definitely did nothing.
+    /// Sends a request, and follows redirects for as long as they name a node that was not asked yet.
     async fn ask(
-        &self,
+        &mut self,
         request: &Request,
         op: &Op,
         version: &Json,
         until: Instant,
     ) -> Result<Response, Outcome> {
-        let Description { headers, once, redirect, .. } = &*self.description;
+        let Description { headers, once, .. } = &*self.description;
         let mut headers = headers.clone();
         if let (Op::Once { request, .. }, Some(header)) = (op, once) {
             headers.insert(header.clone(), request.to_string());
@@ -230,22 +235,37 @@ impl HttpClient {
                 false => request::send(built).await,
             }
         };
-        let answer = send(build(self.address)?).await?;
-        if let Some(leader) = redirect.as_ref().map(|at| answer.find(at))
-            && self.has_failed(request, &answer)
-            && let Some(address) = self
-                .topology
-                .node_of(&template::plain(&leader))
-                .and_then(|node| self.others.get(&node))
+        let (mut asked, mut redirected_to) = (vec![self.address], None);
+        let mut answer = send(build(self.address)?).await;
+        while let Some(node) =
+            answer.as_ref().ok().and_then(|answer| self.redirect(request, answer))
+            && let Some(&address) =
+                self.routes.get(&node).filter(|address| !asked.contains(address))
         {
-            return send(build(*address)?).await;
+            asked.push(address);
+            redirected_to = Some(node);
+            answer = send(build(address)?).await;
         }
-        Ok(answer)
+        self.redirected_to = redirected_to;
+        answer
+    }
+
+    /// Returns the node that an answer redirects to, if the request definitely had no effect.
+    fn redirect(&self, request: &Request, answer: &Response) -> Option<NodeId> {
+        let name = match self.description.redirect.as_deref()? {
+            REDIRECT_BY_LOCATION => answer.location.clone()?,
+            pointer => template::plain(&answer.find(pointer)),
+        };
+        self.has_failed(request, answer).then(|| self.topology.node_of(&name))?
     }
 
     fn has_failed(&self, request: &Request, answer: &Response) -> bool {
+        // Only these statuses ask for the same request again. 302 and 303 can follow a success
+        // (RFC 9110, section 15.4).
+        let is_redirect = self.description.redirect.as_deref() == Some(REDIRECT_BY_LOCATION)
+            && [307, 308].contains(&answer.status);
         let mut fails = request.fails.iter().chain(&self.description.fails);
-        fails.any(|check| check.holds(answer))
+        is_redirect || fails.any(|check| check.holds(answer))
     }
 
     /// Extracts the fields of a response. The error is the outcome of an unsuccessful or malformed

@@ -63,6 +63,8 @@ fn scope(path: &[&str]) -> Scope {
         ["clock"] => Scope::Constant(&["file"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
         | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each", _]
+        | ["tasks", _, "steps", _]
+        | ["tasks", _, "observe"]
         | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "promote-learner" | "remove", key, ..] => {
@@ -71,6 +73,8 @@ fn scope(path: &[&str]) -> Scope {
         ["owner", key, ..] => of_operator(key, &["timeout-ms", "key"]),
         ["ready" | "status" | "promote" | "members", key, ..]
         | ["after" | "after-each", _, key, ..]
+        | ["tasks", _, "steps", _, key, ..]
+        | ["tasks", _, "observe", key, ..]
         | ["kinds", _, "ready" | "status", key, ..]
         | ["services", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
         ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
@@ -130,9 +134,10 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
         match (path, scope(path)) {
             (["certificate"], _) => *text = anchored(text),
             (["files", ..], _) => {}
-            ([_] | [_, _] | [.., "command" | "run"], Scope::Node(_) | Scope::BeforeCluster)
-                if !path.last().is_some_and(|key| is_sent(key) || *key == "log") =>
-            {
+            (
+                [_] | [_, _] | ["tasks", _, "steps", _] | [.., "command" | "run" | "observe"],
+                Scope::Node(_) | Scope::BeforeCluster,
+            ) if !path.last().is_some_and(|key| is_sent(key) || *key == "log") => {
                 *text = text.split(' ').map(anchored).collect::<Vec<_>>().join(" ");
             }
             _ => {}

@@ -44,6 +44,7 @@ fn alternatives(path: &[&str]) -> &'static [&'static str] {
         [] => &["run", "addresses"],
         ["ready" | "status" | "promote" | "add" | "remove" | "login"]
         | ["services", _, "ready"]
+        | ["tasks", _, "observe"]
         | ["http", _]
         | ["http", _, "create"] => &KINDS,
         _ => &[],

@@ -31,11 +31,12 @@ pub mod spec;
 mod status;
 mod stream;
 pub mod target;
+pub mod task;
 pub(crate) mod template;
 mod topology;
 
 use async_trait::async_trait;
-use splitbrain_workloads::operation::{Op, Outcome};
+use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use thiserror::Error;
 
 pub use catalog::{kinds, kinds_of, open};
@@ -82,6 +83,12 @@ pub trait Client: Send {
     /// even if the target is configured for stale reads.
     async fn call_final(&mut self, op: &Op) -> Outcome {
         self.call(op).await
+    }
+
+    /// Returns the node that the last operation was finally sent to, if the client followed a redirect.
+    /// It is one of the `routes` of [`Target::client`].
+    fn redirected_to(&self) -> Option<NodeId> {
+        None
     }
 
     /// Returns the store's last answer, for messages.

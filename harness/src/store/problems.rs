@@ -6,7 +6,9 @@ use std::path::Path;
 
 use splitbrain_workloads::operation::{NodeId, OpKind};
 
-use super::description::{Description, Links, VARS_FILE, to_json};
+use super::description::{
+    Description, Links, REDIRECT_BY_DRIVER, REDIRECT_BY_LOCATION, Routing, VARS_FILE, to_json,
+};
 use super::keys::{self, Scope};
 use super::request::Request;
 use super::{node_kinds, shell, template};
@@ -50,7 +52,10 @@ pub(crate) fn problems(
 }
 
 fn problem(keys: &[&str], message: String) -> Problem {
-    let is_list = matches!(keys, ["kinds" | "ports" | "before" | "after" | "after-each", ..]);
+    let is_list = matches!(
+        keys,
+        ["kinds" | "ports" | "before" | "after" | "after-each", ..] | ["tasks", _, "steps", ..]
+    );
     let path = keys.iter().fold(config::Path::root(), |path, key| match key.parse() {
         Ok(index) if is_list => path.index(index),
         _ => path.key(key),
@@ -139,6 +144,25 @@ impl NameChecker<'_> {
             if pointers.contains(&&None) {
                 add(&["http", kind.name()], format!("`{kind}` needs the {names}"));
             }
+        }
+        match (self.description.redirect.as_deref(), driver) {
+            (None, _)
+            | (Some(REDIRECT_BY_DRIVER), Some(_))
+            | (Some(REDIRECT_BY_LOCATION), None) => {}
+            (Some(pointer), None) if pointer.is_empty() || pointer.starts_with(['/', '{']) => {}
+            (Some(other), None) => {
+                add(&["redirect"], format!("expected a JSON pointer or `location`, got `{other}`"))
+            }
+            (Some(other), Some(_)) => add(
+                &["redirect"],
+                format!("expected `driver` for a target with a driver, got `{other}`"),
+            ),
+        }
+        if self.description.routing == Routing::Leader && !self.description.reports_leader() {
+            add(&["routing"], "clients cannot follow the leader without `leader` or `role`".into());
+        }
+        for (name, _) in self.description.tasks.iter().filter(|(_, task)| task.steps.is_empty()) {
+            add(&["tasks", name], format!("the task `{name}` has no step"));
         }
         let (given, nodes) = (addresses.len(), self.spec.nodes);
         if given > 0 && given != usize::from(nodes) {
@@ -288,7 +312,13 @@ impl NameChecker<'_> {
         let of_clients = http.iter().map(|(kind, request)| (vec!["http", kind.as_str()], *request));
         let of_kinds = description.kinds.iter().flat_map(|kind| [&kind.ready, &kind.status]);
         let single = single.chain(of_kinds.flatten().map(|request| (vec!["kinds"], request)));
-        for (path, request) in single.chain(steps).chain(of_each).chain(of_clients) {
+        let of_tasks = description.tasks.iter().flat_map(|(name, task)| {
+            let steps =
+                task.steps.iter().map(move |step| (vec!["tasks", name.as_str(), "steps"], step));
+            steps.chain([(vec!["tasks", name.as_str(), "observe"], &task.observe)])
+        });
+        for (path, request) in single.chain(steps).chain(of_each).chain(of_tasks).chain(of_clients)
+        {
             if let [first, second, ..] = request.kinds()[..] {
                 add(&path, format!("a request has either `{first}` or `{second}`, not both"));
             }

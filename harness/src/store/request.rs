@@ -109,9 +109,16 @@ pub struct Request {
     pub steps: BTreeMap<String, Json>,
 }
 
-/// Deserializes a list of requests, in which a string is short for `{ command: STRING }`.
+/// Deserializes a list of requests, each as [`step`] does.
 pub(super) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Request>, D::Error> {
-    struct Step(Request);
+    #[derive(Deserialize)]
+    #[serde(transparent)]
+    struct Step(#[serde(deserialize_with = "step")] Request);
+    Ok(Vec::<Step>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
+}
+
+/// Deserializes a request, for which a string is short for `{ command: STRING }`.
+pub(super) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request, D::Error> {
     struct StepVisitor;
     impl<'de> Visitor<'de> for StepVisitor {
         type Value = Request;
@@ -128,12 +135,7 @@ pub(super) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Re
             Request::deserialize(MapAccessDeserializer::new(map))
         }
     }
-    impl<'de> Deserialize<'de> for Step {
-        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
-            deserializer.deserialize_any(StepVisitor).map(Step)
-        }
-    }
-    Ok(Vec::<Step>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
+    deserializer.deserialize_any(StepVisitor)
 }
 
 /// Conditions on an answer, which must all hold. `status` is a status or a list of them, `text`
@@ -186,12 +188,14 @@ pub(crate) struct Response {
     pub(crate) json: Json,
     /// Whether the body ended only by the connection closing, so that it may be truncated.
     pub(crate) is_close_delimited: bool,
+    /// The header `Location`.
+    pub(crate) location: Option<String>,
 }
 
 impl Response {
     pub(crate) fn new(status: u16, text: String) -> Response {
         let json = serde_json::from_str(&text).unwrap_or_default();
-        Response { status, text, json, is_close_delimited: false }
+        Response { status, text, json, is_close_delimited: false, location: None }
     }
 
     /// Returns the beginning of the body with secrets masked, for messages.
@@ -370,6 +374,8 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     // RFC 9112, section 6.3.
     let is_close_delimited = response.content_length().is_none()
         && !response.headers().contains_key(reqwest::header::TRANSFER_ENCODING);
+    let location = response.headers().get(reqwest::header::LOCATION);
+    let location = location.and_then(|url| url.to_str().ok()).map(str::to_string);
     let url = tracing::enabled!(tracing::Level::DEBUG).then(|| response.url().to_string());
     let bytes = response.bytes().await.map_err(|error| indefinite(&error))?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
@@ -377,7 +383,7 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     if let Some(url) = url {
         tracing::debug!("{}: status {status}, {}", secret::masked(&url), answer.excerpt());
     }
-    Ok(Response { is_close_delimited, ..answer })
+    Ok(Response { is_close_delimited, location, ..answer })
 }
 
 pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {

@@ -17,7 +17,7 @@ use splitbrain_workloads::operation::{Capability, Key, NodeId};
 
 use super::clock::{ClockControl, NodeClock};
 use super::description::{Description, VARS_FILE, to_json};
-use super::driver::DriverClient;
+use super::driver::{DriverClient, DriverNode};
 use super::faketime;
 use super::http::{self, HttpClient};
 use super::names::Names;
@@ -622,7 +622,8 @@ impl Target {
         Members::parse(&answer, &self.description, topology)
     }
 
-    /// Tries one step of `after` or `after-each` for a node, and returns its output.
+    /// Tries one step of `after`, `after-each` or a task for a node. Returns its output, or the part
+    /// that its `value` points to.
     pub async fn try_step(
         &self,
         topology: &Topology,
@@ -630,20 +631,34 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Result<String, RequestError> {
-        self.ask(step, topology, node, None, limit).await.map(|answer| answer.text)
+        let answer = self.ask(step, topology, node, None, limit).await?;
+        Ok(match &step.value {
+            Some(pointer) => template::plain(&answer.find(pointer)),
+            None => answer.text,
+        })
     }
 
-    /// Creates a client that sends requests to `address`, with the timeout `limit`. It follows at most
-    /// one redirect, to the proxy that `others` gives for the new node.
+    /// Creates a client that sends requests to `address`, with the timeout `limit`. If the target
+    /// redirects, `routes` has the address at which this client reaches each node.
     pub fn client(
         &self,
         topology: &Arc<Topology>,
         address: SocketAddr,
-        others: &BTreeMap<NodeId, SocketAddr>,
+        routes: &BTreeMap<NodeId, SocketAddr>,
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = topology.driver.clone() {
-            return Box::new(DriverClient { driver, address, limit, last: None, seen: 0 });
+            let nodes =
+                self.description.redirect.as_ref().map(|_| DriverNode::table(topology, routes));
+            return Box::new(DriverClient {
+                driver,
+                address,
+                nodes,
+                limit,
+                last: None,
+                by: None,
+                seen: 0,
+            });
         }
         Box::new(HttpClient {
             description: self.description.clone(),
@@ -652,7 +667,8 @@ impl Target {
             client: http::client(limit, &self.description)
                 .expect("the same configuration worked when the target was opened"),
             address,
-            others: others.clone(),
+            routes: routes.clone(),
+            redirected_to: None,
             limit,
             seen: None,
             login: None,

@@ -18,7 +18,9 @@ use super::status::ClusterStatus;
 use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskControl, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
-use crate::store::{MemberChange, Members};
+use crate::store::request::Request;
+use crate::store::task::Task;
+use crate::store::{MemberChange, Members, RequestError};
 
 /// A change to one node. Signals and starts include the node's sidecars.
 #[derive(Clone, Debug)]
@@ -119,6 +121,11 @@ pub trait Testbed: Send + Sync {
     /// Runs a user's command for a node, and returns its exit code and output.
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)>;
 
+    /// Tries one request of a task for a node, and returns its answer.
+    async fn try_request(&self, _node: NodeId, _request: &Request) -> Result<String, RequestError> {
+        Err(RequestError::Permanent("this testbed has no tasks".to_string()))
+    }
+
     // Observations.
 
     /// Runs a user's command that changes nothing, and returns its exit code.
@@ -188,6 +195,11 @@ pub trait Testbed: Send + Sync {
     /// Returns whether wall clocks are changed through libfaketime.
     fn uses_faketime(&self) -> bool {
         false
+    }
+
+    /// Returns a task of the description.
+    fn task(&self, _name: &str) -> Option<Task> {
+        None
     }
 
     /// Returns the files that have this role, if the description names them.

@@ -45,7 +45,7 @@ pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
 pub fn by_node(history: &History) -> BTreeMap<NodeId, Availability> {
     let mut nodes = BTreeMap::<NodeId, Availability>::new();
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {
-        let Some(node) = operation.node else { continue };
+        let Some(node) = operation.first_node() else { continue };
         let availability = nodes.entry(node).or_default();
         availability.asked += 1;
         availability.ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));

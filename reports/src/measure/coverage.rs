@@ -16,7 +16,7 @@ use crate::record::FaultRecord;
 pub struct Coverage {
     /// By kind of operation. A kind that never succeeded has no entry.
     pub ok_by_kind: BTreeMap<OpKind, u64>,
-    /// By the node that answered. Every node has an entry.
+    /// By the nodes that answered or redirected. Every node has an entry.
     pub ok_by_node: BTreeMap<NodeId, u64>,
     /// Compare-and-sets that swapped.
     pub swaps: u64,
@@ -36,7 +36,7 @@ impl Coverage {
             coverage.mismatches += u64::from(is_swap && operation.outcome.is_unmet_condition());
             let Outcome::Ok(reply) = &operation.outcome else { continue };
             *coverage.ok_by_kind.entry(operation.op.kind()).or_default() += 1;
-            if let Some(node) = operation.node {
+            for node in operation.nodes() {
                 *coverage.ok_by_node.entry(node).or_default() += 1;
             }
             match reply {
@@ -63,7 +63,9 @@ pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<Nod
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {
         let ended = operation.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);
         if window.touches(operation.invoked.at, ended) {
-            let is_asked = |node: NodeId| Some(node) == operation.node || !served.contains(&node);
+            let is_asked = |node: NodeId| {
+                operation.nodes().any(|asked| asked == node) || !served.contains(&node)
+            };
             let asked = asked.iter_mut().filter(|(node, _)| is_asked(**node));
             asked.for_each(|(_, count)| *count += 1);
         }

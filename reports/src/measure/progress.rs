@@ -218,7 +218,7 @@ fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
         !write.is_final
             && !write.op.is_read()
             && !write.outcome.is_unmet_condition()
-            && write.node.is_some_and(|node| demand.reachable.contains(&node))
+            && write.first_node().is_some_and(|node| demand.reachable.contains(&node))
     };
     let writes: Vec<&Operation> = operations.iter().copied().filter(is_relevant).collect();
     let ended = |write: &Operation| write.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);

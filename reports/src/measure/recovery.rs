@@ -327,7 +327,8 @@ fn node_recovery(
     data: CatchUp,
 ) -> Option<NodeRecovery> {
     let asked = history.operations.iter();
-    let asked = asked.filter(|op| op.node == Some(node) && !op.is_final && !op.op.is_local());
+    let asked =
+        asked.filter(|op| op.first_node() == Some(node) && !op.is_final && !op.op.is_local());
     let served = asked.clone().filter_map(succeeded_at).filter(|at| *at >= healed).min();
     let last_sent = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
     match data {

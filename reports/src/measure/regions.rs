@@ -36,7 +36,7 @@ pub fn writes<'r>(
         else {
             continue;
         };
-        let asked = operation.node.and_then(|node| region_of(regions, node));
+        let asked = operation.first_node().and_then(|node| region_of(regions, node));
         let Some(between) = region_of(regions, leader).zip(asked) else { continue };
         let writes = all.entry(between).or_default();
         writes.count += 1;

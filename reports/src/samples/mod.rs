@@ -137,6 +137,7 @@ impl HistoryBuilder {
             node: Some(NodeId(node)),
             op,
             is_final,
+            via: None,
             waited: Micros(0),
             invoked: stamp(from),
             completed: Some(stamp(to)),

@@ -1,7 +1,7 @@
 //! The common part of all drivers: the JSON lines protocol of docs/drivers.md.
 //!
 //! A driver implements [`Store`] and calls [`serve`]. Each address has its own connection, which
-//! executes one operation at a time. Nothing is retried.
+//! executes one operation at a time. Nothing is retried, but redirects are followed.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -253,6 +253,10 @@ pub enum OpError {
     Unknown(String),
     /// A local read went to a node that is not a replica of the key.
     NoReplica,
+    /// The operation did not take effect, and must be sent to the node `to`: a name such as `n2`, or
+    /// an address that the node announces. If the description lacks `redirect: driver`, or no such
+    /// node exists, the operation fails with `reason`.
+    Redirect { to: String, reason: String },
 }
 
 /// `?` makes the outcome unknown. A driver must report definite failures explicitly.
@@ -278,15 +282,38 @@ pub trait Store: Send + Sync + 'static {
         connection: &mut Self::Connection,
         operation: Operation,
     ) -> impl Future<Output = Result<Json, OpError>> + Send;
+
+    /// Executes an operation at the node that an [`OpError::Redirect`] with this reason named.
+    fn execute_redirected(
+        &self,
+        connection: &mut Self::Connection,
+        operation: Operation,
+        _reason: &str,
+    ) -> impl Future<Output = Result<Json, OpError>> + Send {
+        self.execute(connection, operation)
+    }
 }
+
+/// The number of redirects that one operation follows. Nodes that disagree can redirect in a circle.
+const REDIRECTS_MAX: usize = 5;
 
 #[derive(Deserialize)]
 struct Request {
     id: u64,
     node: String,
+    #[serde(default)]
+    nodes: Vec<Node>,
     timeout_ms: u64,
     #[serde(flatten)]
     operation: Operation,
+}
+
+/// A node to which an operation can be redirected.
+#[derive(Deserialize)]
+struct Node {
+    name: String,
+    addresses: Vec<String>,
+    proxy: String,
 }
 
 /// Serves requests from standard input until it closes.
@@ -300,44 +327,62 @@ pub async fn serve(store: impl Store) {
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let client = clients.entry(request.node.clone()).or_insert_with(|| {
             let (client, requests) = mpsc::unbounded_channel();
-            tokio::spawn(answer(store.clone(), request.node.clone(), requests));
+            tokio::spawn(answer(store.clone(), requests));
             client
         });
-        client.send((request.id, request.operation, deadline)).expect("a client does not end");
+        client.send((request, deadline)).expect("a client does not end");
     }
 }
 
 /// Answers all requests for one address.
-async fn answer<S: Store>(
-    store: Arc<S>,
-    node: String,
-    mut requests: mpsc::UnboundedReceiver<(u64, Operation, Instant)>,
-) {
-    let mut connection = None;
-    while let Some((id, operation, deadline)) = requests.recv().await {
-        let mut answer =
-            match connect_and_execute(&*store, &node, &mut connection, operation, deadline).await {
+async fn answer<S: Store>(store: Arc<S>, mut requests: mpsc::UnboundedReceiver<(Request, Instant)>) {
+    let mut connections = HashMap::new();
+    while let Some((Request { id, node, nodes, operation, .. }, deadline)) = requests.recv().await {
+        let mut redirects: Vec<(&Node, String)> = Vec::new();
+        let mut answer = loop {
+            let (address, reason) = match redirects.last() {
+                Some((next, reason)) => (&next.proxy, Some(reason.as_str())),
+                None => (&node, None),
+            };
+            let connection = connections.entry(address.clone()).or_insert(None);
+            let operation = operation.clone();
+            break match connect_and_execute(&*store, address, connection, operation, reason, deadline).await {
                 Ok(answer) => answer,
                 Err(OpError::Failed(why)) => json!({ "failed": why }),
                 Err(OpError::Malformed(text)) => json!({ "malformed": text }),
                 Err(OpError::NoReplica) => json!({ "no_replica": true }),
                 Err(OpError::Unknown(why)) => {
                     // A late answer would be mistaken for that of the next operation.
-                    connection = None;
+                    *connection = None;
                     json!({ "unknown": why })
                 }
+                Err(OpError::Redirect { to, reason }) => {
+                    match nodes.iter().find(|node| node.name == to || node.addresses.contains(&to)) {
+                        Some(next) if redirects.len() < REDIRECTS_MAX => {
+                            redirects.push((next, reason));
+                            continue;
+                        }
+                        _ => json!({ "failed": reason }),
+                    }
+                }
             };
+        };
         answer["id"] = id.into();
+        if let Some((last, _)) = redirects.last() {
+            answer["by"] = last.name.as_str().into();
+        }
         println!("{answer}");
     }
 }
 
-/// Executes one operation, connecting first if necessary.
+/// Executes one operation, connecting first if necessary. `redirect` is the reason of the redirect
+/// that led here.
 async fn connect_and_execute<S: Store>(
     store: &S,
     node: &str,
     connection: &mut Option<S::Connection>,
     operation: Operation,
+    redirect: Option<&str>,
     deadline: Instant,
 ) -> Result<Json, OpError> {
     if connection.is_none() {
@@ -360,7 +405,10 @@ async fn connect_and_execute<S: Store>(
         *connection = Some(connected);
     }
     let connected = connection.as_mut().expect("it is connected");
-    let done = timeout_at(deadline, store.execute(connected, operation)).await;
+    let done = match redirect {
+        Some(reason) => timeout_at(deadline, store.execute_redirected(connected, operation, reason)).await,
+        None => timeout_at(deadline, store.execute(connected, operation)).await,
+    };
     let late = |_| Err(OpError::Unknown("timeout".to_string()));
     let mut answer = done.unwrap_or_else(late)?;
     answer["ok"] = true.into();

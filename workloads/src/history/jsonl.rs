@@ -57,8 +57,20 @@ impl<W: Write> Writer<W> {
         client: ClientId,
         outcome: &Outcome,
     ) -> io::Result<()> {
+        self.complete_at(stamp, client, None, None, outcome)
+    }
+
+    /// Records a completion. `node` replaces that of the invocation; see [`Operation`] for `via`.
+    pub fn complete_at(
+        &mut self,
+        stamp: Timestamp,
+        client: ClientId,
+        node: Option<NodeId>,
+        via: Option<NodeId>,
+        outcome: &Outcome,
+    ) -> io::Result<()> {
         self.events += 1;
-        self.put(&CompleteLine { seq: stamp.seq, us: stamp.at, client, outcome })
+        self.put(&CompleteLine { seq: stamp.seq, us: stamp.at, client, node, via, outcome })
     }
 
     /// Flushes the inner writer.
@@ -96,10 +108,11 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
     for (stamp, operation, is_completion) in events {
         let client = operation.client;
         if is_completion {
-            writer.complete(stamp, client, &operation.outcome)?;
+            let node = operation.via.and(operation.node);
+            writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
         } else {
-            let Operation { node, is_final, waited, ref op, .. } = *operation;
-            writer.invoke(stamp, client, node, is_final, waited, op)?;
+            let Operation { is_final, waited, ref op, .. } = *operation;
+            writer.invoke(stamp, client, operation.first_node(), is_final, waited, op)?;
         }
     }
     writer.finish()
@@ -258,7 +271,8 @@ impl Reader {
                 format!("expected nothing after the trailer of line {trailer}"),
             );
         }
-        let AnyLine { seq, us, client, node, is_final, waited, invoke, ok, fail, info, end } = line;
+        let AnyLine { seq, us, client, node, via, is_final, waited, invoke, ok, fail, info, end } =
+            line;
         if let Some(end) = end {
             let alone = seq.is_none() && us.is_none() && client.is_none();
             if !alone || invoke.is_some() || ok.is_some() || fail.is_some() || info.is_some() {
@@ -295,11 +309,12 @@ impl Reader {
         self.last_seq = Some(seq);
         self.events += 1;
         let stamp = Timestamp { seq, at };
+        let mut complete = |outcome| self.complete(stamp, client, node, via, outcome);
         match (invoke, ok, fail, info) {
             (Some(op), None, None, None) => self.invoke(stamp, client, node, is_final, waited, op),
-            (None, Some(reply), None, None) => self.complete(stamp, client, Outcome::Ok(reply)),
-            (None, None, Some(why), None) => self.complete(stamp, client, Outcome::Fail(why)),
-            (None, None, None, Some(why)) => self.complete(stamp, client, Outcome::Info(why)),
+            (None, Some(reply), None, None) => complete(Outcome::Ok(reply)),
+            (None, None, Some(why), None) => complete(Outcome::Fail(why)),
+            (None, None, None, Some(why)) => complete(Outcome::Info(why)),
             _ => event_error(
                 "",
                 "expected exactly one of \"invoke\", \"ok\", \"fail\" and \"info\"".to_string(),
@@ -342,6 +357,7 @@ impl Reader {
             id,
             client,
             node,
+            via: None,
             op,
             is_final,
             waited,
@@ -356,6 +372,8 @@ impl Reader {
         &mut self,
         stamp: Timestamp,
         client: ClientId,
+        node: Option<NodeId>,
+        via: Option<NodeId>,
         outcome: Outcome,
     ) -> Result<(), EventError> {
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
@@ -373,6 +391,8 @@ impl Reader {
             return event_error("ok", what);
         }
         operation.completed = Some(stamp);
+        operation.node = node.or(operation.node);
+        operation.via = via;
         let after = match outcome {
             Outcome::Info(_) => ClientState::Retired(self.line),
             Outcome::Ok(_) | Outcome::Fail(_) => ClientState::Idle,
@@ -411,6 +431,10 @@ struct CompleteLine<'a> {
     seq: u64,
     us: Micros,
     client: ClientId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<NodeId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    via: Option<NodeId>,
     /// Flattens to the field `ok`, `fail` or `info`.
     #[serde(flatten)]
     outcome: &'a Outcome,
@@ -441,6 +465,7 @@ struct AnyLine {
     us: Option<Micros>,
     client: Option<ClientId>,
     node: Option<NodeId>,
+    via: Option<NodeId>,
     #[serde(rename = "final", default)]
     is_final: bool,
     #[serde(default)]

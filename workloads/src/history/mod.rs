@@ -15,7 +15,8 @@
 //! {"end":{"events":4}}
 //! ```
 //!
-//! `waited` is present only if all clients were busy when the operation was due.
+//! `waited` is present only if all clients were busy when the operation was due. A completion has `node`
+//! if another node than that of the invocation answered, and `via` if the client was redirected to it.
 
 mod error;
 pub mod jsonl;
@@ -121,8 +122,10 @@ pub struct Operation {
     pub id: OperationId,
     /// The calling client.
     pub client: ClientId,
-    /// The node that the client contacted, if known.
+    /// The node that the client asked last, and so the one that answered, if known.
     pub node: Option<NodeId>,
+    /// The node that the client asked first, if it was redirected from there.
+    pub via: Option<NodeId>,
     /// The request.
     pub op: Op,
     /// Whether this is one of the final reads after the heal.
@@ -139,6 +142,16 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Returns the node that the client asked first, if known.
+    pub fn first_node(&self) -> Option<NodeId> {
+        self.via.or(self.node)
+    }
+
+    /// Returns the nodes that the operation is known to have been sent to.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.via.into_iter().chain(self.node)
+    }
+
     /// Returns the reply of a successful operation.
     pub fn reply(&self) -> Option<&Reply> {
         match &self.outcome {

@@ -186,6 +186,7 @@ fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
         node: None,
         op: Op::transaction(steps),
         is_final: false,
+        via: None,
         waited: Micros(0),
         invoked: stamp(0),
         completed: Some(stamp(1)),

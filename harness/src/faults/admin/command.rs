@@ -1,4 +1,5 @@
-//! The `command` fault: a user's command breaks something, and another one heals it.
+//! The `command` fault: a user's command breaks something, and another one heals it. An action
+//! that needs no heal is a `task`.
 //!
 //! A failure of these commands is an error of the environment, never a finding about the store.
 
@@ -35,8 +36,7 @@ pub struct Command {
     /// The command that injects the fault, run once for each victim.
     pub inject: String,
     /// The command that heals the fault, run once for each victim.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub heal: Option<String>,
+    pub heal: String,
     /// A command that succeeds only while the fault is active.
     pub proof: String,
 }
@@ -48,8 +48,8 @@ impl Fault for Command {
     }
 
     fn needs(&self) -> Needs {
-        let mut commands = vec![("inject", self.inject.clone()), ("proof", self.proof.clone())];
-        commands.extend(self.heal.clone().map(|heal| ("heal", heal)));
+        let Command { inject, heal, proof, .. } = self.clone();
+        let commands = vec![("inject", inject), ("proof", proof), ("heal", heal)];
         Needs { commands, victims: VictimKinds::Processes, ..Needs::default() }
     }
 
@@ -132,7 +132,7 @@ impl Action for CommandAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let Some(heal) = self.command.heal.clone() else { return Ok(()) };
+        let heal = self.command.heal.clone();
         // Heal every victim even after an error.
         let mut healed = self.prove(ctx, "before the heal").await;
         for node in &self.injected {
@@ -146,12 +146,9 @@ impl Action for CommandAction {
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         let proof = &self.command.proof;
-        match (&self.contradiction, &self.command.heal) {
-            (Some(contradiction), _) => Err(contradiction.clone()),
-            (None, None) => {
-                Ok(format!("`{proof}` failed before the fault and succeeded during it"))
-            }
-            (None, Some(_)) => Ok(format!(
+        match &self.contradiction {
+            Some(contradiction) => Err(contradiction.clone()),
+            None => Ok(format!(
                 "`{proof}` failed before the fault, succeeded during it and failed after the heal"
             )),
         }

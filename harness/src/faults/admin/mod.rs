@@ -3,3 +3,4 @@
 pub(crate) mod command;
 pub(crate) mod membership;
 pub(crate) mod promote;
+pub(crate) mod task;

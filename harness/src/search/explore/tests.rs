@@ -31,8 +31,8 @@ fn every_kind_of_fault_is_a_candidate() {
     let missing: Vec<&str> = crate::faults::KINDS
         .iter()
         .map(|kind| kind.name)
-        // A `command` fault cannot be generated, because the user defines it.
-        .filter(|name| !candidate_kinds.contains(name) && *name != "command")
+        // These cannot be generated, because the user defines them.
+        .filter(|name| !candidate_kinds.contains(name) && !["command", "task"].contains(name))
         .collect();
     assert_eq!(missing, Vec::<&str>::new(), "their `examples` are missing or invalid");
 }

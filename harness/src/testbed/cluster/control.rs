@@ -9,12 +9,15 @@ use splitbrain_reports::record::Leaders;
 use splitbrain_reports::record::{Link, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
+use super::launch::append;
 use super::{Cluster, REQUEST_TIMEOUT, lock};
+use crate::results::secret;
 use crate::store::clock::{ClockControl, ClockReading};
 use crate::store::disk::DiskReport;
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
-use crate::store::{MemberChange, Members};
+use crate::store::task::Task;
+use crate::store::{MemberChange, Members, RequestError};
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, NodeFile};
 use crate::testbed::host::{EXIT_TIMEOUT, ExitStatus, ProcessInfo, Program, Signal, run_line};
 use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
@@ -29,6 +32,9 @@ const PROMOTE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a command that lists or changes the members may take. It has to start processes.
 const MEMBERS_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long one request or command of a task may take. It is shorter than the timeout of a heal.
+const TASK_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long the other nodes may take to settle before a wiped node rejoins. It is shorter than the timeout
 /// of a heal.
@@ -126,6 +132,19 @@ impl Testbed for Cluster {
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
         run_line(&*self.host, &self.target, &self.topology, node, line).await
+    }
+
+    async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
+        let answer =
+            self.target.try_step(&self.topology, request, node, TASK_REQUEST_TIMEOUT).await;
+        let result = match &answer {
+            Ok(text) => format!("succeeded: {text}"),
+            Err(why) => format!("failed: {}", String::from(why.clone())),
+        };
+        let line = format!("`{}` for {node} {result}", request.title());
+        append(&self.directory.path().join("tasks.log"), &line)
+            .map_err(|error| RequestError::Permanent(format!("{error:#}")))?;
+        answer.map(|text| secret::masked(&text))
     }
 
     async fn probe(&self, node: NodeId, line: &str) -> anyhow::Result<u16> {
@@ -250,6 +269,10 @@ impl Testbed for Cluster {
 
     fn uses_faketime(&self) -> bool {
         self.target.description().uses_faketime()
+    }
+
+    fn task(&self, name: &str) -> Option<Task> {
+        self.target.description().tasks.get(name).cloned()
     }
 
     fn files_with(&self, role: FileRole) -> Option<FilePattern> {

@@ -200,7 +200,7 @@ impl Cluster {
 }
 
 /// Appends the output of a step to a log.
-fn append(log: &Path, output: &str) -> anyhow::Result<()> {
+pub(super) fn append(log: &Path, output: &str) -> anyhow::Result<()> {
     let file = nofollow::open(log, Access::Append);
     file.and_then(|mut file| writeln!(file, "{}", secret::masked(output)))
         .with_context(|| format!("cannot write {}", log.display()))

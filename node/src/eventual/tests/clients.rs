@@ -73,6 +73,7 @@ impl Clients {
             node: Some(NodeId(node as u16 + 1)),
             op,
             is_final,
+            via: None,
             waited: Micros(0),
             invoked,
             completed: None,

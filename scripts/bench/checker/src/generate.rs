@@ -91,6 +91,7 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                     node: None,
                     op,
                     is_final: false,
+                    via: None,
                     waited: Micros(0),
                     invoked: stamp,
                     completed: None,

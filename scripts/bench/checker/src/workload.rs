@@ -54,7 +54,7 @@ pub fn history(spec: &WorkloadSpec, count: usize) -> anyhow::Result<History> {
     let invoke = |client, node, op, is_final, invoked| {
         let (id, node, waited) = (OperationId(0), Some(NodeId(node)), Micros(0));
         let outcome = Outcome::Info(Reason::new("timeout"));
-        Operation { id, client, node, op, is_final, waited, invoked, completed: None, outcome }
+        Operation { id, client, node, via: None, op, is_final, waited, invoked, completed: None, outcome }
     };
     let mut clients: Vec<(ClientId, Option<Operation>)> =
         (0..CLIENTS).map(|client| (ClientId(client), None)).collect();

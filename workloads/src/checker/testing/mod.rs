@@ -28,7 +28,18 @@ pub(crate) fn stamp(seq: u64) -> Timestamp {
 pub(crate) fn invoked(client: u32, op: Op, invoked: Timestamp) -> Operation {
     let (id, client, node) = (OperationId(0), ClientId(client), Some(NodeId(1)));
     let (waited, outcome) = (Micros(0), Outcome::Info(Reason::new("open")));
-    Operation { id, client, node, op, is_final: false, waited, invoked, completed: None, outcome }
+    Operation {
+        id,
+        client,
+        node,
+        via: None,
+        op,
+        is_final: false,
+        waited,
+        invoked,
+        completed: None,
+        outcome,
+    }
 }
 
 /// Every `FILE_EVERY`th history also goes to the brute force as a file, as a counterexample does,

@@ -121,7 +121,7 @@ fn operation(line: &str) -> Operation {
     let (op, reply) = request_and_reply(&request, consistency, holder);
     let (node, outcome) = (Some(node.parse().unwrap()), outcome.unwrap_or(Outcome::Ok(reply)));
     let (id, waited) = (OperationId(0), Micros(0));
-    Operation { id, client, node, op, is_final, waited, invoked, completed, outcome }
+    Operation { id, client, node, via: None, op, is_final, waited, invoked, completed, outcome }
 }
 
 fn request_and_reply(tokens: &[&str], consistency: Consistency, holder: ClientId) -> (Op, Reply) {

@@ -148,6 +148,7 @@ pub(super) fn prepend(first: impl Iterator<Item = (Op, Reply)>, history: History
         node: None,
         op,
         is_final: false,
+        via: None,
         waited: Micros(0),
         invoked: stamp(2 * index),
         completed: Some(stamp(2 * index + 1)),

@@ -314,6 +314,7 @@ fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation 
         node: None,
         op,
         is_final: raw.is_final,
+        via: None,
         waited: Micros(0),
         invoked: Timestamp { seq: raw.began, at: raw.invoked_at },
         completed: raw.ended.map(|seq| Timestamp { seq, at: raw.completed_at }),

@@ -1,0 +1,187 @@
+//! The `task` fault: an operator's task of the description runs while clients use the store.
+//!
+//! That its steps succeed is no evidence. The evidence is that the store answers `observe` differently
+//! afterwards, and that this answer does not change by itself.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use async_trait::async_trait;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::Problem;
+use crate::faults::{
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault,
+    Selector, Skip,
+};
+use crate::store::RequestError;
+use crate::store::request::Request;
+use crate::store::task::Task;
+
+/// The pause between two attempts of a step, and between two observations.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Runs an operator's task of the description. It is active until the task is done.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RunTask {
+    /// A name in `tasks` of the description.
+    pub name: String,
+    /// The node for which the steps run; `n1` by default.
+    #[serde(default = "first_node")]
+    pub node: Selector,
+}
+
+fn first_node() -> Selector {
+    Selector::Node(NodeId(1))
+}
+
+impl Fault for RunTask {
+    fn examples() -> Vec<Self> {
+        // The names depend on the description.
+        Vec::new()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { task: Some(self.name.clone()), ..Needs::default() }
+    }
+
+    fn describe(&self) -> String {
+        format!("{} at {}", self.name, self.node)
+    }
+
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
+        Problem::found(&[(
+            self.node.is_many(),
+            &["node"],
+            "a task runs for one node",
+            "select `leader`, `follower`, `random` or a node such as `n2`",
+        )])
+    }
+
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        let node = self.node.pick_one(view, rng)?;
+        let action = TaskAction { name: self.name.clone(), node, state: State::Pending };
+        Ok(ResolvedFault::new(vec![node], action))
+    }
+}
+
+struct TaskAction {
+    name: String,
+    node: NodeId,
+    state: State,
+}
+
+enum State {
+    Pending,
+    /// The steps are running. `before` is the answer to `observe` before them.
+    Running {
+        task: Box<Task>,
+        before: String,
+    },
+    Ended(Evidence),
+}
+
+impl TaskAction {
+    /// Tries a request once. The inner error is the store's answer. A command that cannot be run is an
+    /// error of the environment.
+    async fn attempt(
+        &self,
+        ctx: &FaultContext<'_>,
+        request: &Request,
+    ) -> anyhow::Result<Result<String, String>> {
+        let failed = |why| format!("`{}` failed for {}: {why}", request.title(), self.node);
+        match ctx.try_request(self.node, request).await {
+            Ok(answer) => Ok(Ok(answer.trim().to_string())),
+            Err(RequestError::Transient(why)) => Ok(Err(failed(why))),
+            Err(RequestError::Permanent(why)) => bail!(failed(why)),
+        }
+    }
+
+    /// Runs the steps and waits for their effect. Nothing is repeated after the end of the period, but a
+    /// running request is not interrupted, because the store may execute it anyway.
+    async fn run(
+        &self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+        task: &Task,
+        before: &str,
+    ) -> anyhow::Result<Evidence> {
+        for step in &task.steps {
+            while let Err(why) = self.attempt(ctx, step).await? {
+                if !period.continues_after(PAUSE).await {
+                    return Ok(Err(format!("the task was not done in time: {why}")));
+                }
+            }
+        }
+        let observe = task.observe.title();
+        loop {
+            let is_active = period.continues_after(PAUSE).await;
+            let why = match self.attempt(ctx, &task.observe).await? {
+                Ok(after) if after != before && !after.is_empty() => {
+                    let (before, after) = (excerpt(before), excerpt(&after));
+                    return Ok(Ok(format!(
+                        "`{observe}` answered {before} before the task and {after} after it"
+                    )));
+                }
+                Ok(after) => format!(
+                    "the steps succeeded, but `{observe}` still answers {}",
+                    excerpt(&after)
+                ),
+                Err(why) => why,
+            };
+            if !is_active {
+                return Ok(Err(why));
+            }
+        }
+    }
+}
+
+/// Returns the beginning of an answer, quoted and on one line.
+fn excerpt(answer: &str) -> String {
+    let line = answer.split_whitespace().collect::<Vec<_>>().join(" ");
+    format!("\"{line:.60}\"")
+}
+
+#[async_trait]
+impl Action for TaskAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let task =
+            ctx.task(&self.name).with_context(|| format!("there is no task `{}`", self.name))?;
+        let first = self.attempt(ctx, &task.observe).await?;
+        tokio::time::sleep(PAUSE).await;
+        self.state = match (first, self.attempt(ctx, &task.observe).await?) {
+            (Ok(first), Ok(before)) if first == before => {
+                State::Running { task: Box::new(task), before }
+            }
+            (Ok(first), Ok(second)) => State::Ended(Err(format!(
+                "the answer to `observe` changes without the task, from {} to {}, so it proves nothing",
+                excerpt(&first),
+                excerpt(&second)
+            ))),
+            (Err(why), _) | (_, Err(why)) => State::Ended(Err(why)),
+        };
+        Ok(())
+    }
+
+    async fn sustain(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
+        if let State::Running { task, before } = &self.state {
+            self.state = State::Ended(self.run(ctx, period, task, before).await?);
+        }
+        Ok(())
+    }
+
+    async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
+        match &self.state {
+            State::Ended(evidence) => evidence.clone(),
+            State::Pending | State::Running { .. } => Err("the task did not finish".to_string()),
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Decides which node each client of the load asks.
+//!
+//! Clients begin spread over the nodes, and stay there if every node serves. If followers refuse writes,
+//! most of the load would only be refused, so clients then move as their [`Policy`] says.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use splitbrain_reports::record::Role;
+use splitbrain_workloads::operation::{NodeId, Op, Outcome};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::store::description::Routing;
+use crate::testbed::status::ClusterStatus;
+
+/// The number of writes that followers of a healthy cluster must refuse, before they accept any, to show
+/// that only the leader serves. One refusal may be a conflict.
+const REFUSALS: u8 = 3;
+
+/// The pause of a refused client in a closed loop, in which it would otherwise send the most requests.
+const CLOSED_LOOP_BACKOFF: Duration = Duration::from_millis(50);
+
+/// When a client moves to the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Policy {
+    /// Never. One such client at each node meets every fault and every second leader.
+    Stay,
+    /// After an operation has failed, like a connection pool. It uses a deposed leader for as long as
+    /// that answers.
+    AfterFailure,
+    /// Before every operation, like a client that watches the cluster.
+    Always,
+}
+
+/// What the load has shown about the followers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Followers {
+    /// They have refused this many writes, and accepted none.
+    Unknown(u8),
+    /// They accept, forward or redirect writes.
+    Serve,
+    /// Only the leader accepts writes.
+    Refuse,
+}
+
+/// The routing of all clients of the load.
+pub(super) struct Router {
+    routing: Routing,
+    /// The number of nodes that clients use.
+    nodes: usize,
+    backoff: Duration,
+    status: watch::Receiver<ClusterStatus>,
+    followers: Mutex<Followers>,
+    /// When each node was first seen as the leader, since it was last seen in another role.
+    leading_since: Mutex<BTreeMap<NodeId, Instant>>,
+}
+
+impl Router {
+    /// Creates the router for clients that begin at `nodes` nodes in turn. `rate` is that of the load, in
+    /// operations per second.
+    pub(super) fn new(
+        routing: Routing,
+        nodes: usize,
+        rate: Option<u32>,
+        status: watch::Receiver<ClusterStatus>,
+    ) -> Router {
+        // One client stays at each follower. With this pause they take less than half of the arrivals.
+        let backoff =
+            rate.map_or(CLOSED_LOOP_BACKOFF, |rate| Duration::from_secs(2 * nodes as u64) / rate);
+        let followers = Mutex::new(Followers::Unknown(0));
+        Router { routing, nodes, backoff, status, followers, leading_since: Mutex::default() }
+    }
+
+    /// Returns the node at which the client in `slot` must continue, if it follows the leader now.
+    /// `has_failed` is whether its last operation failed.
+    pub(super) fn destination(&self, slot: usize, has_failed: bool) -> Option<NodeId> {
+        match self.policy(slot) {
+            Policy::Stay => None,
+            Policy::AfterFailure => self.leader().filter(|_| has_failed),
+            Policy::Always => self.leader(),
+        }
+    }
+
+    /// Returns how long the client in `slot` must pause after a failure at `node`, if at all.
+    pub(super) fn backoff(&self, slot: usize, node: NodeId) -> Option<Duration> {
+        let stays = self.is_mixed() && self.policy(slot) == Policy::Stay;
+        (stays && self.leader() != Some(node)).then_some(self.backoff)
+    }
+
+    /// Learns from an operation that was sent to `node` whether followers serve.
+    pub(super) fn observe(&self, node: NodeId, op: &Op, outcome: &Outcome) {
+        let mut followers = self.followers.lock().expect("no holder of this lock panics");
+        let Followers::Unknown(refusals) = *followers else { return };
+        if op.is_read() || outcome.is_unmet_condition() {
+            return;
+        }
+        let is_follower = self.leader().is_some_and(|leader| leader != node);
+        if is_follower && matches!(outcome, Outcome::Ok(_)) {
+            *followers = Followers::Serve;
+        } else if is_follower && outcome.is_refusal() && self.status.borrow().is_ready() {
+            *followers = match refusals + 1 {
+                REFUSALS => Followers::Refuse,
+                refusals => Followers::Unknown(refusals),
+            };
+        }
+    }
+
+    fn is_mixed(&self) -> bool {
+        self.routing == Routing::Mixed
+            && *self.followers.lock().expect("no holder of this lock panics") == Followers::Refuse
+    }
+
+    fn policy(&self, slot: usize) -> Policy {
+        match slot.checked_sub(self.nodes) {
+            _ if self.routing == Routing::Leader => Policy::Always,
+            Some(extra) if self.is_mixed() => [Policy::AfterFailure, Policy::Always][extra % 2],
+            _ => Policy::Stay,
+        }
+    }
+
+    /// Returns the leader of a store with one group. Of several, it is the one with the highest epoch,
+    /// and then the newest, because many stores report no epoch.
+    fn leader(&self) -> Option<NodeId> {
+        let status = self.status.borrow();
+        let mut groups = status.groups().into_iter();
+        let (Some(group), None) = (groups.next(), groups.next()) else { return None };
+        let mut since = self.leading_since.lock().expect("no holder of this lock panics");
+        for (node, replica) in status.replicas(group) {
+            if replica.role == Role::Leader {
+                since.entry(node).or_insert_with(Instant::now);
+            } else {
+                since.remove(&node);
+            }
+        }
+        let newest = status.leaders(group).max_by_key(|(node, leader)| (leader.epoch, since[node]));
+        newest.map(|(node, _)| node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::Role::{Follower, Leader};
+    use splitbrain_workloads::operation::{Key, Reason, Reply, Value};
+
+    use super::*;
+    use crate::store::Replica;
+
+    /// Returns the status of nodes that all name `n2` as the leader, and have no epochs.
+    fn cluster(roles: [Role; 3]) -> ClusterStatus {
+        let replica = |role| Some(Replica { leader: Some(NodeId(2)), ..Replica::new(role) });
+        NodeId::first(3).zip(roles.map(replica)).collect()
+    }
+
+    /// Returns a router that has seen these outcomes of writes at a follower.
+    fn after(routing: Routing, outcomes: &[Outcome]) -> (Router, watch::Sender<ClusterStatus>) {
+        let (sender, status) = watch::channel(cluster([Follower, Leader, Follower]));
+        let router = Router::new(routing, 3, Some(100), status);
+        let write = Op::Write { key: Key::new("k"), value: Value(1) };
+        outcomes.iter().for_each(|outcome| router.observe(NodeId(1), &write, outcome));
+        (router, sender)
+    }
+
+    fn refusals() -> Vec<Outcome> {
+        vec![Outcome::Fail(Reason::new("not-leader")); usize::from(REFUSALS)]
+    }
+
+    fn moving(router: &Router, has_failed: bool) -> Vec<usize> {
+        (0..7).filter(|slot| router.destination(*slot, has_failed).is_some()).collect()
+    }
+
+    #[test]
+    fn if_followers_refuse_one_client_stays_at_each_node_and_the_others_move() {
+        let (router, _status) = after(Routing::Mixed, &refusals());
+        assert_eq!(moving(&router, false), [4, 6]);
+        assert_eq!(moving(&router, true), [3, 4, 5, 6]);
+        assert_eq!(router.backoff(0, NodeId(1)), Some(Duration::from_millis(60)));
+        assert_eq!(router.backoff(1, NodeId(2)), None);
+    }
+
+    #[test]
+    fn no_client_moves_once_a_follower_has_accepted_a_write() {
+        let outcomes = [vec![Outcome::Ok(Reply::Written)], refusals()].concat();
+        let (router, _status) = after(Routing::Mixed, &outcomes);
+        assert!(moving(&router, true).is_empty());
+        assert_eq!(router.backoff(0, NodeId(1)), None);
+    }
+
+    #[test]
+    fn a_description_can_make_all_clients_stay_or_follow() {
+        assert!(moving(&after(Routing::Stay, &refusals()).0, true).is_empty());
+        assert_eq!(moving(&after(Routing::Leader, &[]).0, false).len(), 7);
+    }
+
+    #[test]
+    fn of_two_leaders_without_epochs_clients_follow_the_newer() {
+        let (router, status) = after(Routing::Leader, &[]);
+        assert_eq!(router.destination(0, false), Some(NodeId(2)));
+        status.send_replace(cluster([Leader, Leader, Follower]));
+        assert_eq!(router.destination(0, false), Some(NodeId(1)));
+    }
+}

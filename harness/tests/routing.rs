@@ -1,0 +1,51 @@
+//! Clients move to the leader, and follow redirects through the proxies.
+
+use splitbrain::run::evaluate::read_history;
+use splitbrain_workloads::history::Operation;
+use splitbrain_workloads::operation::NodeId;
+
+use crate::broken_stores::{PASS, Toy};
+
+/// Runs three nodes, which must pass, and returns the operations of the load.
+fn load(toy: Toy) -> Vec<Operation> {
+    let directory = tempfile::tempdir().unwrap();
+    toy.nodes(3).with_positions().run("clients: 7").ends_in(&directory, PASS, &[]);
+    let history = read_history(&directory.path().join("runs/latest/only/history.jsonl")).unwrap();
+    history.operations.into_vec().into_iter().filter(|operation| !operation.is_final).collect()
+}
+
+fn successes(operations: &[Operation]) -> usize {
+    operations.iter().filter(|operation| operation.reply().is_some()).count()
+}
+
+#[test]
+fn most_operations_succeed_if_only_the_leader_serves() {
+    let operations = load(Toy::new().flaw("refuse").run("duration: 4s"));
+    assert!(2 * successes(&operations) > operations.len());
+    let late = &operations[operations.len() / 2..];
+    assert!(NodeId::first(3).all(|node| late.iter().any(|operation| operation.node == Some(node))));
+}
+
+#[test]
+fn the_history_names_the_node_that_answered_a_redirected_operation() {
+    for toy in [
+        Toy::new().flaw("refuse").target("redirect: /leader"),
+        Toy::new().flaw("redirect").target("redirect: location"),
+        Toy::new().flaw("refuse").with_driver().target("redirect: driver"),
+    ] {
+        let mut operations = load(toy);
+        operations.retain(|operation| operation.reply().is_some());
+        assert!(operations.iter().all(|operation| operation.node == Some(NodeId(1))));
+        assert!(operations.iter().any(|operation| operation.via == Some(NodeId(3))));
+    }
+}
+
+#[test]
+fn a_partition_of_the_clients_stops_redirected_operations() {
+    let toy = Toy::new().flaw("redirect").target("redirect: location").run("duration: 4s");
+    let cut = "faults: [{ partition: { isolate: n1, scope: clients, at: 1s, for: 2s } }]";
+    let operations = load(toy.run(cut));
+    assert!(
+        operations.iter().any(|operation| operation.via.is_some() && operation.reply().is_none())
+    );
+}
