@@ -335,7 +335,10 @@ pub async fn serve(store: impl Store) {
 }
 
 /// Answers all requests for one address.
-async fn answer<S: Store>(store: Arc<S>, mut requests: mpsc::UnboundedReceiver<(Request, Instant)>) {
+async fn answer<S: Store>(
+    store: Arc<S>,
+    mut requests: mpsc::UnboundedReceiver<(Request, Instant)>,
+) {
     let mut connections = HashMap::new();
     while let Some((Request { id, node, nodes, operation, .. }, deadline)) = requests.recv().await {
         let mut redirects: Vec<(&Node, String)> = Vec::new();
@@ -346,7 +349,11 @@ async fn answer<S: Store>(store: Arc<S>, mut requests: mpsc::UnboundedReceiver<(
             };
             let connection = connections.entry(address.clone()).or_insert(None);
             let operation = operation.clone();
-            break match connect_and_execute(&*store, address, connection, operation, reason, deadline).await {
+            break match connect_and_execute(
+                &*store, address, connection, operation, reason, deadline,
+            )
+            .await
+            {
                 Ok(answer) => answer,
                 Err(OpError::Failed(why)) => json!({ "failed": why }),
                 Err(OpError::Malformed(text)) => json!({ "malformed": text }),
@@ -357,7 +364,8 @@ async fn answer<S: Store>(store: Arc<S>, mut requests: mpsc::UnboundedReceiver<(
                     json!({ "unknown": why })
                 }
                 Err(OpError::Redirect { to, reason }) => {
-                    match nodes.iter().find(|node| node.name == to || node.addresses.contains(&to)) {
+                    match nodes.iter().find(|node| node.name == to || node.addresses.contains(&to))
+                    {
                         Some(next) if redirects.len() < REDIRECTS_MAX => {
                             redirects.push((next, reason));
                             continue;
@@ -406,7 +414,9 @@ async fn connect_and_execute<S: Store>(
     }
     let connected = connection.as_mut().expect("it is connected");
     let done = match redirect {
-        Some(reason) => timeout_at(deadline, store.execute_redirected(connected, operation, reason)).await,
+        Some(reason) => {
+            timeout_at(deadline, store.execute_redirected(connected, operation, reason)).await
+        }
         None => timeout_at(deadline, store.execute(connected, operation)).await,
     };
     let late = |_| Err(OpError::Unknown("timeout".to_string()));

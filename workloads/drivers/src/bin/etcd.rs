@@ -96,7 +96,8 @@ impl Member {
         // etcd counts whole seconds.
         let lease = self.post("lease/grant", json!({ "TTL": ttl_ms.div_ceil(1000) })).await?;
         let key = encoded(lock);
-        let put = json!({ "key": key, "value": encoded(&holder.to_string()), "lease": lease["ID"] });
+        let put =
+            json!({ "key": key, "value": encoded(&holder.to_string()), "lease": lease["ID"] });
         let body = json!({
             "compare": [created_at(lock, 0)],
             "success": [{ "request_put": put }],
@@ -142,7 +143,11 @@ impl Member {
         }
         let error = answer["message"].as_str().unwrap_or("error");
         let error = error.trim_start_matches("etcdserver: ").to_string();
-        Err(if DEFINITE.contains(&&*error) { OpError::Failed(error) } else { OpError::Unknown(error) })
+        Err(if DEFINITE.contains(&&*error) {
+            OpError::Failed(error)
+        } else {
+            OpError::Unknown(error)
+        })
     }
 }
 

@@ -1,6 +1,11 @@
 //! A driver for Redis and Valkey.
 //!
 //! With `--wait N` every write waits until N replicas have it (the command WAIT).
+//! With `--cluster` the nodes are those of Redis Cluster. The driver keeps no map of the slots: it asks the
+//! client's own node first, and follows MOVED and ASK.
+
+#[path = "redis/cluster.rs"]
+mod cluster;
 
 use redis::aio::MultiplexedConnection;
 use redis::{
@@ -11,8 +16,17 @@ use serde_json::{Value as Json, json};
 use splitbrain_drivers::{Consistency, OpError, Operation, Store, serve, usage};
 
 /// Errors that Redis returns before any change.
-const DEFINITE_ERRORS: [&str; 7] =
-    ["READONLY", "NOREPLICAS", "LOADING", "MASTERDOWN", "MISCONF", "OOM", "BUSY"];
+const DEFINITE_ERRORS: [&str; 9] = [
+    "READONLY",
+    "NOREPLICAS",
+    "LOADING",
+    "MASTERDOWN",
+    "MISCONF",
+    "OOM",
+    "BUSY",
+    "CLUSTERDOWN",
+    "TRYAGAIN",
+];
 
 /// An empty expected value means that the key must be absent. The shebang makes replicas reject the
 /// script even if it would write nothing.
@@ -32,6 +46,8 @@ const LIST: &str = "
 struct Redis {
     /// How many replicas must have a write.
     wait: u32,
+    /// `None` without `--cluster`.
+    shards: Option<cluster::Shards>,
 }
 
 impl Store for Redis {
@@ -51,16 +67,17 @@ impl Store for Redis {
     ) -> Result<Json, OpError> {
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
-                let value: Option<i64> = read(redis, consistency, Cmd::get(key)).await?;
+                let value: Option<i64> = self.read(redis, consistency, Cmd::get(key)).await?;
                 json!({ "value": value })
             }
             Operation::ReadList { key, consistency, .. } => {
-                let values: Vec<i64> = read(redis, consistency, Cmd::lrange(key, 0, -1)).await?;
+                let values: Vec<i64> =
+                    self.read(redis, consistency, Cmd::lrange(key, 0, -1)).await?;
                 json!({ "values": values })
             }
             Operation::List { prefix, consistency, .. } => {
                 let list = cmd("EVAL").arg(LIST).arg(0).arg(prefix).take();
-                let values: Vec<i64> = read(redis, consistency, list).await?;
+                let values: Vec<i64> = self.read(redis, consistency, list).await?;
                 json!({ "values": values })
             }
             Operation::Write { key, value } => {
@@ -96,7 +113,7 @@ impl Store for Redis {
                 let range = cmd("XRANGE").arg(log).arg(format!("0-{from}")).arg("+").take();
                 let consistency =
                     if is_final { Consistency::Linearizable } else { Consistency::Local };
-                let entries: Vec<Value> = read(redis, consistency, range).await?;
+                let entries: Vec<Value> = self.read(redis, consistency, range).await?;
                 let message = |entry| {
                     let (id, (_, value)): (String, (String, String)) = from_redis_value_ref(entry)?;
                     Ok(json!({ "offset": id.strip_prefix("0-"), "value": value }))
@@ -104,9 +121,32 @@ impl Store for Redis {
                 let messages: Result<Vec<Json>, OpError> = entries.iter().map(message).collect();
                 json!({ "messages": messages? })
             }
-            Operation::Status {} => status(redis).await?,
-            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+            other => match (other, &self.shards) {
+                (Operation::Status {}, None) => status(redis).await?,
+                (Operation::Status {}, Some(shards)) => {
+                    let status = status(redis).await?;
+                    shards.add_to_status(redis, status).await?
+                }
+                (Operation::Prepare {}, Some(shards)) => shards.name(redis).await?,
+                (Operation::Owner { key }, Some(shards)) => shards.owner(redis, &key).await?,
+                (other, _) => {
+                    return Err(OpError::Failed(format!("this driver does not know {other:?}")));
+                }
+            },
         })
+    }
+
+    async fn execute_redirected(
+        &self,
+        redis: &mut MultiplexedConnection,
+        operation: Operation,
+        reason: &str,
+    ) -> Result<Json, OpError> {
+        // A master serves a slot that it is importing only for the command after ASKING.
+        if reason == "ASK" {
+            let () = cmd("ASKING").query_async(redis).await?;
+        }
+        self.execute(redis, operation).await
     }
 }
 
@@ -125,22 +165,26 @@ impl Redis {
         }
         Ok(answer)
     }
-}
 
-/// Executes a read. A linearizable read fails on a replica.
-async fn read<T: FromRedisValue>(
-    redis: &mut MultiplexedConnection,
-    consistency: Consistency,
-    command: Cmd,
-) -> Result<T, OpError> {
-    if consistency != Consistency::Linearizable {
-        return command.query_async(redis).await.map_err(classify);
-    }
-    let reply = pipe().atomic().cmd("ROLE").add_command(command).query_async(redis).await;
-    let (role, answer): (Vec<Value>, T) = reply.map_err(classify)?;
-    match role.first() {
-        Some(Value::BulkString(role)) if role == b"master" => Ok(answer),
-        _ => Err(OpError::Failed("this node is a replica".to_string())),
+    /// Executes a read. A replica refuses or redirects a linearizable read.
+    async fn read<T: FromRedisValue>(
+        &self,
+        redis: &mut MultiplexedConnection,
+        consistency: Consistency,
+        command: Cmd,
+    ) -> Result<T, OpError> {
+        if self.shards.is_some() {
+            return cluster::read(redis, consistency, command).await;
+        }
+        if consistency != Consistency::Linearizable {
+            return command.query_async(redis).await.map_err(classify);
+        }
+        let reply = pipe().atomic().cmd("ROLE").add_command(command).query_async(redis).await;
+        let (role, answer): (Vec<Value>, T) = reply.map_err(classify)?;
+        match role.first() {
+            Some(Value::BulkString(role)) if role == b"master" => Ok(answer),
+            _ => Err(OpError::Failed("this node is a replica".to_string())),
+        }
     }
 }
 
@@ -159,6 +203,9 @@ async fn status(redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
 }
 
 fn classify(error: RedisError) -> OpError {
+    if let (Some((to, _slot)), Some(code)) = (error.redirect_node(), error.code()) {
+        return OpError::Redirect { to: to.to_string(), reason: code.to_string() };
+    }
     match error.code() {
         Some(code) if DEFINITE_ERRORS.contains(&code) => OpError::Failed(code.to_string()),
         // The client library could not convert the reply, such as a value that is no integer.
@@ -169,11 +216,12 @@ fn classify(error: RedisError) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let mut args: Vec<String> = std::env::args().skip(1).collect();
+    let shards = args.pop_if(|last| last == "--cluster").map(|_| cluster::Shards::default());
     let wait = match &args[..] {
         [] => 0,
         [option, count] if option == "--wait" => count.parse().expect("--wait needs a number"),
-        _ => usage("splitbrain-redis [--wait REPLICAS]"),
+        _ => usage("splitbrain-redis [--wait REPLICAS] [--cluster]"),
     };
-    serve(Redis { wait }).await;
+    serve(Redis { wait, shards }).await;
 }

@@ -1,0 +1,130 @@
+//! The shards of Redis Cluster: their names, their slots, and reads at their replicas.
+
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+use std::sync::OnceLock;
+
+use redis::aio::MultiplexedConnection;
+use redis::{Cmd, FromRedisValue, cmd, pipe};
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::{Consistency, OpError};
+
+use crate::classify;
+
+/// The name of each node's shard, by node ID. Redis 7.0 has no name for a shard that outlasts failovers and
+/// resharding, so the shards are numbered once, in the order of their first slots.
+#[derive(Default)]
+pub struct Shards(OnceLock<HashMap<String, String>>);
+
+/// A line of CLUSTER NODES.
+struct Node {
+    id: String,
+    is_myself: bool,
+    /// The ID of its master; its own if it is one.
+    master: String,
+    /// The configuration epoch of that master.
+    epoch: String,
+    slots: Vec<RangeInclusive<u16>>,
+}
+
+impl Node {
+    fn parse(line: &str) -> Option<Node> {
+        let fields: Vec<&str> = line.split(' ').collect();
+        let [id, _address, flags, master, _ping, _pong, epoch, _link, slots @ ..] = &fields[..]
+        else {
+            return None;
+        };
+        // Slots that are being moved are listed again, in brackets, which do not parse.
+        let range = |slots: &&str| {
+            let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
+            Some(first.parse().ok()?..=last.parse().ok()?)
+        };
+        Some(Node {
+            id: id.to_string(),
+            is_myself: flags.contains("myself"),
+            master: if *master == "-" { id } else { master }.to_string(),
+            epoch: epoch.to_string(),
+            slots: slots.iter().filter_map(range).collect(),
+        })
+    }
+}
+
+fn parse_nodes(text: &str) -> Vec<Node> {
+    text.lines().filter_map(Node::parse).collect()
+}
+
+async fn nodes(redis: &mut MultiplexedConnection) -> Result<Vec<Node>, OpError> {
+    let text: String = cmd("CLUSTER").arg("NODES").query_async(redis).await?;
+    Ok(parse_nodes(&text))
+}
+
+impl Shards {
+    /// Names the shards of a complete cluster. Later calls change nothing.
+    pub async fn name(&self, redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
+        let nodes = nodes(redis).await?;
+        let mut masters: Vec<&Node> = nodes.iter().filter(|node| !node.slots.is_empty()).collect();
+        masters.sort_by_key(|master| *master.slots[0].start());
+        let named = |node: &Node| {
+            let index = masters.iter().position(|master| master.id == node.master)?;
+            Some((node.id.clone(), format!("shard-{}", index + 1)))
+        };
+        let names = nodes.iter().map(named).collect::<Option<_>>();
+        let names =
+            names.ok_or_else(|| OpError::Failed("a node is in no shard yet".to_string()))?;
+        Ok(json!({ "shards": self.0.get_or_init(|| names) }))
+    }
+
+    /// Adds the node's shard and epoch to its status.
+    pub async fn add_to_status(
+        &self,
+        redis: &mut MultiplexedConnection,
+        mut status: Json,
+    ) -> Result<Json, OpError> {
+        let myself = nodes(redis).await?.into_iter().find(|node| node.is_myself);
+        let myself =
+            myself.ok_or_else(|| OpError::Failed("the node does not list itself".to_string()))?;
+        status["shard"] = self.of(&myself)?.into();
+        status["epoch"] = myself.epoch.into();
+        Ok(status)
+    }
+
+    /// Returns the shard that has the slot of a key, as far as this node knows.
+    pub async fn owner(
+        &self,
+        redis: &mut MultiplexedConnection,
+        key: &str,
+    ) -> Result<Json, OpError> {
+        let mut commands = pipe();
+        commands.cmd("CLUSTER").arg("KEYSLOT").arg(key).cmd("CLUSTER").arg("NODES");
+        let (slot, text): (u16, String) = commands.query_async(redis).await?;
+        let has_slot = |node: &Node| node.slots.iter().any(|slots| slots.contains(&slot));
+        let master = parse_nodes(&text).into_iter().find(has_slot);
+        let master = master.ok_or_else(|| OpError::Failed(format!("no node has slot {slot}")))?;
+        Ok(json!({ "shard": self.of(&master)? }))
+    }
+
+    fn of(&self, node: &Node) -> Result<&str, OpError> {
+        let name = self.0.get().and_then(|names| names.get(&node.master)).map(String::as_str);
+        name.ok_or_else(|| {
+            OpError::Failed(format!("the master {} is in no known shard", node.master))
+        })
+    }
+}
+
+/// Executes a read. A replica redirects it to its master, unless it is a local read.
+pub async fn read<T: FromRedisValue>(
+    redis: &mut MultiplexedConnection,
+    consistency: Consistency,
+    command: Cmd,
+) -> Result<T, OpError> {
+    if consistency == Consistency::Linearizable {
+        return command.query_async(redis).await.map_err(classify);
+    }
+    let () = cmd("READONLY").query_async(redis).await.map_err(classify)?;
+    let answer = command.query_async(redis).await;
+    let () = cmd("READWRITE").query_async(redis).await?;
+    answer.map_err(|error| match classify(error) {
+        OpError::Redirect { .. } => OpError::NoReplica,
+        other => other,
+    })
+}
