@@ -27,11 +27,11 @@ fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&
 
 const UNCHANGED: (&str, &str) = ("", "");
 const REGISTER: &str = "workload: { register: { compare-and-sets: 0 } }";
-const MOVE: &str = "faults: [{ task: { name: move-slot, at: 500ms } }]";
+const MOVE: &str = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }]";
 
 #[test]
 fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
-    let faults = "faults: [{ task: { name: move-slot, at: 500ms } }, \
+    let faults = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }, \
                   { pause: { node: leader of r0, at: 4s, for: 2s } }]";
     let expected = ["n3 (leads g3)", "agreement pass", "3 of 3 groups served", "keys moved"];
     sharded("none", UNCHANGED, &[REGISTER, faults], PASS, &expected);

@@ -10,9 +10,9 @@ runs:
     expect: { fail: lost-write }
     control: { set: { bug: none } }
     faults:
-      - task: { name: move-slot, node: n1, at: 1s }
-      - task: { name: move-slot, node: n2, at: 3500ms }
-      - task: { name: move-slot, node: n3, at: 6s }
+      - task: { name: move-slot, node: n1, at: 1s, for: 4s }
+      - task: { name: move-slot, node: n2, at: 3500ms, for: 4s }
+      - task: { name: move-slot, node: n3, at: 6s, for: 4s }
 
   # One group at a time is down or cut off, and the others must serve.
   - name: groups-fail
