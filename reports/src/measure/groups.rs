@@ -1,7 +1,7 @@
 //! The groups of a sharded store over time: their members, and the owner of each key.
 //!
 //! Both are sampled. An operation belongs to the groups that were last known to own its keys when it was
-//! invoked, so one that follows a move closely may count for the former owner.
+//! invoked, so one that is close to a move may count for the wrong group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
