@@ -11,6 +11,7 @@ use serde::Deserialize;
 use super::Shared;
 use super::error::ApiError;
 use super::kv::{ApiResult, Key, ParsedQuery, ask, idempotency_key, parse, path_key};
+use super::operations::IncrementBody;
 use crate::request::{MergeableRequest, Request};
 
 #[derive(Deserialize)]
@@ -34,12 +35,6 @@ enum Consistency {
 struct WriteBody {
     value: String,
     context: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct AddBody {
-    by: i64,
 }
 
 /// `GET /siblings/{key}`
@@ -75,7 +70,7 @@ pub(super) async fn add(
     body: Result<Bytes, BytesRejection>,
 ) -> ApiResult {
     let key = path_key(key)?;
-    let AddBody { by } = parse(body, r#"{"by":1}"#)?;
+    let IncrementBody { by } = parse(body, r#"{"by":1}"#)?;
     write(&shared, &headers, MergeableRequest::Add { key, by }).await
 }
 

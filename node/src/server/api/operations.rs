@@ -15,8 +15,8 @@ use crate::state::{Command, Statement, Transaction};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct IncrementBody {
-    by: i64,
+pub(super) struct IncrementBody {
+    pub(super) by: i64,
 }
 
 #[derive(Deserialize)]

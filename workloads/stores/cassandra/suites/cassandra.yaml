@@ -12,23 +12,28 @@ runs:
     workload: { register: { keys: 30, compare-and-sets: 0 } }
     faults: [{ partition: { isolate: n1, scope: peers, at: 3s, for: 9s } }]
 
-  # On a busy machine a replica can also lag without any fault.
+  # After a write to a key has timed out at the isolated node, that node returns it, which `regular`
+  # allows. So the run needs many keys. On a busy machine a replica can also lag without any fault.
   - name: canary-node-cut-off
     target: { set: { reads: one } }
     consistency: regular
-    workload: { register: { keys: 4, reads: 70, compare-and-sets: 0 } }
-    faults: [{ partition: { isolate: n1, scope: peers, at: 3s, for: 6s } }]
+    rate: 50
+    duration: 11s
+    workload: { register: { keys: 30, reads: 70, compare-and-sets: 0 } }
+    faults: [{ partition: { isolate: n1, scope: peers, at: 2s, for: 8s } }]
     expect: { fail-without-faults: stale-read }
     control: { set: { reads: quorum } }
 
-  # The isolated node keeps writes that timed out. After the heal, only some quorums see them. With many
-  # keys, such a write is not overwritten soon. A write in progress can do the same without any fault.
+  # The isolated node keeps writes that timed out. Reads return them after the heal, and the older
+  # values again when the node is cut off once more, before its hints are replayed. With many keys, such
+  # a write is not overwritten soon. A write in progress can do the same without any fault.
   - name: canary-writes-time-out
     target: { set: { read-repair: none } }
-    clients: 60
-    duration: 42s
-    workload: { register: { keys: 60, reads: 75, compare-and-sets: 0 } }
-    faults: [{ partition: { isolate: n1, scope: peers, at: 3s, every: 13s, for: 7s } }]
+    clients: 120
+    rate: 60
+    duration: 32s
+    workload: { register: { keys: 100, reads: 70, compare-and-sets: 0 } }
+    faults: [{ partition: { isolate: n1, scope: peers, at: 3s, every: 7s, for: 5s } }]
     expect: { fail-without-faults: stale-read }
     control: { set: { read-repair: blocking } }
 
