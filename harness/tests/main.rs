@@ -32,5 +32,6 @@ mod suites;
 mod targets;
 mod terminal;
 mod topology;
+mod triggers;
 mod user_checks;
 mod user_commands;

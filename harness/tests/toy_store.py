@@ -9,6 +9,7 @@ where it is used; broken_stores.rs has the description and the tests.
 
 import argparse
 import collections
+import concurrent.futures
 import http.client
 import json
 import os
@@ -26,6 +27,10 @@ args = parser.parse_args()
 FLAWS = dict(flaw.partition("=")[::2] for flaw in args.flaw)
 LEADER = dict(peer.split("=") for peer in args.peers).get("n1")
 IS_LEADER = args.node == "n1"
+# data-directory: keeps the log in {data}, where faults can reach it.
+if "data-directory" in FLAWS:
+    os.makedirs("data", exist_ok=True)
+    os.chdir("data")
 WAS_RESTARTED = os.path.exists("log.jsonl")
 READS = ("read", "list", "read-list")
 # The harness checks a description with a few requests before the load. Flaws begin after those.
@@ -39,6 +44,7 @@ requests = collections.Counter()
 committed = 0  # the length of the leader's log, as far as this node knows
 last_write = 0.0
 began = {}
+writer = concurrent.futures.ThreadPoolExecutor(1)
 
 
 def apply(key, value):
@@ -52,9 +58,14 @@ def apply(key, value):
         values[key] = value
 
 
-def commit(key, value):
+def append(key, value):
     log_file.write(json.dumps([key, value]) + "\n")
     log_file.flush()
+
+
+def commit(key, value):
+    # background-writes: answers without waiting for the log.
+    writer.submit(append, key, value) if "background-writes" in FLAWS else append(key, value)
     apply(key, value)
 
 
@@ -239,6 +250,7 @@ if WAS_RESTARTED:
     with open("log.jsonl") as lines:
         for line in lines:
             apply(*json.loads(line))
+    print(f"recovered {len(log)} entries", flush=True)
 log_file = open("log.jsonl", "a")
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.
 signal.signal(signal.SIGTERM, lambda *_: end(FLAWS.get("on-stop", "0")))

@@ -12,7 +12,7 @@ use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
-use crate::testbed::{NodeChange, Testbed};
+use crate::testbed::{HeldCall, NodeChange, Testbed};
 
 /// A fault whose victims have been chosen, ready to be injected.
 pub struct ResolvedFault {
@@ -81,6 +81,10 @@ pub type Evidence = Result<String, String>;
 /// The steps of one injection of a fault.
 #[async_trait]
 pub trait Action: Send {
+    /// Called before `inject` if the fault begins on an event. If that is a system call, it waits for as
+    /// long as the action keeps it. A thread that waits there can be killed, but not stopped.
+    fn triggered(&mut self, _call: Option<HeldCall>) {}
+
     /// Injects the fault, and returns once it is active.
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()>;
 

@@ -12,17 +12,20 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rand::RngExt as _;
-use splitbrain_reports::record::{Effect, Event, FaultRecord, FaultStep, TargetFailure};
+use splitbrain_reports::record::{Effect, Event, FaultId, FaultRecord, FaultStep, TargetFailure};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::occurrences::{Occurrence, Occurrences};
+use super::trigger::Trigger;
 use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT,
     ResolvedFault, Resource, Selector, Skip, catch_up,
 };
+use crate::config::units::Time;
 use crate::faults::schedule::{Condition, End, FaultPlan, FollowRule, PlannedFault, Start};
 use crate::store::GroupId;
 use crate::testbed::Testbed;
@@ -70,6 +73,7 @@ impl Injector {
             faulted: Mutex::default(),
             in_order: plan.in_order,
             regions: plan.regions.clone(),
+            kinds: plan.faults.iter().map(|planned| (planned.id, planned.fault.kind())).collect(),
             injector: self,
         });
         let mut tasks = JoinSet::new();
@@ -81,15 +85,27 @@ impl Injector {
                     (turn.replace(is_taken), taken)
                 }
                 // A condition may hold at any time or never, so no other fault waits for this one.
-                Start::When { .. } => (None, watch::Sender::new(false)),
+                Start::When { .. } | Start::On { .. } => (None, watch::Sender::new(false)),
             };
             let (rng, shared) = (plan.rng(fault.id), shared.clone());
             let reserved = Vec::new();
             let over = is_over.clone();
             let before = ClusterStatus::default();
-            let group = None;
+            let (group, source) = (None, None);
             tasks.spawn(
-                FaultTask { shared, over, fault, rng, reserved, group, before, after, turn }.run(),
+                FaultTask {
+                    shared,
+                    over,
+                    fault,
+                    rng,
+                    reserved,
+                    group,
+                    source,
+                    before,
+                    after,
+                    turn,
+                }
+                .run(),
             );
         }
         Injection { tasks, over }
@@ -125,6 +141,7 @@ struct SharedState {
     faulted: Mutex<BTreeSet<(Resource, NodeId)>>,
     in_order: bool,
     regions: BTreeMap<String, Vec<NodeId>>,
+    kinds: BTreeMap<FaultId, &'static str>,
 }
 
 impl SharedState {
@@ -180,6 +197,7 @@ impl SharedState {
             spares: self.injector.testbed.spares(),
             faulted: faulted.map(|(_, node)| *node).collect(),
             regions: self.regions.clone(),
+            source: None,
         }
     }
 
@@ -210,6 +228,8 @@ struct FaultTask {
     reserved: Vec<NodeId>,
     /// The group in which the victims are chosen by their role, once it is known.
     group: Option<GroupId>,
+    /// The node at which the event happened that triggered the fault.
+    source: Option<NodeId>,
     /// The status of the nodes just before the injection.
     before: ClusterStatus,
     /// Becomes true, or is closed, when the previous fault of the plan allows this one to start.
@@ -239,7 +259,7 @@ struct SkipReason(String);
 impl FaultTask {
     async fn run(mut self) -> (FaultRecord, anyhow::Result<()>) {
         let mut record = self.initial_record();
-        let fault = match self.wait_and_resolve().await {
+        let fault = match self.wait_and_resolve(&mut record).await {
             Ok(fault) => fault,
             Err(SkipReason(reason)) => {
                 self.report(FaultStep::Skipped { reason: reason.clone() });
@@ -286,7 +306,7 @@ impl FaultTask {
             promotes: fault.needs().has(Feature::Promote),
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
-                Start::When { .. } => None,
+                Start::When { .. } | Start::On { .. } => None,
             },
             ..FaultRecord::pending(*id, fault.kind())
         }
@@ -296,7 +316,10 @@ impl FaultTask {
         self.fault.fault.needs().resource()
     }
 
-    async fn wait_and_resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
+    async fn wait_and_resolve(
+        &mut self,
+        record: &mut FaultRecord,
+    ) -> Result<ResolvedFault, SkipReason> {
         match self.fault.start.clone() {
             Start::At(at) => {
                 self.sleep_until(at.duration()).await?;
@@ -313,8 +336,68 @@ impl FaultTask {
                     )));
                 }
             }
+            Start::On { trigger, from, at_most } => {
+                self.sleep_until(from.duration()).await?;
+                let (mut fault, fired) = self.wait_for_trigger(&trigger, at_most).await?;
+                fault.action.triggered(fired.call);
+                record.trigger = Some(fired.record);
+                return Ok(fault);
+            }
         }
         self.resolve().await
+    }
+
+    /// Waits for the event that fires, and resolves the fault.
+    async fn wait_for_trigger(
+        &mut self,
+        trigger: &Trigger,
+        at_most: Time,
+    ) -> Result<(ResolvedFault, Occurrence), SkipReason> {
+        let shared = self.shared.clone();
+        let deadline = tokio::time::Instant::now() + at_most.duration();
+        let deadline = self.limit().map_or(deadline, |limit| limit.min(deadline));
+        let occurrences = Occurrences::begin(&shared.injector, trigger, &shared.kinds).await;
+        let mut occurrences =
+            occurrences.ok_or_else(|| SkipReason("system calls are not intercepted".into()))?;
+        let (mut seen, mut passed_over) = (0, String::new());
+        let fired = loop {
+            let next = self.unless_load_ends(tokio::time::timeout_at(deadline, occurrences.next()));
+            let Ok(Ok(Some(one))) = next.await else {
+                let times = splitbrain_reports::units::counted(seen, "matching event");
+                return Err(SkipReason(format!(
+                    "it was to begin {trigger}, but saw {times}{passed_over}"
+                )));
+            };
+            seen += 1;
+            if seen < trigger.nth.unwrap_or(1).into() {
+                continue;
+            }
+            self.source = Some(one.record.node);
+            if one.call.is_none() {
+                break one;
+            }
+            // A held call must not wait for another fault, whose heal may need that very call.
+            match self.reserve() {
+                Ok(fault) => {
+                    self.reserved.clone_from(&fault.reserves);
+                    // Other threads of the node must not wait at the breakpoint during the delay.
+                    drop(occurrences);
+                    if let Err(over) = self.delay(trigger).await {
+                        self.shared.release(self.resource(), &self.reserved);
+                        return Err(over);
+                    }
+                    return Ok((fault, one));
+                }
+                Err(skip) => passed_over = format!(", and at the last one {}", skip.reason),
+            }
+        };
+        self.delay(trigger).await?;
+        Ok((self.resolve().await?, fired))
+    }
+
+    async fn delay(&self, trigger: &Trigger) -> Result<(), SkipReason> {
+        let Some(delay) = trigger.delay else { return Ok(()) };
+        self.unless_load_ends(tokio::time::sleep(delay.duration())).await
     }
 
     /// Waits until the previous fault allows this one to start. That fault's own wait is bounded.
@@ -387,8 +470,9 @@ impl FaultTask {
     fn reserve(&mut self) -> Result<ResolvedFault, Skip> {
         self.choose_group();
         let PlannedFault { fault, otherwise, keep, .. } = &self.fault;
-        let rng = &mut self.rng;
+        let (rng, source) = (&mut self.rng, self.source);
         self.shared.reserve(fault.needs().resource(), self.group, |view| {
+            let view = &ClusterView { source, ..view.clone() };
             let resolved = match (fault.resolve(view, rng), otherwise) {
                 (Err(skip), Some(node)) if skip.wait => {
                     fault.resolve(&view.clone().with_fallback(*node), rng)

@@ -23,6 +23,7 @@ mod disk;
 mod injector;
 mod needs;
 mod network;
+mod occurrences;
 mod process;
 mod reference;
 mod registry;
@@ -31,6 +32,7 @@ mod selector;
 pub mod support;
 #[cfg(test)]
 mod tests;
+pub mod trigger;
 mod view;
 
 use std::time::Duration;

@@ -3,6 +3,7 @@
 use splitbrain_reports::record::OnLinks;
 
 use super::schedule::Schedule;
+use super::trigger::Trigger;
 use super::{AnyFault, KINDS, Selector};
 use crate::config::units::Time;
 use crate::store::description::Description;
@@ -31,6 +32,8 @@ pub struct Needs {
     pub victims: VictimKinds,
     /// Whether the victims cannot acknowledge writes while the fault is active.
     pub blocks_clients: bool,
+    /// Whether the fault acts on the system call that triggered it.
+    pub held_call: bool,
 }
 
 /// A feature of a target on which a fault depends.
@@ -122,7 +125,7 @@ impl Needs {
         match self.instrument() {
             _ if self.task.is_some() => Resource::Task,
             Some(Instrument::Clock) => Resource::Clock,
-            Some(Instrument::Disk) | None => Resource::Node,
+            Some(Instrument::Disk | Instrument::Calls(_)) | None => Resource::Node,
         }
     }
 
@@ -204,6 +207,12 @@ impl AnyFault {
         if let Some(reason) = declared.or_else(|| self.needs().unmet_by(target)) {
             let help = format!("it supports {}", supported_kinds(target).join(", "));
             return Some(Refusal { reason, help });
+        }
+        let mut observed = schedule.trigger.iter().flat_map(Trigger::features);
+        if let Some(reason) = observed.find_map(|feature| feature.missing_from(target)) {
+            let help =
+                "this event cannot be observed; choose another, or begin the fault with `at`";
+            return Some(Refusal { reason, help: help.to_string() });
         }
         let needs_leader = self.targets_leader()
             || self.role().is_some_and(|role| role.is_role() || role == Selector::Leaders)

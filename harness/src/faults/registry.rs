@@ -132,6 +132,8 @@ registry! {
         "kill a node, cut off the end of one of its files, and start it again",
     disk::rollback::DiskRollback.node = "disk-rollback":
         "kill a node, put back an old copy of its data, and start it again",
+    disk::syscall::Syscall = "syscall":
+        "delay one system call on a file, or make it fail",
     clock::drift::ClockDrift.node = "clock-drift":
         "make the clocks of nodes run too slow or too fast",
     clock::jump::ClockJump.node = "clock-jump":

@@ -10,14 +10,16 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::{Seed, Stream};
 
 use super::AnyFault;
+use super::trigger::Trigger;
 use crate::config::units::Time;
+use crate::testbed::FileCall;
 
 /// The keys that say when a fault starts and ends. They share one map with the fault's own keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Schedule {
     /// The start time, counted from the start of the load. With `every` it is the first start; with
-    /// `when` it is the earliest.
+    /// `when` or `trigger` it is the earliest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Time>,
     /// The interval at which the fault is repeated.
@@ -29,13 +31,16 @@ pub struct Schedule {
     /// The condition on which the fault starts. Requires `at_most`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
+    /// The event on which the fault starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Trigger>,
     /// How long the fault is active.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     pub lasts: Option<Time>,
     /// The condition on which the fault is healed. Requires `at_most`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Condition>,
-    /// The longest wait for `when`, and the longest active time with `until`.
+    /// The longest wait for `when` or `trigger`, and the longest active time with `until`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at_most: Option<Time>,
     /// The latest time of the heal, counted from the start of the load. A fault that has not
@@ -182,6 +187,15 @@ pub enum Start {
         /// How long to wait from then on before the fault is skipped.
         at_most: Time,
     },
+    /// On an event.
+    On {
+        /// The event.
+        trigger: Trigger,
+        /// The time from which events count.
+        from: Time,
+        /// How long to wait from then on before the fault is skipped.
+        at_most: Time,
+    },
 }
 
 /// The end of a planned fault. Times count from the moment it became active.
@@ -223,8 +237,14 @@ impl Start {
     pub fn earliest(&self) -> Time {
         match self {
             Start::At(at) => *at,
-            Start::When { from, .. } => *from,
+            Start::When { from, .. } | Start::On { from, .. } => *from,
         }
+    }
+
+    /// Returns the system calls that must be intercepted for the fault to start.
+    pub fn call(&self) -> Option<FileCall> {
+        let Start::On { trigger, .. } = self else { return None };
+        trigger.event.call()
     }
 }
 
@@ -234,6 +254,9 @@ impl fmt::Display for Start {
             Start::At(at) => write!(f, "at {at}"),
             Start::When { condition, from, at_most } => {
                 write!(f, "from {from}, when {condition}, waiting at most {at_most}")
+            }
+            Start::On { trigger, from, at_most } => {
+                write!(f, "from {from}, {trigger}, waiting at most {at_most}")
             }
         }
     }

@@ -39,6 +39,8 @@ pub enum Selector {
     Majority,
     /// Every node.
     All,
+    /// The node at which the event happened that triggered the fault.
+    Source,
     /// One node by name.
     Node(NodeId),
     /// All nodes of a region.
@@ -108,6 +110,9 @@ impl Selector {
             Selector::Minority => some_free(&view.nodes, minority(view.nodes.len()), view, rng),
             Selector::Majority => some_free(&view.nodes, view.nodes.len() / 2 + 1, view, rng),
             Selector::All => view.all_free(view.nodes.iter().copied()),
+            Selector::Source => {
+                view.all_free([view.source.ok_or(Skip::now("it has no trigger"))?])
+            }
             Selector::Node(node) => Ok(vec![view.free(*node)?]),
             Selector::Region(region) => match view.regions.get(region) {
                 Some(nodes) => view.all_free(nodes.iter().copied()),
@@ -215,6 +220,7 @@ impl fmt::Display for Selector {
             Selector::Minority => f.write_str("minority"),
             Selector::Majority => f.write_str("majority"),
             Selector::All => f.write_str("all"),
+            Selector::Source => f.write_str("source"),
             Selector::Node(node) => node.fmt(f),
             Selector::Region(region) => write!(f, "region {region}"),
         }
@@ -244,6 +250,7 @@ impl FromStr for Selector {
             "minority" => Ok(Selector::Minority),
             "majority" => Ok(Selector::Majority),
             "all" => Ok(Selector::All),
+            "source" => Ok(Selector::Source),
             _ => match text.strip_prefix("region ") {
                 Some(region) => Ok(Selector::Region(region.trim().to_string())),
                 None => text.parse().map(Selector::Node).map_err(|_| {
@@ -256,7 +263,7 @@ impl FromStr for Selector {
 
 as_text!(Selector, {
     "anyOf": [
-        { "enum": ["leader", "follower", "random", "minority", "majority", "all", "leaders"] },
+        { "enum": ["leader", "follower", "random", "minority", "majority", "all", "leaders", "source"] },
         { "type": "string", "pattern": "^(n[1-9][0-9]*|region .+|(leader|follower|group) of [^ ]+)$" },
     ],
 });

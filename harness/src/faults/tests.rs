@@ -21,6 +21,7 @@ fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
         group: None,
         leader,
         followers: NodeId::first(nodes).filter(|node| Some(*node) != leader).collect(),
+        source: None,
         spares: Vec::new(),
         faulted: BTreeSet::new(),
         regions: BTreeMap::new(),

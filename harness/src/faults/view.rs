@@ -24,6 +24,8 @@ pub struct ClusterView {
     pub leader: Option<NodeId>,
     /// The followers, sorted.
     pub followers: Vec<NodeId>,
+    /// The node at which the event happened that triggered the fault.
+    pub source: Option<NodeId>,
     /// The spare nodes, which are not members at the start, sorted.
     pub spares: Vec<NodeId>,
     /// The nodes that an active fault has reserved.
@@ -70,6 +72,7 @@ impl ClusterView {
             leader: nodes.first().copied(),
             followers: nodes.iter().copied().skip(1).collect(),
             spares: nodes.last().map(|last| NodeId(last.0 + 1)).into_iter().collect(),
+            source: nodes.first().copied(),
             faulted: BTreeSet::new(),
             regions: BTreeMap::new(),
             nodes,

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use crate::store::SetupError;
 use crate::store::description::{Description, Links};
 use crate::suite::plan::PlannedRun;
+use crate::testbed::host::local::intercept;
 use crate::testbed::host::local::namespace::{self, Namespace};
 
 /// Returns the reason why this machine cannot execute `run`, if there is one.
@@ -17,6 +18,14 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<SetupErro
     {
         let what = format!("{}: each node needs a network of its own: {why}", run.name);
         return Some(SetupError { what, help: namespace::HELP.to_string() });
+    }
+    if let Some(planned) = run.faults.iter().find(|planned| planned.start.call().is_some())
+        && let Some(why) = intercept::unavailable()
+    {
+        let what =
+            format!("{}: cannot begin {} on a system call: {why}", run.name, planned.fault.kind());
+        let help = "allow seccomp(2) in the container, or leave this run out with --only";
+        return Some(SetupError { what, help: help.to_string() });
     }
     let injected = run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
         let why = fault.needs().unavailable_here(description)?;

@@ -11,7 +11,8 @@ use splitbrain_reports::record::Leaders;
 use splitbrain_reports::record::{Link, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
-use super::host::files::{DataChange, DataDir, FileName, Listing};
+use super::host::breakpoints::Breakpoints;
+use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, Program, Replacement};
 use super::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network};
 use super::status::ClusterStatus;
@@ -176,6 +177,16 @@ pub trait Testbed: Send + Sync {
 
     /// Returns the counters of a link; `None` if there is no such link.
     fn traffic(&self, link: Link) -> Option<LinkEvidence>;
+
+    /// Returns the complete lines that a node has printed since `position`, and advances that.
+    async fn new_log_lines(&self, _node: NodeId, _position: &mut LogPosition) -> String {
+        String::new()
+    }
+
+    /// Returns the breakpoints on the system calls of the nodes, if they can be intercepted.
+    fn breakpoints(&self) -> Option<&Breakpoints> {
+        None
+    }
 
     // The layout of the cluster.
 

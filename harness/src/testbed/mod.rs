@@ -12,6 +12,7 @@ mod interface;
 pub mod network;
 pub mod status;
 
-pub use host::files::{DataChange, DataDir, FileName, Listing};
+pub use host::breakpoints::{FileCall, HeldCall};
+pub use host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 pub use host::{ExitStatus, Instrument, ProcessInfo, Program, Replacement};
 pub use interface::{LinkChange, NodeChange, Testbed};

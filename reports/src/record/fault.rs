@@ -53,6 +53,9 @@ pub struct FaultRecord {
     pub promotes: bool,
     /// Its planned start, from the start of the load; `None` if it waits for a condition.
     pub planned: Option<Micros>,
+    /// The event that fired it, if it has a trigger.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<TriggerRecord>,
     /// The time at which the injection began.
     pub requested: Option<Micros>,
     /// The time at which it was confirmed to be active.
@@ -93,6 +96,7 @@ impl FaultRecord {
             from_mix: false,
             promotes: false,
             planned: None,
+            trigger: None,
             requested: None,
             in_force: None,
             heal_requested: None,
@@ -109,6 +113,18 @@ impl FaultRecord {
     pub fn took_effect(&self) -> bool {
         matches!(self.effect, Effect::Seen(_))
     }
+}
+
+/// The event on which a fault began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TriggerRecord {
+    /// The node at which it happened.
+    pub node: NodeId,
+    /// What the node did, such as "became the leader".
+    pub what: String,
+    /// The time at which the harness saw it.
+    pub at: Micros,
 }
 
 /// The effect of a fault on its links.

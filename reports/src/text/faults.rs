@@ -6,7 +6,7 @@ use super::{RunDetail, table, words};
 use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Recovery, Service};
 use crate::measure::schedule;
-use crate::record::{Effect, FaultRecord, GroupId, OnLinks, RunRecord};
+use crate::record::{Effect, FaultRecord, GroupId, OnLinks, RunRecord, TriggerRecord};
 use crate::units;
 
 /// The maximum number of links that are named.
@@ -152,6 +152,17 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
         Effect::Skipped(reason) => format!("skipped: {reason}"),
     };
     let mut lines = table::wrapped("     ", &format!("planned: {}", fault.description));
+    if let Some(TriggerRecord { node, what, at }) = &fault.trigger {
+        let later = fault.in_force.map(|active| Micros(active.0.saturating_sub(at.0)));
+        let later =
+            later.map(|later| format!("; the fault was active {} later", units::duration(later)));
+        let text = format!(
+            "trigger: {node} {what} at {}{}",
+            units::moment(*at),
+            later.unwrap_or_default()
+        );
+        lines.extend(table::wrapped("     ", &text));
+    }
     lines.extend(table::wrapped("     ", &effect));
     let failure = fault.failure.as_ref().map(|failure| format!("FAILED: {failure}"));
     for line in failure.iter().flat_map(|failure| failure.lines()) {

@@ -6,6 +6,7 @@ pub(crate) mod full;
 pub(crate) mod loss;
 pub(crate) mod rollback;
 pub(crate) mod slow;
+pub(crate) mod syscall;
 pub(crate) mod torn;
 pub(crate) mod truncate;
 pub(crate) mod wipe;

@@ -11,7 +11,7 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Selector,
     Skip, VictimKinds,
 };
-use crate::testbed::NodeChange;
+use crate::testbed::{HeldCall, NodeChange};
 
 /// Kills nodes with SIGKILL, and restarts them on the same data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,13 +46,20 @@ struct KillAction {
     before: ProcessSnapshot,
     /// Processes of the victims that survived the kill.
     left: Vec<(NodeId, u32)>,
+    /// The system call that waits until the victims are dead.
+    call: Option<HeldCall>,
 }
 
 #[async_trait]
 impl Action for KillAction {
+    fn triggered(&mut self, call: Option<HeldCall>) {
+        self.call = call;
+    }
+
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
         ctx.change_victims(NodeChange::Kill).await?;
+        self.call = None;
         for &node in ctx.victims {
             self.left.extend(ctx.processes(node).await.iter().map(|process| (node, process.pid)));
         }

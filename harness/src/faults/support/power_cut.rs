@@ -6,6 +6,7 @@
 //! A write is usually synced within a few milliseconds, so a cut at a random moment would rarely
 //! lose anything. Therefore syncs are stalled while the fault is active, and the power is cut at
 //! its end. Any write that the store acknowledged in between was not synced.
+//! A fault with a trigger has chosen its moment, and cuts the power at once.
 
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use super::process_snapshot::ProcessSnapshot;
 use crate::config::units::Time;
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
 use crate::store::disk::{DiskControl, PowerCut};
-use crate::testbed::NodeChange;
+use crate::testbed::{HeldCall, NodeChange};
 
 /// The default of `down`: long enough for the other nodes to notice.
 const DOWN: Time = Time::from_millis(200);
@@ -50,30 +51,27 @@ pub(crate) struct PowerCutAction {
     torn: Option<u64>,
     before: ProcessSnapshot,
     counters: DiskCounters,
+    is_triggered: bool,
+    /// The system call that waits until the victims are dead.
+    call: Option<HeldCall>,
 }
 
 impl PowerCutAction {
     pub(crate) fn new(down: Time, torn: Option<u64>) -> PowerCutAction {
         let (before, counters) = (ProcessSnapshot::default(), DiskCounters::default());
-        PowerCutAction { down: down.duration(), torn, before, counters }
-    }
-}
-
-#[async_trait]
-impl Action for PowerCutAction {
-    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
-        self.counters = DiskCounters::read(ctx).await;
-        order_disks(ctx, DiskControl { stall_syncs: true, ..DiskControl::default() }).await
+        PowerCutAction {
+            down: down.duration(),
+            torn,
+            before,
+            counters,
+            is_triggered: false,
+            call: None,
+        }
     }
 
-    async fn sustain(
-        &mut self,
-        ctx: &FaultContext<'_>,
-        period: &mut ActivePeriod,
-    ) -> anyhow::Result<()> {
-        period.end().await;
+    async fn cut(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         ctx.change_victims(NodeChange::Kill).await?;
+        self.call = None;
         for node in ctx.victims {
             let done = ctx.disk_report(*node).await.unwrap_or_default().power_cuts;
             let cut = PowerCut {
@@ -83,6 +81,34 @@ impl Action for PowerCutAction {
             };
             let orders = DiskControl { power_cut: Some(cut), ..DiskControl::default() };
             ctx.change(*node, NodeChange::Disk(orders)).await?;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Action for PowerCutAction {
+    fn triggered(&mut self, call: Option<HeldCall>) {
+        (self.is_triggered, self.call) = (true, call);
+    }
+
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
+        self.counters = DiskCounters::read(ctx).await;
+        if self.is_triggered {
+            return self.cut(ctx).await;
+        }
+        order_disks(ctx, DiskControl { stall_syncs: true, ..DiskControl::default() }).await
+    }
+
+    async fn sustain(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
+        period.end().await;
+        if !self.is_triggered {
+            self.cut(ctx).await?;
         }
         tokio::time::sleep(self.down).await;
         Ok(())
@@ -111,7 +137,12 @@ impl Action for PowerCutAction {
         let names = self.counters.total(ctx, |now| now.lost_names).await;
         let kept = self.counters.total(ctx, |now| now.kept_sectors).await;
         if bytes + names + kept == 0 {
-            return Err("all data had been synced, so nothing was lost".to_string());
+            let nothing = "all data had been synced, so nothing was lost".to_string();
+            // At a chosen moment, that is an answer and not a miss.
+            if !self.is_triggered {
+                return Err(nothing);
+            }
+            seen.push(nothing);
         }
         let gone =
             [(bytes, "byte"), (names, "file name")].into_iter().filter(|(count, _)| *count > 0);

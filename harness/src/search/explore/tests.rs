@@ -32,7 +32,9 @@ fn every_kind_of_fault_is_a_candidate() {
         .iter()
         .map(|kind| kind.name)
         // These cannot be generated, because the user defines them.
-        .filter(|name| !candidate_kinds.contains(name) && !["command", "task"].contains(name))
+        .filter(|name| {
+            !candidate_kinds.contains(name) && !["command", "task", "syscall"].contains(name)
+        })
         .collect();
     assert_eq!(missing, Vec::<&str>::new(), "their `examples` are missing or invalid");
 }

@@ -21,6 +21,10 @@ use crate::suite::plan::{End, PlannedFault, PlannedRun, Start};
 /// Rewrites a plan with the recorded victims and times.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     ReplayPlan::from_timings(plan, timings, |fault, timing, began, notes| {
+        // No time can replace a trigger, and the event may now happen at another node.
+        if matches!(fault.start, Start::On { .. }) {
+            return fault.clone();
+        }
         let named = named(&fault.fault, &timing.victims).unwrap_or_else(|| {
             notes.push(format!(
                 "fault {} ({}, {}) still follows the plan: it cannot name single nodes",

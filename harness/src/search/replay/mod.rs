@@ -114,7 +114,7 @@ impl ReplayPlan {
         let pairs = faults.map(|(fault, recorded_id)| ReplayedFault {
             id: fault.id,
             kind: fault.fault.kind().to_string(),
-            on_condition: matches!(fault.start, Start::When { .. }),
+            on_condition: !matches!(fault.start, Start::At(_)),
             then: recorded.faults.get(recorded_id).cloned().unwrap_or_default(),
             now: timings.get(&fault.id).cloned().unwrap_or_default(),
         });

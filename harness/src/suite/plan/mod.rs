@@ -29,6 +29,7 @@ use crate::faults::AnyFault;
 use crate::faults::schedule::{FaultPlan, Schedule};
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
+use crate::testbed::Instrument;
 use crate::testbed::cluster::ClusterSpec;
 
 pub use crate::faults::schedule::{End, PlannedFault, Start};
@@ -90,7 +91,13 @@ impl PlannedRun {
             instruments: self
                 .faults
                 .iter()
-                .filter_map(|planned| planned.fault.needs().instrument())
+                .flat_map(|planned| {
+                    [
+                        planned.fault.needs().instrument(),
+                        planned.start.call().map(Instrument::Calls),
+                    ]
+                })
+                .flatten()
                 .collect(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
         }
@@ -261,14 +268,14 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
 }
 
 fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
-    if let Some(condition) = &schedule.when {
-        return vec![Start::When {
-            condition: condition.clone(),
-            from: schedule.at.unwrap_or(limits::LEAD_IN),
-            at_most: schedule.at_most.unwrap_or(duration),
-        }];
-    }
     let first = schedule.at.unwrap_or(limits::LEAD_IN);
+    let at_most = schedule.at_most.unwrap_or(duration);
+    if let Some(condition) = schedule.when.clone() {
+        return vec![Start::When { condition, from: first, at_most }];
+    }
+    if let Some(trigger) = schedule.trigger.clone() {
+        return vec![Start::On { trigger, from: first, at_most }];
+    }
     let Some(every) = schedule.every else { return vec![Start::At(first)] };
     let last = latest_repetition(schedule, duration);
     let jitter = schedule.jitter.unwrap_or(Time::ZERO).as_millis();
@@ -386,6 +393,11 @@ impl PlannedFault {
             Start::When { condition, from, at_most } => {
                 schedule.at = Some(*from);
                 schedule.when = Some(condition.clone());
+                schedule.at_most = Some(*at_most);
+            }
+            Start::On { trigger, from, at_most } => {
+                schedule.at = Some(*from);
+                schedule.trigger = Some(trigger.clone());
                 schedule.at_most = Some(*at_most);
             }
         }

@@ -37,6 +37,7 @@ pub(super) fn check(
             ("every", spec.schedule.every.is_some()),
             ("jitter", spec.schedule.jitter.is_some()),
             ("when", spec.schedule.when.is_some()),
+            ("trigger", spec.schedule.trigger.is_some()),
             ("before", spec.schedule.before.is_some()),
             ("otherwise", spec.schedule.otherwise.is_some()),
             ("drawn", spec.schedule.drawn),

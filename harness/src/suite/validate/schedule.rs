@@ -64,10 +64,38 @@ pub(super) fn check(
 }
 
 pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    check_trigger(problems, path, spec, nodes);
     check_follow(problems, path, spec);
     check_keep(problems, path, spec, nodes);
     check_otherwise(problems, path, spec, nodes);
     problems.add_under(path, spec.fault.problems(nodes));
+}
+
+/// Checks `trigger`, and that a fault which refers to its trigger has one.
+fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    let (kind, schedule) = (spec.fault.kind(), &spec.schedule);
+    let is_on_call =
+        schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
+    if spec.fault.needs().held_call && !is_on_call {
+        problems
+            .add(path.clone(), format!("this {kind} does not say which system call it hits"))
+            .label("expected `trigger` with an event that begins with `file-`")
+            .help("for example `trigger: { event: file-sync, nth: 10 }`");
+    } else if spec.fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
+        problems
+            .add(path.clone(), format!("this {kind} selects `source`, but has no trigger"))
+            .label("`source` is the node at which the event of its `trigger` happened")
+            .help("add for example `trigger: { event: became-leader }`, or select another node");
+    }
+    let Some(trigger) = &schedule.trigger else { return };
+    problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+    let others = [("when", schedule.when.is_some()), ("every", schedule.every.is_some())];
+    for (key, _) in others.iter().filter(|(_, given)| *given) {
+        problems
+            .add(path.name(key), format!("`{key}` and `trigger` cannot be combined"))
+            .label("a trigger fires once")
+            .help("write the fault several times, each with its own `at`");
+    }
 }
 
 /// Checks that a fault with `follow` targets the leader.
@@ -150,10 +178,14 @@ fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
 fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
-    if schedule.at.is_none() && schedule.every.is_none() && schedule.when.is_none() {
+    if schedule.at.is_none()
+        && schedule.every.is_none()
+        && schedule.when.is_none()
+        && schedule.trigger.is_none()
+    {
         problems
             .add(path.clone(), format!("this {kind} has no beginning"))
-            .label("expected one of `at`, `every`, `when`")
+            .label("expected one of `at`, `every`, `when`, `trigger`")
             .help("for example `at: 2s`");
     }
     let prepares = spec.fault.needs().preparation;
@@ -249,7 +281,7 @@ pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, 
                 .label("expected `at_most` beside it")
                 .help("the condition may never become true; add for example `at_most: 10s`");
         }
-        (Some(_), false) => {
+        (Some(_), false) if schedule.trigger.is_none() => {
             problems
                 .add(path.name("at_most"), "`at_most` has no effect here")
                 .label("expected only beside `when` or `until`")

@@ -18,7 +18,8 @@ use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
 use crate::store::task::Task;
 use crate::store::{MemberChange, Members, RequestError};
-use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, NodeFile};
+use crate::testbed::host::breakpoints::Breakpoints;
+use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
 use crate::testbed::host::{EXIT_TIMEOUT, ExitStatus, ProcessInfo, Program, Signal, run_line};
 use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
 use crate::testbed::network::{HalfOpen, LinkEvidence};
@@ -252,6 +253,14 @@ impl Testbed for Cluster {
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {
         self.network.evidence(link).ok()
+    }
+
+    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
+        self.host.files().new_log_lines(node, position).await
+    }
+
+    fn breakpoints(&self) -> Option<&Breakpoints> {
+        self.host.breakpoints()
     }
 
     fn leaders(&self) -> Leaders {

@@ -22,12 +22,20 @@ pub trait NodeFiles: Send + Sync {
     /// Returns the end of a node's logs.
     async fn log_tail(&self, node: NodeId) -> LogTail;
 
+    /// Returns the complete lines that a node has printed since `position`, and advances that. Secrets are
+    /// masked.
+    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String;
+
     /// Lists a data directory; `None` if it does not exist.
     async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>>;
 
     /// Changes or copies a node's data. The caller checks [`DataChange::needs_node_down`].
     async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()>;
 }
+
+/// How many bytes of a node's standard output and standard error have been read.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogPosition(pub(super) [u64; 2]);
 
 /// A file of a node.
 #[derive(Clone, Copy, Debug)]

@@ -5,6 +5,7 @@
 //! nodes as children of the reaper; `external` controls, with the user's commands, nodes that another
 //! program has started.
 
+pub mod breakpoints;
 pub(super) mod external;
 pub mod files;
 pub mod local;
@@ -78,6 +79,11 @@ pub trait Host: Send + Sync {
         timeout: Duration,
     ) -> anyhow::Result<(u16, String)>;
 
+    /// Returns the breakpoints on system calls, if this host can intercept them.
+    fn breakpoints(&self) -> Option<&breakpoints::Breakpoints> {
+        None
+    }
+
     /// Returns the files of the nodes.
     fn files(&self) -> &dyn NodeFiles;
 
@@ -124,6 +130,8 @@ pub enum Instrument {
     Disk,
     /// Clocks that can be skewed.
     Clock,
+    /// A filter that stops these system calls at breakpoints.
+    Calls(breakpoints::FileCall),
 }
 
 /// A live process, as the kernel of its host reports it.

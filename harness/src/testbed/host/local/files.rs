@@ -1,7 +1,7 @@
 //! The files of nodes on this machine, in the run directory.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
@@ -12,9 +12,12 @@ use tokio::task::spawn_blocking;
 
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{self, Dir};
+use crate::results::secret;
 use crate::results::sparse::{self, Links};
 use crate::store::disk;
-use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, NodeFile, NodeFiles};
+use crate::testbed::host::files::{
+    DataChange, DataDir, FileName, Listing, LogPosition, NodeFile, NodeFiles,
+};
 use crate::testbed::host::log_tail::LogTail;
 
 /// The directories of the nodes in a run directory. Slow work runs on blocking threads, so that the proxies
@@ -46,6 +49,24 @@ impl NodeFiles for LocalFiles {
 
     async fn log_tail(&self, node: NodeId) -> LogTail {
         LogTail::read(&self.0.node(node))
+    }
+
+    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
+        let mut lines = Vec::new();
+        for (log, offset) in [NodeFile::Stdout, NodeFile::Stderr].into_iter().zip(&mut position.0) {
+            let mut added = Vec::new();
+            // A node that was never started has no log.
+            nofollow::open(&self.path(node, log), nofollow::Access::Read)
+                .and_then(|mut file| {
+                    file.seek(SeekFrom::Start(*offset))?;
+                    file.read_to_end(&mut added)
+                })
+                .ok();
+            let complete = added.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+            *offset += complete as u64;
+            lines.extend_from_slice(&added[..complete]);
+        }
+        secret::masked(&String::from_utf8_lossy(&lines))
     }
 
     async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {

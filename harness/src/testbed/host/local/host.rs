@@ -18,10 +18,11 @@ use super::namespace::Namespace;
 use super::process::{Owner, Process, ProcessError, ProcessSpec, Processes};
 use super::process_table::{ProcessStat, Root};
 use super::reaper_client::lock;
-use super::{limits, preloaded};
+use super::{intercept, limits, preloaded};
 use crate::store::faketime::{self, Faketime};
 use crate::store::{Launcher as _, Target, Topology, disk};
 use crate::testbed::events::EventLog;
+use crate::testbed::host::breakpoints::{Breakpoints, FileCall};
 use crate::testbed::host::files::NodeFiles;
 use crate::testbed::host::{
     EXIT_TIMEOUT, ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal,
@@ -52,6 +53,7 @@ pub(crate) struct State {
     /// The latest main process of each node.
     latest: Mutex<BTreeMap<NodeId, Process>>,
     hashes: Hashes,
+    breakpoints: Arc<Breakpoints>,
 }
 
 #[async_trait]
@@ -71,6 +73,10 @@ impl Host for LocalHost {
         }
         let spec = self.spec(node, program)?;
         self.topology.nodes[&node].begins_log();
+        if !self.intercepted(node).is_empty() {
+            intercept::supervise(node, &spec.cwd, self.state.breakpoints.clone())
+                .with_context(|| format!("cannot intercept the system calls of {node}"))?;
+        }
         let prepared = self.reaper.prepare(spec).await?;
         let owner = self.topology.owner(node);
         let mut roots: Vec<Root> = lock(&self.state.latest)
@@ -165,6 +171,10 @@ impl Host for LocalHost {
         self.commands.run(argv, timeout).await
     }
 
+    fn breakpoints(&self) -> Option<&Breakpoints> {
+        Some(&self.state.breakpoints)
+    }
+
     fn files(&self) -> &dyn NodeFiles {
         &self.files
     }
@@ -187,6 +197,13 @@ impl Host for LocalHost {
 impl LocalHost {
     fn latest(&self, node: NodeId) -> Option<Process> {
         lock(&self.state.latest).get(&node).cloned()
+    }
+
+    /// Returns the system calls of a process that must be intercepted. Sidecars and services have none.
+    fn intercepted(&self, node: NodeId) -> Vec<FileCall> {
+        let is_store = node.0 <= self.target.nodes() + self.target.spares();
+        let is_needed = |call: &FileCall| self.instruments.contains(&Instrument::Calls(*call));
+        FileCall::ALL.into_iter().filter(|call| is_store && is_needed(call)).collect()
     }
 
     /// Builds a node's command line and environment, with the instrumentation and the namespace.
@@ -213,6 +230,10 @@ impl LocalHost {
                 let copy = self.topology.nodes[&node].folder.join(faketime::COPY);
                 faketime.preload(&mut env, &copy, &file);
             }
+        }
+        // Inside the file layer, whose own calls must not be intercepted.
+        if let calls @ [_, ..] = &self.intercepted(node)[..] {
+            argv = intercept::wrap(&absolute(run.node(node))?, calls, argv)?;
         }
         if self.instruments.contains(&Instrument::Disk) && is_store {
             let orders = absolute(run.disk(node))?;

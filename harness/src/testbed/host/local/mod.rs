@@ -6,9 +6,11 @@
 pub mod address;
 pub mod command;
 pub mod cpu_time;
+mod descriptor;
 pub mod files;
 mod hashes;
 mod host;
+pub mod intercept;
 mod ipc_cleanup;
 mod launch;
 pub mod limits;
@@ -20,6 +22,7 @@ pub mod process;
 pub mod process_table;
 pub mod reaper;
 mod reaper_client;
+mod seccomp;
 pub(crate) mod stopping;
 
 pub use address::RunAddress;

@@ -9,8 +9,7 @@
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, IoSlice, IoSliceMut, Read, Write};
-use std::mem::MaybeUninit;
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -26,13 +25,9 @@ use nix::sys::socket::{
     socket,
 };
 use nix::unistd::{getegid, geteuid};
-use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
-    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
-};
 
 use super::address::RunAddress;
-use super::loopback;
+use super::{descriptor, loopback};
 
 /// The hidden subcommand of the helper.
 pub(crate) const COMMAND: &str = "__namespace";
@@ -155,17 +150,7 @@ impl Namespace {
     pub(crate) fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
         let mut sockets = self.helper.sockets.lock().unwrap_or_else(PoisonError::into_inner);
         sockets.write_all(&[kind as u8])?;
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut control = RecvAncillaryBuffer::new(&mut space);
-        let mut byte = [0];
-        let flags = RecvFlags::CMSG_CLOEXEC;
-        recvmsg(&*sockets, &mut [IoSliceMut::new(&mut byte)], &mut control, flags)?;
-        let descriptors = control.drain().filter_map(|message| match message {
-            RecvAncillaryMessage::ScmRights(descriptors) => Some(descriptors),
-            _ => None,
-        });
-        let socket = descriptors.flatten().next();
-        socket.ok_or_else(|| io::Error::other("the process in the namespace sent no socket"))
+        descriptor::receive(&sockets)
     }
 }
 
@@ -212,11 +197,7 @@ fn serve(harness: &mut UnixStream) -> io::Result<()> {
     let mut byte = [0];
     while harness.read(&mut byte)? > 0 {
         let socket = SocketKind::ALL[usize::from(byte[0])].open()?;
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut control = SendAncillaryBuffer::new(&mut space);
-        let descriptors = [socket.as_fd()];
-        control.push(SendAncillaryMessage::ScmRights(&descriptors));
-        sendmsg(&*harness, &[IoSlice::new(&byte)], &mut control, SendFlags::empty())?;
+        descriptor::send(harness, socket.as_fd())?;
     }
     Ok(())
 }

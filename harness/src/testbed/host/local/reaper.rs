@@ -26,6 +26,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::{Pid, setsid};
 
+use super::intercept;
 use super::ipc_cleanup;
 use super::launch;
 use super::message::{LINE_LIMIT, ProcessSpec, Report, Request};
@@ -41,7 +42,7 @@ pub(crate) const COMMAND: &str = "__reaper";
 /// How long a wrapper may take to die from a signal that it does not handle.
 const WRAPPER_DIES: Duration = Duration::from_secs(1);
 
-/// Runs a hidden subcommand (reaper, launcher or namespace helper), or returns `None` if this
+/// Runs a hidden subcommand (the reaper or one of its helpers), or returns `None` if this
 /// process is none of them. `main` must call it first, before any thread, runtime or open file
 /// exists.
 pub fn main() -> Option<ExitCode> {
@@ -49,6 +50,9 @@ pub fn main() -> Option<ExitCode> {
     let command = args.next()?;
     if command == launch::COMMAND {
         return Some(launch::main(args.collect()));
+    }
+    if command == intercept::COMMAND {
+        return Some(intercept::main(args.collect()));
     }
     if command == namespace::COMMAND {
         return Some(namespace::main());

@@ -1,0 +1,210 @@
+//! Observes the events of a [`Trigger`].
+//!
+//! Only a system call is exact, because the node waits in it. Everything else is seen after it has
+//! happened: a role at the next poll of the status, a log line or a write within [`POLL_INTERVAL`].
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use splitbrain_reports::record::{Event, FaultId, FaultStep, GroupId, Role, TriggerRecord};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+use tokio::sync::{mpsc, watch};
+
+use super::trigger::{EventKind, Trigger};
+use super::{Injector, Selector};
+use crate::testbed::events::Subscription;
+use crate::testbed::status::ClusterStatus;
+use crate::testbed::{HeldCall, LogPosition};
+
+/// How often logs and the counters of writes are read.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The most characters of a log line that a report quotes.
+const QUOTED_MAX: usize = 120;
+
+/// One event that matches a trigger.
+pub(super) struct Occurrence {
+    /// What happened, where and when.
+    pub record: TriggerRecord,
+    /// The system call, which waits until this is dropped.
+    pub call: Option<HeldCall>,
+}
+
+/// The events of one trigger, from the time at which this was created.
+pub(super) struct Occurrences<'a> {
+    injector: &'a Injector,
+    trigger: &'a Trigger,
+    /// The kinds of the planned faults.
+    kinds: &'a BTreeMap<FaultId, &'static str>,
+    observer: Observer,
+    seen: VecDeque<Occurrence>,
+}
+
+/// What is needed to tell a new event from an old one.
+enum Observer {
+    Status { updates: watch::Receiver<ClusterStatus>, known: Known },
+    Logs(BTreeMap<NodeId, LogPosition>),
+    Faults { events: Subscription, since: Micros, victims: BTreeMap<FaultId, Vec<NodeId>> },
+    Writes(BTreeMap<NodeId, u64>),
+    Calls(mpsc::UnboundedReceiver<HeldCall>),
+}
+
+/// The last role that each replica reported, and the highest epoch of each group. A node that was silent
+/// for a while and then reports the same role has not changed it.
+#[derive(Default)]
+struct Known {
+    roles: BTreeMap<(NodeId, GroupId), Role>,
+    epochs: BTreeMap<GroupId, u64>,
+}
+
+impl Known {
+    /// Takes in a status, and returns its changes of one kind.
+    fn update(&mut self, status: &ClusterStatus, event: EventKind) -> Vec<(NodeId, String)> {
+        let mut changes = Vec::new();
+        for group in status.groups() {
+            for (node, replica) in status.replicas(group) {
+                let is_new_role =
+                    self.roles.insert((node, group), replica.role) != Some(replica.role);
+                let new_epoch = replica.epoch.filter(|epoch| Some(epoch) > self.epochs.get(&group));
+                self.epochs.extend(new_epoch.map(|epoch| (group, epoch)));
+                let what = match (event, is_new_role.then_some(replica.role), new_epoch) {
+                    (EventKind::BecameLeader, Some(Role::Leader), _) => "became the leader".into(),
+                    (EventKind::BecameFollower, Some(Role::Follower), _) => {
+                        "became a follower".into()
+                    }
+                    (EventKind::BecameCandidate, Some(Role::Candidate), _) => {
+                        "became a candidate".into()
+                    }
+                    (EventKind::NewEpoch, _, Some(epoch)) => format!("reported epoch {epoch}"),
+                    _ => continue,
+                };
+                changes.push((node, what));
+            }
+        }
+        changes
+    }
+}
+
+impl<'a> Occurrences<'a> {
+    /// Begins to observe. Returns `None` if the testbed has no breakpoints.
+    pub(super) async fn begin(
+        injector: &'a Injector,
+        trigger: &'a Trigger,
+        kinds: &'a BTreeMap<FaultId, &'static str>,
+    ) -> Option<Occurrences<'a>> {
+        let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
+        let observer = match (trigger.event, trigger.event.call()) {
+            (_, Some(call)) => {
+                let files = trigger.files().expect("the suite was validated");
+                Observer::Calls(injector.testbed.breakpoints()?.set(call, files))
+            }
+            (EventKind::LogLine, _) => {
+                let mut positions = BTreeMap::new();
+                for node in nodes {
+                    injector.testbed.new_log_lines(node, positions.entry(node).or_default()).await;
+                }
+                Observer::Logs(positions)
+            }
+            (EventKind::FaultActive | EventKind::FaultHealed, _) => Observer::Faults {
+                since: injector.clock.now(),
+                events: injector.events.subscribe(),
+                victims: BTreeMap::new(),
+            },
+            (EventKind::AcknowledgedWrite, _) => {
+                let count = |node| (node, (injector.acknowledged)(Some(node)));
+                Observer::Writes(nodes.into_iter().map(count).collect())
+            }
+            _ => {
+                let (mut updates, mut known) = (injector.status.clone(), Known::default());
+                known.update(&updates.borrow_and_update(), trigger.event);
+                Observer::Status { updates, known }
+            }
+        };
+        Some(Occurrences { injector, trigger, kinds, observer, seen: VecDeque::new() })
+    }
+
+    /// Waits for the next event at a node that the trigger names. Returns `None` if the cluster is gone.
+    pub(super) async fn next(&mut self) -> Option<Occurrence> {
+        loop {
+            match self.seen.pop_front() {
+                Some(one) if self.counts(one.record.node) => return Some(one),
+                Some(_) => {}
+                None => self.observe().await?,
+            }
+        }
+    }
+
+    fn counts(&self, node: NodeId) -> bool {
+        let leads = || !self.injector.status.borrow().led_by(node).is_empty();
+        match &self.trigger.node {
+            Some(Selector::Node(named)) => node == *named,
+            Some(Selector::Leader) => leads(),
+            Some(_) => !leads() && self.injector.status.borrow().answers(node),
+            None => true,
+        }
+    }
+
+    /// Waits for one update or one interval, and notes its events.
+    async fn observe(&mut self) -> Option<()> {
+        let Injector { testbed, acknowledged, clock, .. } = self.injector;
+        let (event, pattern) = (self.trigger.event, self.trigger.pattern.as_deref());
+        let mut note = |node, what: String, call| {
+            let record = TriggerRecord { node, what, at: clock.now() };
+            self.seen.push_back(Occurrence { record, call });
+        };
+        match &mut self.observer {
+            Observer::Status { updates, known } => {
+                updates.changed().await.ok()?;
+                for (node, what) in known.update(&updates.borrow_and_update(), event) {
+                    note(node, what, None);
+                }
+            }
+            Observer::Logs(positions) => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                for (node, position) in positions {
+                    let lines = testbed.new_log_lines(*node, position).await;
+                    for line in
+                        lines.lines().filter(|line| pattern.is_some_and(|p| line.contains(p)))
+                    {
+                        let quoted: String = line.trim().chars().take(QUOTED_MAX).collect();
+                        note(*node, format!("printed {quoted:?}"), None);
+                    }
+                }
+            }
+            Observer::Faults { events, since, victims } => {
+                let record = events.recv().await?;
+                let Event::Fault { fault, step } = record.event else { return Some(()) };
+                let verb = match (step, event) {
+                    (FaultStep::Requested { victims: nodes, .. }, _) => {
+                        victims.insert(fault, nodes);
+                        return Some(());
+                    }
+                    (FaultStep::InForce, EventKind::FaultActive) => "was hit by",
+                    (FaultStep::Healed, EventKind::FaultHealed) => "was healed of",
+                    _ => return Some(()),
+                };
+                let kind = self.kinds[&fault];
+                if record.us >= *since && pattern.is_none_or(|wanted| wanted == kind) {
+                    for node in victims.get(&fault).into_iter().flatten() {
+                        note(*node, format!("{verb} fault {} ({kind})", fault.0), None);
+                    }
+                }
+            }
+            Observer::Writes(counts) => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                for (node, count) in counts {
+                    let now = acknowledged(Some(*node));
+                    for _ in std::mem::replace(count, now)..now {
+                        note(*node, "acknowledged a write".to_string(), None);
+                    }
+                }
+            }
+            Observer::Calls(hits) => {
+                let call = hits.recv().await?;
+                note(call.node, format!("began the {call}"), Some(call));
+            }
+        }
+        Some(())
+    }
+}

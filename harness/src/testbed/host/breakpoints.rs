@@ -1,0 +1,116 @@
+//! Breakpoints on the system calls with which a node changes its files.
+//!
+//! A call that matches a breakpoint waits, before the kernel executes it, until every receiver has dropped
+//! it. The other threads of the node keep running.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use nix::errno::Errno;
+use splitbrain_workloads::operation::NodeId;
+use tokio::sync::mpsc;
+
+use crate::store::files::FilePattern;
+
+/// A family of system calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FileCall {
+    /// write(2), writev(2), and their forms with an offset.
+    Write,
+    /// fsync(2), fdatasync(2) and sync_file_range(2).
+    Sync,
+    /// rename(2), renameat(2) and renameat2(2).
+    Rename,
+    /// unlink(2) and unlinkat(2).
+    Unlink,
+    /// truncate(2), ftruncate(2) and fallocate(2).
+    Truncate,
+}
+
+impl FileCall {
+    /// All families.
+    pub const ALL: [FileCall; 5] =
+        [FileCall::Write, FileCall::Sync, FileCall::Rename, FileCall::Unlink, FileCall::Truncate];
+
+    /// Returns the name in reports.
+    pub fn name(self) -> &'static str {
+        ["write", "sync", "rename", "unlink", "truncate"][self as usize]
+    }
+}
+
+/// The host's handle to a waiting call. Dropping it lets the kernel execute the call.
+pub trait Waiting: Send + Sync {
+    /// Returns whether the kernel confirms that the call still waits.
+    fn is_waiting(&self) -> bool;
+
+    /// Makes the call return an error without being executed. Returns whether it was still waiting.
+    fn fail(&self, error: Errno) -> bool;
+}
+
+/// A call that waits at a breakpoint.
+#[derive(Clone)]
+pub struct HeldCall {
+    /// The node that made it.
+    pub node: NodeId,
+    /// Its family.
+    pub call: FileCall,
+    /// Its files, relative to the data directory: one, or the old and the new name.
+    pub files: Vec<PathBuf>,
+    /// The call continues when the last clone of this is dropped.
+    pub waiting: Arc<dyn Waiting>,
+}
+
+impl fmt::Display for HeldCall {
+    /// Writes, for example, "rename of a.tmp to a".
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let files: Vec<String> = self.files.iter().map(|file| file.display().to_string()).collect();
+        write!(f, "{} of {}", self.call.name(), files.join(" to "))
+    }
+}
+
+/// The breakpoints of a cluster.
+#[derive(Default)]
+pub struct Breakpoints(Mutex<Vec<Breakpoint>>);
+
+struct Breakpoint {
+    call: FileCall,
+    files: Option<FilePattern>,
+    hits: mpsc::UnboundedSender<HeldCall>,
+}
+
+impl Breakpoints {
+    /// Sets a breakpoint on all nodes, until the receiver is dropped. Without a pattern it matches all
+    /// files of the data directory. Only nodes that were started with
+    /// [`Instrument::Calls`](super::Instrument::Calls) reach it.
+    pub fn set(
+        &self,
+        call: FileCall,
+        files: Option<FilePattern>,
+    ) -> mpsc::UnboundedReceiver<HeldCall> {
+        let (hits, receiver) = mpsc::unbounded_channel();
+        self.list().push(Breakpoint { call, files, hits });
+        receiver
+    }
+
+    /// Returns whether any breakpoint is set on this family. If not, a host need not find out the file.
+    pub(super) fn has(&self, call: FileCall) -> bool {
+        let mut list = self.list();
+        list.retain(|breakpoint| !breakpoint.hits.is_closed());
+        list.iter().any(|breakpoint| breakpoint.call == call)
+    }
+
+    /// Passes a call to the receivers of all breakpoints that it matches.
+    pub(super) fn offer(&self, held: &HeldCall) {
+        for Breakpoint { call, files, hits } in self.list().iter() {
+            let matches = |file: &PathBuf| files.as_ref().is_none_or(|files| files.matches(file));
+            if *call == held.call && held.files.iter().any(matches) {
+                hits.send(held.clone()).ok();
+            }
+        }
+    }
+
+    fn list(&self) -> MutexGuard<'_, Vec<Breakpoint>> {
+        self.0.lock().expect("no holder of this lock panics")
+    }
+}

@@ -1,0 +1,214 @@
+//! Intercepts the system calls of a node, and passes those on its data to the [`Breakpoints`].
+//!
+//! The node's command line is wrapped in the hidden subcommand `__intercept`, which installs a seccomp
+//! filter, sends its listener to the harness over a socket in the node's directory, and execs the node. In
+//! the harness, one thread per started node answers the calls.
+
+use std::ffi::{CStr, OsStr, OsString};
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::FileExt as _;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use nix::errno::Errno;
+use nix::libc::{self, c_long, seccomp_notif};
+use splitbrain_workloads::operation::NodeId;
+
+use super::descriptor;
+use super::seccomp::{self, Listener};
+use crate::testbed::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
+
+/// The hidden subcommand.
+pub(super) const COMMAND: &str = "__intercept";
+
+/// How long the harness waits for the wrapper, which may first have to wait for a file layer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The arguments of a system call that name a file, by their positions.
+#[derive(Clone, Copy)]
+enum Operand {
+    Descriptor(usize),
+    /// A path, relative to the working directory.
+    Path(usize),
+    /// A directory's descriptor, followed by a path relative to it.
+    At(usize),
+}
+
+/// The number, the family and the operands of each system call that can be intercepted.
+const CALLS: &[(c_long, FileCall, &[Operand])] = {
+    use Operand::{At, Descriptor, Path};
+    &[
+        (libc::SYS_write, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_writev, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_pwrite64, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_pwritev, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_pwritev2, FileCall::Write, &[Descriptor(0)]),
+        (libc::SYS_fsync, FileCall::Sync, &[Descriptor(0)]),
+        (libc::SYS_fdatasync, FileCall::Sync, &[Descriptor(0)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_sync_file_range, FileCall::Sync, &[Descriptor(0)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_rename, FileCall::Rename, &[Path(0), Path(1)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_renameat, FileCall::Rename, &[At(0), At(2)]),
+        // The crate libc lacks a name for renameat here.
+        #[cfg(target_arch = "aarch64")]
+        (38, FileCall::Rename, &[At(0), At(2)]),
+        (libc::SYS_renameat2, FileCall::Rename, &[At(0), At(2)]),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_unlink, FileCall::Unlink, &[Path(0)]),
+        (libc::SYS_unlinkat, FileCall::Unlink, &[At(0)]),
+        (libc::SYS_truncate, FileCall::Truncate, &[Path(0)]),
+        (libc::SYS_ftruncate, FileCall::Truncate, &[Descriptor(0)]),
+        (libc::SYS_fallocate, FileCall::Truncate, &[Descriptor(0)]),
+    ]
+};
+
+/// Returns why this machine cannot intercept system calls, if it cannot.
+pub fn unavailable() -> Option<&'static str> {
+    static WHY: OnceLock<Option<String>> = OnceLock::new();
+    WHY.get_or_init(|| {
+        // The filter matches no call, and ends with its thread.
+        let error = std::thread::spawn(|| seccomp::install(&[]).err()).join().ok()??;
+        Some(format!("it needs seccomp user notification of Linux 5.19, which fails here: {error}"))
+    })
+    .as_deref()
+}
+
+/// Wraps a node's command line. `directory` is the node's own, as an absolute path.
+pub(super) fn wrap(
+    directory: &Path,
+    calls: &[FileCall],
+    argv: Vec<String>,
+) -> io::Result<Vec<String>> {
+    let calls: Vec<&str> = calls.iter().map(|call| call.name()).collect();
+    let own = std::env::current_exe()?.display().to_string();
+    let wrapper = [own, COMMAND.to_string(), directory.display().to_string(), calls.join(",")];
+    Ok(wrapper.into_iter().chain(argv).collect())
+}
+
+/// Runs the wrapper. Returns only if it fails.
+pub(super) fn main(args: Vec<OsString>) -> ExitCode {
+    let Err(error) = exec_under_filter(&args);
+    writeln!(io::stderr(), "splitbrain: cannot intercept system calls: {error:#}").ok();
+    ExitCode::from(127)
+}
+
+fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallible> {
+    let [directory, families, program, arguments @ ..] = args else {
+        bail!("expected a directory, calls and a program")
+    };
+    let families = families.to_string_lossy();
+    let wanted = |call: FileCall| families.split(',').any(|name| name == call.name());
+    let numbers: Vec<c_long> =
+        CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
+    let harness = UnixStream::connect(socket_in(&File::open(directory)?)).context("connect")?;
+    let listener = seccomp::install(&numbers).context("install the filter")?;
+    descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
+    // If the harness is gone, the calls must fail instead of waiting for this process itself.
+    drop(listener);
+    let error = Command::new(program).args(arguments).exec();
+    Err(error).with_context(|| format!("exec {}", program.display()))
+}
+
+/// Returns the path of the socket. A direct one could exceed the limit of 108 bytes (unix(7)).
+fn socket_in(directory: &File) -> PathBuf {
+    format!("/proc/self/fd/{}/calls.sock", directory.as_raw_fd()).into()
+}
+
+/// Answers the calls of the next process that [`wrap`] starts in `directory`, and of all its children.
+pub(super) fn supervise(
+    node: NodeId,
+    directory: &Path,
+    breakpoints: Arc<Breakpoints>,
+) -> io::Result<()> {
+    let data = fs::canonicalize(directory)?.join("data");
+    let directory = File::open(directory)?;
+    fs::remove_file(socket_in(&directory)).ok();
+    let socket = tokio::net::UnixListener::bind(socket_in(&directory))?;
+    // After an error the wrapper or the node fails, and that is reported.
+    tokio::spawn(async move {
+        let (wrapper, _) = tokio::time::timeout(CONNECT_TIMEOUT, socket.accept()).await??;
+        fs::remove_file(socket_in(&directory))?;
+        let wrapper = wrapper.into_std()?;
+        wrapper.set_nonblocking(false)?;
+        std::thread::Builder::new().name(format!("calls-{node}")).spawn(move || {
+            let listener = Arc::new(Listener(descriptor::receive(&wrapper)?));
+            while let Some(notification) = listener.receive() {
+                let waiting = Call { listener: listener.clone(), id: notification.id };
+                if let Some((call, files)) = identify(&notification, &data, &breakpoints) {
+                    breakpoints.offer(&HeldCall { node, call, files, waiting: Arc::new(waiting) });
+                }
+            }
+            io::Result::Ok(())
+        })
+    });
+    Ok(())
+}
+
+/// Returns the family of a call and its files in `data`, unless no breakpoint can match it.
+fn identify(
+    notification: &seccomp_notif,
+    data: &Path,
+    breakpoints: &Breakpoints,
+) -> Option<(FileCall, Vec<PathBuf>)> {
+    let number = c_long::from(notification.data.nr);
+    let (_, call, operands) = CALLS.iter().find(|(known, ..)| *known == number)?;
+    breakpoints.has(*call).then_some(())?;
+    let in_data = |operand: &Operand| {
+        let file = resolve(notification.pid, &notification.data.args, *operand)?;
+        let file = file.strip_prefix(data).ok()?;
+        Some(if file.as_os_str().is_empty() { ".".into() } else { file.to_path_buf() })
+    };
+    let files: Vec<PathBuf> = operands.iter().filter_map(in_data).collect();
+    (!files.is_empty()).then_some((*call, files))
+}
+
+/// Returns the absolute path that an operand of a thread's call refers to.
+fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
+    let opened = |descriptor: i32| match descriptor {
+        libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok(),
+        _ => fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok(),
+    };
+    let (base, address) = match operand {
+        Operand::Descriptor(at) => return opened(args[at] as i32),
+        Operand::Path(at) => (libc::AT_FDCWD, args[at]),
+        Operand::At(at) => (args[at] as i32, args[at + 1]),
+    };
+    let mut bytes = [0; libc::PATH_MAX as usize];
+    File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;
+    let name = Path::new(OsStr::from_bytes(CStr::from_bytes_until_nul(&bytes).ok()?.to_bytes()));
+    let path = if name.is_absolute() { name.to_path_buf() } else { opened(base)?.join(name) };
+    // The node may reach its data through a symbolic link. The file itself need not exist.
+    Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?))
+}
+
+struct Call {
+    listener: Arc<Listener>,
+    id: u64,
+}
+
+impl Waiting for Call {
+    fn is_waiting(&self) -> bool {
+        self.listener.is_waiting(self.id)
+    }
+
+    fn fail(&self, error: Errno) -> bool {
+        self.listener.answer(self.id, Some(error))
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        // The kernel refuses this if the call was answered, or its thread was killed.
+        self.listener.answer(self.id, None);
+    }
+}

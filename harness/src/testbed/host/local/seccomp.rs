@@ -1,0 +1,108 @@
+//! Seccomp user notification (seccomp_unotify(2)): the kernel asks us before it executes a system call.
+//!
+//! This is the only unsafe code of the project. The crates that wrap these calls need libseccomp, a C
+//! library that users would have to install.
+#![expect(unsafe_code, reason = "neither nix nor rustix wraps seccomp(2) and its ioctls")]
+
+use std::mem::offset_of;
+use std::os::fd::{AsFd as _, AsRawFd as _, FromRawFd as _, OwnedFd};
+
+use nix::errno::Errno;
+use nix::libc::{self, c_long, c_ulong, seccomp_data, seccomp_notif, sock_filter, sock_fprog};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+
+/// `AUDIT_ARCH_*` of linux/audit.h. System calls have other numbers in other architectures.
+const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
+    Some(0xc000_003e)
+} else if cfg!(target_arch = "aarch64") {
+    Some(0xc000_00b7)
+} else {
+    None
+};
+
+/// Without `WAIT_KILLABLE_RECV` (Linux 5.19) any signal ends the wait of a held call, and Go programs signal
+/// themselves all the time. `SPEC_ALLOW` keeps the kernel from enabling mitigations that slow the node down.
+const FLAGS: c_ulong = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
+    | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
+    | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+
+/// The descriptor on which the kernel announces the calls of all processes under one filter.
+pub(super) struct Listener(pub(super) OwnedFd);
+
+/// Makes the calls with these numbers wait for the returned listener, in this thread and in all its future
+/// children. This cannot be undone.
+pub(super) fn install(numbers: &[c_long]) -> Result<Listener, Errno> {
+    let architecture = ARCHITECTURE.ok_or(Errno::ENOSYS)?;
+    let step = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
+    let load =
+        |offset: usize| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
+    let compare = |k, jt, jf| step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k, jt, jf);
+    let answer = |action| step(libc::BPF_RET | libc::BPF_K, action, 0, 0);
+    let mut steps = vec![
+        load(offset_of!(seccomp_data, arch)),
+        compare(architecture, 1, 0),
+        answer(libc::SECCOMP_RET_ALLOW),
+        load(offset_of!(seccomp_data, nr)),
+    ];
+    for number in numbers {
+        steps.extend([compare(*number as u32, 0, 1), answer(libc::SECCOMP_RET_USER_NOTIF)]);
+    }
+    steps.push(answer(libc::SECCOMP_RET_ALLOW));
+
+    nix::sys::prctl::set_no_new_privs()?;
+    let program = sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+    // SAFETY: `program` and the steps that it points to outlive the call, which copies them.
+    let result = unsafe {
+        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, FLAGS, &raw const program)
+    };
+    let descriptor = Errno::result(result)?;
+    // SAFETY: with `NEW_LISTENER` the result is a new descriptor, which nothing else owns.
+    Ok(Listener(unsafe { OwnedFd::from_raw_fd(descriptor as i32) }))
+}
+
+impl Listener {
+    /// Blocks until the next call. Returns `None` when no process is left under the filter.
+    pub(super) fn receive(&self) -> Option<seccomp_notif> {
+        loop {
+            let mut polled = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+            match poll(&mut polled, PollTimeout::NONE) {
+                Err(Errno::EINTR) => continue,
+                Ok(_) if polled[0].revents()?.contains(PollFlags::POLLHUP) => return None,
+                result => result.ok()?,
+            };
+            let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
+            let mut call = seccomp_notif { id: 0, pid: 0, flags: 0, data };
+            // SAFETY: this request writes one `seccomp_notif`.
+            let result = unsafe {
+                libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call)
+            };
+            match Errno::result(result) {
+                Ok(_) => return Some(call),
+                // The caller was killed or interrupted after the poll.
+                Err(Errno::ENOENT | Errno::EINTR) => {}
+                Err(_) => return None,
+            }
+        }
+    }
+
+    /// Lets the kernel execute a call, or makes it return `error`. Returns whether it was still waiting.
+    pub(super) fn answer(&self, id: u64, error: Option<Errno>) -> bool {
+        let (error, flags) = match error {
+            Some(error) => (-(error as i32), 0),
+            None => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+        };
+        let mut answer = libc::seccomp_notif_resp { id, val: 0, error, flags };
+        // SAFETY: this request reads one `seccomp_notif_resp`.
+        unsafe {
+            libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut answer) == 0
+        }
+    }
+
+    /// Returns whether a call still waits for its answer.
+    pub(super) fn is_waiting(&self, id: u64) -> bool {
+        // SAFETY: this request reads one `u64`.
+        unsafe {
+            libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_ID_VALID, &raw const id) == 0
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Faults that begin on events, against `toy_store.py`.
+
+use std::io::Write as _;
+
+use splitbrain::testbed::host::local::intercept;
+
+use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED, USAGE};
+
+fn with_faults(faults: &str) -> Toy {
+    let toy = Toy::new().flaw("data-directory").workload("set");
+    toy.run("duration: 6s").run(&format!("faults: [{faults}]"))
+}
+
+fn can_intercept() -> bool {
+    let Some(why) = intercept::unavailable() else { return true };
+    // The test runner would capture `eprintln!`.
+    let mut stderr = std::io::stderr();
+    writeln!(stderr, "SKIPPED: a trigger on a system call; {why}").unwrap();
+    false
+}
+
+#[test]
+fn a_kill_at_a_held_write_finds_a_store_that_acknowledges_first() {
+    if !can_intercept() {
+        return;
+    }
+    let trigger = "{ event: file-write, match: 'log.*', nth: 3, delay: 1s }";
+    let kill = format!("kill: {{ node: source, trigger: {trigger}, for: 100ms }}");
+    with_faults(&kill).ends(PASS, &["trigger: n1 began the write of log.jsonl at"]);
+    with_faults(&kill).flaw("background-writes").ends(FAIL, &["acknowledged writes lost"]);
+}
+
+#[test]
+fn a_system_call_can_be_delayed() {
+    if can_intercept() {
+        with_faults("syscall: { trigger: { event: file-write }, for: 300ms }")
+            .ends(PASS, &["effect: the write of log.jsonl waited for"]);
+    }
+}
+
+#[test]
+fn a_trigger_that_never_fires_makes_the_run_undecided() {
+    if can_intercept() {
+        with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
+            .ends(UNDECIDED, &["to begin on file-write `other`, but saw 0 matching events"]);
+    }
+}
+
+#[test]
+fn faults_follow_a_write_a_log_line_and_another_fault() {
+    with_faults(
+        "kill: { node: source, trigger: { event: acknowledged-write, nth: 5 }, for: 100ms }, \
+         pause: { node: source, trigger: { event: log-line, match: recovered }, for: 200ms }, \
+         pause: { node: n1, trigger: { event: fault-healed, match: pause }, for: 200ms }",
+    )
+    .ends(PASS, &["n1 acknowledged a write", "n1 printed \"recovered", "n1 was healed of fault 2"]);
+}
+
+#[test]
+fn a_fault_that_refers_to_a_missing_trigger_is_refused() {
+    with_faults("kill: { node: source, at: 1s, for: 1s }").ends(USAGE, &["has no trigger"]);
+    with_faults("syscall: { at: 1s, for: 1s }").ends(USAGE, &["which system call"]);
+    with_faults("kill: { node: n1, trigger: { event: became-leader }, for: 1s }")
+        .ends(USAGE, &["the leader is unknown"]);
+}

@@ -1,0 +1,18 @@
+# Faults that begin on events, against the built-in store with all protections on.
+suite: triggers
+target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 200 } } }
+defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
+runs:
+  - name: power-cut-before-a-rename
+    workload: set
+    faults:
+      - disk-loss: { node: source, trigger: { event: file-rename }, for: 500ms }
+    gates: { lost-writes: "= 0" }
+
+  - name: the-next-leader-is-killed-too
+    workload: set
+    duration: 8s
+    faults:
+      - kill: { node: leader, trigger: { event: acknowledged-write, nth: 100 }, for: 1s }
+      - kill: { node: source, trigger: { event: became-leader }, for: 1s }
+    gates: { lost-writes: "= 0" }
