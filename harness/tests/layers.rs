@@ -30,6 +30,7 @@ const LAYERS: [(&str, &[&str]); 4] = [
         "node",
         &[
             "server",
+            "sharded",
             "single_leader eventual",
             "replica",
             "storage transport",
@@ -180,8 +181,9 @@ fn a_cycle_between_sibling_directories_is_found() {
 #[test]
 fn only_the_arguments_of_the_node_name_its_replication_model() {
     for (module, code) in modules("node") {
-        for model in ["single_leader", "eventual"] {
-            let may = module[0] == model || module == ["server", "args"];
+        for model in ["single_leader", "eventual", "sharded"] {
+            let is_host = module[0] == "sharded" && model == "single_leader";
+            let may = is_host || module[0] == model || module == ["server", "args"];
             let does = imports(&module, &code).iter().any(|import| import[0] == model);
             assert!(may || !does, "{module:?}");
         }

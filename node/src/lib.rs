@@ -4,9 +4,10 @@
 //!
 //! ```text
 //! server/                  arguments, event loop, HTTP API
+//! sharded/                 several single-leader groups in one process, without I/O
 //! single_leader/           replication with one leader, without I/O; start reading here
 //! eventual/                multi-leader and leaderless replication, without I/O
-//! replica.rs               the interface between the server and these two
+//! replica.rs               the interface between the server and these three
 //! storage/, transport/     the write-ahead log and snapshots; connections to other nodes
 //! request.rs, settings/    requests of clients; switches, profiles and seeded bugs
 //! state/                   the replicated state machine
@@ -22,6 +23,7 @@ mod replica;
 mod request;
 mod server;
 pub mod settings;
+mod sharded;
 mod single_leader;
 mod state;
 mod storage;

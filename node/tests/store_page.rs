@@ -100,8 +100,9 @@ fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<CodeL
         "fsync" => "model.fsync()".to_string(),
         _ => format!("settings.{}", switch.replace('-', "_")),
     };
-    let is_elsewhere =
-        |file: &str| ["tests/", "settings/", "eventual/"].iter().any(|dir| file.contains(dir));
+    let is_elsewhere = |file: &str| {
+        ["tests/", "settings/", "eventual/", "sharded/"].iter().any(|dir| file.contains(dir))
+    };
     let mut places = BTreeSet::new();
     for (file, code) in sources.iter().filter(|(file, _)| !is_elsewhere(file)) {
         for (at, _) in code.match_indices(&field) {

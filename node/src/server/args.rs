@@ -15,7 +15,8 @@ use crate::server::lock_service::Kind;
 use crate::server::recording;
 use crate::server::runtime::{NodeConfig, cluster_id, serve};
 use crate::settings::{Bug, Election, Model, describe, prediction};
-use crate::single_leader::{self, Point};
+use crate::sharded::Sharded;
+use crate::single_leader::{self, Point, SingleLeader};
 use crate::state::MEMBERS_MAX;
 use crate::storage::wal::Identity;
 use crate::transport::Peer;
@@ -248,7 +249,8 @@ fn replayed(path: &Path) -> ExitCode {
 /// An [`Open`](crate::replica::Open) for every model.
 pub(super) fn open(startup: &Startup, model: &Model) -> Result<Box<dyn Replica>> {
     match model {
-        Model::SingleLeader(settings) => single_leader::open(startup, settings),
+        Model::SingleLeader(settings) => Ok(Box::new(SingleLeader::open(startup, settings, None)?)),
+        Model::Sharded(settings) => Ok(Box::new(Sharded::open(startup, settings)?)),
         Model::Eventual(settings) => Ok(Box::new(eventual::Engine::open(startup, settings)?)),
     }
 }
@@ -282,8 +284,8 @@ impl NodeArgs {
         let model = Model::resolve(&self.profile, &self.overrides, &self.bugs)?;
         ensure!(
             !self.join || model.single_leader().is_some(),
-            "--join: members can change only with leaders=one; help: give every node all others \
-             with --peer"
+            "--join: members can change only with leaders=one and without shards; help: give every \
+             node all others with --peer"
         );
         let id = self.id.context("--id: expected a node such as n1, got nothing")?;
         let data_dir = self.data_dir.context("--data-dir: expected a directory, got nothing")?;

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::eventual::{self, Leaders};
 use super::model::{LEADERS, LEADERS_VALUES};
-use super::{BUGS, Bug, ConfigError, Election, Model, Replication, SWITCHES, Switch};
+use super::{
+    BUGS, Bug, ConfigError, Election, Model, Replication, SWITCHES, Settings, Switch, sharded,
+};
 
 /// The version of the JSON that [`describe`] returns.
 const DESCRIBE_VERSION: u32 = 1;
@@ -35,10 +37,14 @@ pub fn prediction(
 ) -> Result<Value, ConfigError> {
     let model = Model::resolve(profile, overrides, bugs)?;
     model.check_cluster(&(1..=nodes).collect::<Vec<u16>>())?;
+    let fails_over = |settings: &Settings| {
+        let elects_alone = !matches!(settings.election, Election::Manual | Election::Lease);
+        elects_alone && settings.replication == Replication::Quorum
+    };
     let progress = match &model {
-        Model::SingleLeader(settings) => {
-            let elects_alone = !matches!(settings.election, Election::Manual | Election::Lease);
-            elects_alone && settings.replication == Replication::Quorum
+        Model::SingleLeader(settings) => fails_over(settings),
+        Model::Sharded(settings) => {
+            fails_over(&settings.groups) && settings.in_doubt_timeout.is_some()
         }
         Model::Eventual(settings) => match settings.leaders {
             Leaders::Many(_) => true,
@@ -77,6 +83,7 @@ pub fn describe() -> Value {
                    quorum of replicas (none)";
     let mut switches = vec![switch(LEADERS, leaders, LEADERS_VALUES)];
     add_switches(SWITCHES, &mut switches);
+    add_switches(sharded::SHARDED, &mut switches);
     add_switches(eventual::COMMON, &mut switches);
     add_switches(eventual::MULTI_LEADER, &mut switches);
     add_switches(eventual::LEADERLESS, &mut switches);

@@ -2,8 +2,8 @@
 //! combinations.
 //!
 //! A profile is only a set of values. No code outside this module knows a profile's name.
-//! [`Model`] is the entry point. This file has the settings of the single leader, and `eventual/`
-//! those of the other two models.
+//! [`Model`] is the entry point. This file has the settings of the single leader, `sharded/`
+//! those that shards add to it, and `eventual/` those of the other two models.
 
 mod bugs;
 mod describe;
@@ -11,6 +11,7 @@ pub mod eventual;
 mod model;
 mod predict;
 mod profile;
+pub mod sharded;
 mod switch;
 mod validate;
 

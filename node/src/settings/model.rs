@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::eventual::{self, EventualSettings, Leaders};
+use super::sharded::{self, SHARDS, ShardedSettings};
 use super::{Bug, Bugs, ConfigError, Fsync, PROFILES, Prediction, SWITCHES, Settings, predict};
 
 /// The switch that selects the model.
@@ -14,6 +15,8 @@ pub(super) const LEADERS_VALUES: &str = "one, many, none";
 pub enum Model {
     /// `leaders=one`
     SingleLeader(Settings),
+    /// `leaders=one` with `shards`: one leader for each shard
+    Sharded(ShardedSettings),
     /// `leaders=many` and `leaders=none`
     Eventual(EventualSettings),
 }
@@ -24,12 +27,15 @@ impl Model {
         let single = PROFILES.map(|one| (one.name, one.meaning, Model::SingleLeader((one.row)())));
         let others =
             eventual::PROFILES.map(|one| (one.name, one.meaning, Model::Eventual((one.row)())));
-        single.into_iter().chain(others)
+        let sharded =
+            sharded::PROFILES.map(|one| (one.name, one.meaning, Model::Sharded((one.row)())));
+        single.into_iter().chain(others).chain(sharded)
     }
 
     /// Applies `name=value` overrides and seeded bugs to a profile, and validates the result.
     ///
-    /// With the default profile, `leaders` selects the defaults of another model.
+    /// With the default profile, `leaders` selects the defaults of another model. `shards` turns any
+    /// profile with a single leader into several groups with its settings.
     ///
     /// # Errors
     /// If a name or value is unknown, belongs to another model, or contradicts another value.
@@ -46,6 +52,11 @@ impl Model {
         if let Some((_, leaders)) = assignments.iter().rfind(|(name, _)| *name == LEADERS) {
             model = model.with_leaders(profile, leaders)?;
         }
+        if let Model::SingleLeader(settings) = &model
+            && assignments.iter().any(|(name, _)| *name == SHARDS)
+        {
+            model = Model::Sharded(ShardedSettings::of(settings.clone()));
+        }
         for (name, value) in assignments.into_iter().filter(|(name, _)| *name != LEADERS) {
             model.set(name, value)?;
         }
@@ -56,6 +67,10 @@ impl Model {
         match &mut model {
             Model::SingleLeader(settings) => {
                 settings.bugs = bugs;
+                settings.check()?;
+            }
+            Model::Sharded(settings) => {
+                settings.groups.bugs = bugs;
                 settings.check()?;
             }
             Model::Eventual(settings) => {
@@ -98,16 +113,25 @@ impl Model {
     fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let known = match self {
             Model::SingleLeader(settings) => super::switch::set(SWITCHES, settings, name, value),
+            Model::Sharded(settings) => settings.set(name, value),
             Model::Eventual(settings) => settings.set(name, value),
         };
         known.unwrap_or_else(|| match &Self::having(name)[..] {
             [] => Err(ConfigError::Switch(name.to_string())),
+            models if models.contains(&self.leaders()) => Err(ConfigError::Invalid {
+                what: format!("{name}={value}"),
+                why: "this switch exists only with shards",
+                help: "add shards=4, or leave it out",
+            }),
             models => Err(self.foreign(format!("{name}={value}"), models)),
         })
     }
 
     /// The values of `leaders` for which a switch exists.
     pub(super) fn having(switch: &str) -> Vec<&'static str> {
+        if sharded::SHARDED.iter().any(|one| one.name == switch) {
+            return vec!["one"];
+        }
         let models = Self::defaults().into_iter();
         models
             .filter(|model| model.values().contains_key(switch))
@@ -122,7 +146,7 @@ impl Model {
     /// The value of the switch `leaders`.
     pub fn leaders(&self) -> &'static str {
         match self {
-            Model::SingleLeader(_) => "one",
+            Model::SingleLeader(_) | Model::Sharded(_) => "one",
             Model::Eventual(EventualSettings { leaders: Leaders::Many(_), .. }) => "many",
             Model::Eventual(EventualSettings { leaders: Leaders::None(_), .. }) => "none",
         }
@@ -132,6 +156,7 @@ impl Model {
     pub fn values(&self) -> Map<String, Value> {
         let values = match self {
             Model::SingleLeader(settings) => super::switch::values(SWITCHES, settings),
+            Model::Sharded(settings) => settings.values(),
             Model::Eventual(settings) => settings.values(),
         };
         let values = [(LEADERS, self.leaders().to_string())].into_iter().chain(values);
@@ -142,6 +167,7 @@ impl Model {
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         match self {
             Model::SingleLeader(settings) => settings.check_cluster(nodes),
+            Model::Sharded(settings) => settings.groups.check_cluster(nodes),
             Model::Eventual(settings) => settings.check_cluster(nodes.len()),
         }
     }
@@ -150,6 +176,7 @@ impl Model {
     pub fn predict(&self, nodes: u16) -> Vec<Prediction> {
         match self {
             Model::SingleLeader(settings) => predict(settings, nodes),
+            Model::Sharded(settings) => settings.predict(nodes),
             Model::Eventual(settings) => {
                 settings.predict(nodes).into_iter().map(|(_, prediction)| prediction).collect()
             }
@@ -159,13 +186,14 @@ impl Model {
     pub(crate) fn single_leader(&self) -> Option<&Settings> {
         match self {
             Model::SingleLeader(settings) => Some(settings),
-            Model::Eventual(_) => None,
+            Model::Sharded(_) | Model::Eventual(_) => None,
         }
     }
 
     pub(crate) fn fsync(&self) -> Fsync {
         match self {
             Model::SingleLeader(settings) => settings.fsync,
+            Model::Sharded(settings) => settings.groups.fsync,
             Model::Eventual(settings) => settings.fsync,
         }
     }
@@ -173,6 +201,7 @@ impl Model {
     pub(crate) fn bugs(&self) -> Bugs {
         match self {
             Model::SingleLeader(settings) => settings.bugs,
+            Model::Sharded(settings) => settings.groups.bugs,
             Model::Eventual(settings) => settings.bugs,
         }
     }
@@ -213,6 +242,12 @@ mod tests {
             ("couchdb", "quorum=1", "--set: unknown switch \"quorum\""),
             ("async", "leaders=none", "leaders=none, profile async: "),
             ("raft", "leaders=two", "leaders: expected one, many, none, got \"two\""),
+            ("raft", "splits=m", "splits=m: this switch exists only with shards"),
+            ("riak", "shards=4", "shards=4: exists only with leaders=one, got leaders=none"),
+            ("raft", "shards=0", "shards: expected a number from 1 to 64, got \"0\""),
+            ("sharded", "splits=m", "partitioning=hash, splits=m: "),
+            ("cockroachdb", "splits=p,g", "partitioning=range, splits=p,g: "),
+            ("raft", "routing=redirect shards=2", "shards=2, routing=redirect: "),
             ("riak", "conflicts=arrival", "conflicts=arrival: "),
             ("riak", "r=4", "n=3, r=4, w=2: "),
             ("riak", "w=0", "n=3, r=2, w=0: "),

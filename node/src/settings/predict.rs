@@ -23,6 +23,7 @@ pub enum Anomaly {
     Duplicate,
     Resurrected,
     NonLinearizable,
+    WrongTotal,
 }
 
 /// An anomaly that may occur.

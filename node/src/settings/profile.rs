@@ -72,7 +72,7 @@ pub const PROFILES: [Profile; 8] = [
     },
 ];
 
-fn raft() -> Settings {
+pub(super) fn raft() -> Settings {
     Settings {
         replication: Replication::Quorum,
         level: Level::Durable,

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::Write;
+use std::sync::Arc;
 
 use anyhow::Result;
 use serde_json::json;
@@ -14,30 +15,59 @@ use super::message::Message;
 use crate::codec;
 use crate::replica::{Effect, Input, Job, Replica, Startup, Status};
 use crate::settings::Settings;
-use crate::state::Change;
+use crate::state::{Change, Shard, State};
 use crate::types::{Gtid, LeaderId, Now};
 
-struct SingleLeader {
+pub(crate) struct SingleLeader {
     core: Core,
     purge_points: PurgePoints,
     /// Entries that earlier processes have archived.
     archived: u64,
 }
 
-/// Creates the replica at time zero. Fails if the data cannot be decoded.
-pub(crate) fn open(startup: &Startup, settings: &Settings) -> Result<Box<dyn Replica>> {
-    let mut purge_points = PurgePoints::default();
-    let recovered = RecoveredState::decode(startup, |record| purge_points.count(record))?;
-    let Startup { me, archived, seed, .. } = *startup;
-    info!(
-        "{me} has {} entries on disk, {} of them in a snapshot; {archived} removed entries are in \
-         lost+found",
-        recovered.log.last_index(),
-        recovered.snapshot.last.index,
-    );
-    let peers = startup.initial_peers.clone();
-    let core = Core::new(me, peers, settings.clone(), recovered, seed, Now::ZERO);
-    Ok(Box::new(SingleLeader { core, purge_points, archived }))
+impl SingleLeader {
+    /// Creates the replica at time zero. `shard` is the initial state of a group of a sharded store.
+    /// Fails if the data cannot be decoded.
+    pub(crate) fn open(
+        startup: &Startup,
+        settings: &Settings,
+        shard: Option<Shard>,
+    ) -> Result<Self> {
+        let mut purge_points = PurgePoints::default();
+        let mut recovered = RecoveredState::decode(startup, |record| purge_points.count(record))?;
+        let Startup { me, archived, seed, .. } = *startup;
+        match shard {
+            Some(shard) if startup.snapshot.is_none() => {
+                Arc::make_mut(&mut recovered.snapshot).state.set_shard(shard);
+            }
+            Some(_) => {}
+            None => info!(
+                "{me} has {} entries on disk, {} of them in a snapshot; {archived} removed entries \
+                 are in lost+found",
+                recovered.log.last_index(),
+                recovered.snapshot.last.index,
+            ),
+        }
+        let peers = startup.initial_peers.clone();
+        let core = Core::new(me, peers, settings.clone(), recovered, seed, Now::ZERO);
+        Ok(SingleLeader { core, purge_points, archived })
+    }
+
+    /// The applied state.
+    pub(crate) fn state(&self) -> &State {
+        &self.core.cx.state
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.core.is_leader()
+    }
+
+    /// Works towards an [`Effect::Purge`] of all records so far, however few they are. The first
+    /// call takes a snapshot, and a later one purges.
+    pub(crate) fn compact(&mut self) {
+        self.purge_points.sample_now(self.core.cx.log.last_index());
+        self.core.cx.compact_early();
+    }
 }
 
 impl Replica for SingleLeader {
@@ -118,6 +148,13 @@ impl PurgePoints {
         if self.records.is_multiple_of(Self::SAMPLE_EVERY) {
             self.samples.push_back((self.highest, self.records));
         }
+    }
+
+    /// `last` is the end of the log; any higher index in the records has been truncated.
+    fn sample_now(&mut self, last: u64) {
+        self.highest = last;
+        self.samples.retain(|(highest, _)| *highest <= last);
+        self.samples.push_back((last, self.records));
     }
 
     fn upto(&mut self, index: u64) -> Option<u64> {

@@ -37,7 +37,7 @@ mod status;
 mod tests;
 mod validate;
 
-pub(crate) use adapter::open;
+pub(crate) use adapter::SingleLeader;
 pub(crate) use point_in_time::Point;
 pub(crate) use restore::restore;
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::configuration::Configuration;
 use super::lock::{LockAction, LockCommand, LockView};
 use super::resource::ResourceWrite;
+use super::shard::{Placement, Scope, ShardCommand};
 use super::statement::{Row, Statement};
 use super::watch::Event;
 
@@ -88,6 +89,7 @@ pub(crate) enum Command {
     /// The members of the cluster. Only a leader creates this.
     // Its position in this enum is `CONFIGURATION_TAG`.
     Configuration(Configuration),
+    Shard(Box<ShardCommand>),
 }
 
 /// The first byte of an encoded configuration, so that a log can be searched without decoding it.
@@ -100,6 +102,25 @@ impl Change {
 }
 
 impl Command {
+    /// The key of a command that changes exactly one.
+    pub(crate) fn key(&self) -> Option<&Arc<str>> {
+        match self {
+            Command::Put { key, .. }
+            | Command::CompareAndSet { key, .. }
+            | Command::Delete { key }
+            | Command::Increment { key, .. }
+            | Command::Append { key, .. }
+            | Command::Statement(Statement { key, .. })
+            | Command::Row { statement: Statement { key, .. }, .. } => Some(key),
+            Command::Noop
+            | Command::Transaction(_)
+            | Command::Lock(_)
+            | Command::Resource(_)
+            | Command::Configuration(_)
+            | Command::Shard(_) => None,
+        }
+    }
+
     pub(super) fn may_add_data(&self) -> bool {
         match self {
             Command::Noop
@@ -111,6 +132,7 @@ impl Command {
                     |step| !matches!(step, &Operation::Get { .. } | &Operation::Delete { .. });
                 success.iter().chain(failure).any(adds)
             }
+            Command::Shard(command) => command.may_add_data(),
             _ => true,
         }
     }
@@ -193,6 +215,12 @@ pub(crate) enum Query {
         prefix: Arc<str>,
         from: u64,
     },
+    /// The part of a cross-shard read that one group has, regardless of locks.
+    Scope(Box<Scope>),
+    /// The group that owns a key. The router answers this, and no group.
+    Owner {
+        key: Arc<str>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -249,6 +277,8 @@ pub(crate) enum Answer {
     Compacted {
         oldest: u64,
     },
+    /// The range of a key and its owner. From a group, it means that the request was not executed.
+    Owner(Box<Placement>),
 }
 
 /// Why a command was refused. `docs/http-api.md` explains each.
@@ -258,12 +288,21 @@ pub(crate) enum Refusal {
     Overflow,
     NotAList,
     TooLarge,
-    KeyReused { first: u64 },
+    KeyReused {
+        first: u64,
+    },
     TooManyLocks,
-    StaleToken { token: u64, greatest: u64 },
+    StaleToken {
+        token: u64,
+        greatest: u64,
+    },
     QuotaExceeded,
     WrongType,
     TooManySiblings,
+    /// A key is locked by a transaction, or its range is frozen.
+    Busy,
+    /// The group holds no locks for this transaction.
+    NotPrepared,
 }
 
 impl Answer {
@@ -287,6 +326,7 @@ impl Answer {
             Answer::Changes { events, .. } => events.iter().map(Event::bytes).sum(),
             Answer::Written
             | Answer::Compacted { .. }
+            | Answer::Owner(_)
             | Answer::Deleted { .. }
             | Answer::Appended { .. }
             | Answer::Refused(_) => 0,

@@ -11,6 +11,7 @@ mod lock;
 mod operation;
 mod pages;
 mod resource;
+mod shard;
 mod statement;
 mod validate;
 mod watch;
@@ -32,6 +33,11 @@ pub(crate) use lock::{
 };
 pub(crate) use pages::{HeapSize, Pages};
 pub(crate) use resource::ResourceWrite;
+pub use shard::Partitioning;
+pub(crate) use shard::{
+    Chunk, GroupId, Move, MoveStage, Placement, Range, Scope, Shard, ShardCommand, ShardMap,
+    TransactionId, Writes,
+};
 pub(crate) use statement::{ApplyContext, Expression, Row, Statement};
 pub(crate) use validate::TRANSACTION_BYTES_MAX;
 pub(crate) use validate::{check_key, check_value, checked_ttl};
@@ -57,9 +63,25 @@ pub(crate) struct State {
     /// The last applied configuration and its index; `None` while the initial one is in effect.
     configuration: Option<(u64, Arc<Configuration>)>,
     applied: u64,
+    /// `Some` in a group of a sharded store. A snapshot encodes it after the rest.
+    #[serde(skip)]
+    shard: Option<Box<Shard>>,
 }
 
 impl State {
+    pub(crate) fn shard(&self) -> Option<&Shard> {
+        self.shard.as_deref()
+    }
+
+    pub(crate) fn set_shard(&mut self, shard: Shard) {
+        self.shard = Some(Box::new(shard));
+    }
+
+    /// See [`Shard::chunk_to_copy`].
+    pub(crate) fn chunk_to_copy(&self, number: u64, from: &Arc<str>) -> Option<Chunk> {
+        self.shard()?.chunk_to_copy(&self.values, number, from)
+    }
+
     /// The index of the last entry that was applied.
     pub(crate) fn applied(&self) -> u64 {
         self.applied
@@ -115,6 +137,9 @@ impl State {
         command: Command,
         context: &mut ApplyContext<'_>,
     ) -> Answer {
+        if let Some(refusal) = self.shard().and_then(|shard| shard.refuse_command(&command)) {
+            return refusal;
+        }
         match command {
             _ if self.values.bytes() + self.resources.bytes() >= QUOTA_BYTES
                 && command.may_add_data() =>
@@ -127,6 +152,10 @@ impl State {
                 self.configuration = Some((index, Arc::new(configuration)));
                 Answer::Written
             }
+            Command::Shard(command) => match &mut self.shard {
+                Some(shard) => shard.carry_out(&mut self.values, index, *command),
+                None => Answer::Refused(Refusal::NotPrepared),
+            },
             command => carry_out(&mut self.values, command, context),
         }
     }
@@ -158,6 +187,9 @@ impl State {
 
     /// Returns `None` if a list would exceed [`LIST_ENTRIES_MAX`] or [`LIST_BYTES_MAX`].
     pub(crate) fn read(&self, query: &Query) -> Option<Answer> {
+        if let Some(refusal) = self.shard().and_then(|shard| shard.refuse_query(query)) {
+            return Some(refusal);
+        }
         match query {
             Query::Get { key } => Some(Answer::Value(self.values.get(key).cloned())),
             Query::List { prefix } => {
@@ -180,6 +212,8 @@ impl State {
             Query::Changes { prefix, from } => {
                 Some(self.values.changes(prefix, *from, self.applied))
             }
+            Query::Scope(scope) => Some(self.shard()?.read(&self.values, scope)),
+            Query::Owner { .. } => None,
         }
     }
 }

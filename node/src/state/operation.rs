@@ -46,7 +46,7 @@ pub(super) fn carry_out(
         Command::Transaction(transaction) => {
             transact(values, transaction).unwrap_or_else(Answer::Refused)
         }
-        Command::Lock(_) | Command::Resource(_) | Command::Configuration(_) => {
+        Command::Lock(_) | Command::Resource(_) | Command::Configuration(_) | Command::Shard(_) => {
             unreachable!("they have places of their own")
         }
         Command::Statement(statement) => {
@@ -101,7 +101,7 @@ fn appended(value: Option<&Arc<str>>, element: &str) -> Result<(Arc<str>, u64), 
     Ok((Arc::from(text), list.len() as u64))
 }
 
-fn transact(values: &mut Values, transaction: Transaction) -> Result<Answer, Refusal> {
+pub(super) fn transact(values: &mut Values, transaction: Transaction) -> Result<Answer, Refusal> {
     let Transaction { compare, success, failure } = transaction;
     let succeeded = compare.iter().all(|comparison| holds(values, comparison));
     let mut draft = TransactionView { values, changed: BTreeMap::new() };

@@ -50,6 +50,7 @@ impl Change {
                 check_statement(statement)
             }
             Command::Configuration(configuration) => configuration.validate(),
+            Command::Shard(command) => command.validate(),
         }
     }
 }
@@ -57,7 +58,8 @@ impl Change {
 impl Query {
     pub(crate) fn validate(&self) -> Result<(), String> {
         match self {
-            Query::Get { key } => check_key(key),
+            Query::Get { key } | Query::Owner { key } => check_key(key),
+            Query::Scope(scope) => scope.validate(),
             Query::List { prefix } | Query::Changes { prefix, .. } => {
                 check("prefix", prefix, KEY_BYTES_MAX)
             }

@@ -137,7 +137,7 @@ fn is_unconfirmed(settings: &EventualSettings, prediction: &Prediction) -> bool 
 
 #[test]
 fn the_predicted_anomalies_of_every_profile_and_protection_occur() {
-    let profiles = Model::profiles().filter(|(.., model)| model.single_leader().is_none());
+    let profiles = Model::profiles().filter(|(.., model)| matches!(model, Model::Eventual(_)));
     let profiles = profiles.map(|(name, ..)| (name.to_string(), None));
     let switches = [
         "couchdb tombstone-grace=300ms",

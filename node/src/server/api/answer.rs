@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::error::ApiError;
 use crate::request::{Acknowledgement, RoleName, Source};
-use crate::state::{Answer, Event, LockAction, LockView};
+use crate::state::{Answer, Event, LockAction, LockView, Placement, Range};
 use crate::types::{Gtid, NodeId};
 
 /// The answer, and the fields of its [`Source`].
@@ -58,6 +58,7 @@ enum Content {
     Siblings { values: Vec<Arc<str>>, context: Arc<str> },
     Changes { events: Vec<Event> },
     Compacted { compacted: u64 },
+    Owner { group: String, start: Arc<str>, end: Option<Arc<str>> },
     Written {},
 }
 
@@ -141,6 +142,10 @@ fn content(answer: Answer) -> Result<Content, ApiError> {
         Answer::Siblings { values, context } => Content::Siblings { values, context },
         Answer::Changes { events, .. } => Content::Changes { events },
         Answer::Compacted { oldest } => Content::Compacted { compacted: oldest },
+        Answer::Owner(placement) => {
+            let Placement { range: Range { start, end }, group } = *placement;
+            Content::Owner { group: group.to_string(), start, end }
+        }
         Answer::Refused(refusal) => return Err(refusal.into()),
     })
 }

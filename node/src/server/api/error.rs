@@ -160,6 +160,11 @@ impl From<Refusal> for ApiError {
                                one value with the context of that read";
                 (conflict, "too-many-siblings", message.to_string())
             }
+            Refusal::Busy | Refusal::NotPrepared => {
+                let message = "a key stayed locked by a transaction, or its range is being moved; \
+                               help: try again later";
+                (StatusCode::SERVICE_UNAVAILABLE, "busy", message.to_string())
+            }
             Refusal::StaleToken { token, greatest } => {
                 let message = format!(
                     "the resource has seen token {greatest}, got {token}; help: the lock has gone \
@@ -194,7 +199,7 @@ impl IntoResponse for ApiError {
 pub(super) async fn no_such_page() -> ApiError {
     let message = "unknown path; expected /kv, /compare-and-set, /increment, /append, \
                    /transaction, /statement, /lock, /resource, /siblings, /add, /members, \
-                   /promote, /status, /metrics or /health"
+                   /shards, /promote, /status, /metrics or /health"
         .to_string();
     ApiError {
         status: StatusCode::NOT_FOUND,

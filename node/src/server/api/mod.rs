@@ -13,6 +13,7 @@ mod mergeable;
 mod operations;
 mod redirect;
 mod server;
+mod shards;
 mod status;
 mod watch;
 
@@ -95,6 +96,8 @@ fn router(shared: Arc<Shared>) -> Router {
         .route("/watch", get(watch::watch))
         .route("/members", get(status::members).post(members::add))
         .route("/members/{node}", delete(members::remove))
+        .route("/shards/owner/{*key}", get(shards::owner))
+        .route("/shards/move", post(shards::move_range))
         .route("/promote", post(kv::promote))
         .route("/health", get(async || "ok\n"))
         .route("/status", get(status::status))

@@ -32,6 +32,8 @@ pub(crate) struct Snapshots {
     /// The number of the last [`Action::Save`].
     number: u64,
     saving: Option<Saving>,
+    /// Whether the next snapshot is due regardless of the interval.
+    is_requested: bool,
     pub(crate) incoming: Option<IncomingSnapshot>,
     /// The index up to which the log on disk may be purged after this batch.
     pub(crate) purge: Option<u64>,
@@ -65,7 +67,16 @@ pub(crate) struct IncomingSnapshot {
 impl Snapshots {
     pub(crate) fn new(newest: Arc<Snapshot>) -> Self {
         let base = Arc::clone(&newest);
-        Snapshots { base, newest, bytes: 0, number: 0, saving: None, incoming: None, purge: None }
+        Snapshots {
+            base,
+            newest,
+            bytes: 0,
+            number: 0,
+            saving: None,
+            is_requested: false,
+            incoming: None,
+            purge: None,
+        }
     }
 
     pub(crate) fn is_saving(&self) -> bool {
@@ -85,7 +96,8 @@ impl Context {
         let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
         let is_due = applied - saved >= self.settings.snapshot_entries.max(self.state.len() as u64)
             || bytes >= SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes)
-            || self.is_log_nearly_full();
+            || self.is_log_nearly_full()
+            || std::mem::take(&mut self.snapshots.is_requested);
         if is_due && let Some(mut snapshot) = self.take_snapshot() {
             if self.has_bug(Bug::SnapshotWithoutKeys) {
                 snapshot.state.forget_keys();
@@ -97,6 +109,22 @@ impl Context {
             self.save(Arc::clone(&snapshot), false, false);
             self.snapshots.saving = Some(Saving::Own(snapshot));
         }
+    }
+
+    /// Compacts the log up to the newest snapshot, as a restart does, and takes the next one soon.
+    pub(crate) fn compact_early(&mut self) {
+        if self.snapshots.is_saving() || self.snapshots.incoming.is_some() {
+            return;
+        }
+        let newest = Arc::clone(&self.snapshots.newest);
+        let last = newest.last;
+        let obsolete = std::mem::replace(&mut self.snapshots.base, newest);
+        self.free(obsolete);
+        if last.index > self.log.base().index {
+            self.log.compact(last);
+        }
+        self.purge_upto(last.index);
+        self.snapshots.is_requested = true;
     }
 
     /// `None` if the last applied entry is compacted.

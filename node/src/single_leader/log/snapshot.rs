@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::EpochCache;
 use crate::codec;
-use crate::state::{QUOTA_BYTES, State};
+use crate::state::{QUOTA_BYTES, Shard, State};
 use crate::types::{EntryId, WallTime};
 
 /// The largest image that is accepted from another node. It is assembled in memory.
@@ -15,6 +15,9 @@ pub(crate) const IMAGE_BYTES_MAX: u64 = 1 << 30;
 const IMAGE_STRUCTURE_MAX: usize = QUOTA_BYTES / 4;
 
 const IMAGE_VERSION: u8 = 5;
+
+/// The version of a group of a sharded store, whose image ends with its [`Shard`].
+const SHARD_IMAGE_VERSION: u8 = IMAGE_VERSION | 0x40;
 
 /// The state machine after the entry `last`, which was written at `written`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +56,10 @@ impl Snapshot {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let image = vec![IMAGE_VERSION, 0, 0, 0, 0];
         let mut image = postcard::to_extend(self, image).expect("plain data encodes into memory");
+        if let Some(shard) = self.state.shard() {
+            image[0] = SHARD_IMAGE_VERSION;
+            image.extend(codec::encode(shard));
+        }
         let sum = crc32c::crc32c(&image[5..]);
         image[1..5].copy_from_slice(&sum.to_le_bytes());
         image
@@ -62,7 +69,7 @@ impl Snapshot {
         let Some((&[version, ref sum @ ..], body)) = image.split_first_chunk::<5>() else {
             return Err(ImageError::Damaged);
         };
-        if version != IMAGE_VERSION {
+        if version != IMAGE_VERSION && version != SHARD_IMAGE_VERSION {
             return Err(ImageError::Version(version));
         }
         if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
@@ -71,7 +78,15 @@ impl Snapshot {
         let valid = |Snapshot { last, epochs, state, .. }: &Snapshot| {
             last.index == state.applied() && epochs.is_valid_upto(last.index) && state.is_valid()
         };
-        codec::decode_within(body, IMAGE_STRUCTURE_MAX).filter(valid).ok_or(ImageError::Damaged)
+        let with_shard = |(mut snapshot, shard): (Snapshot, Shard)| {
+            snapshot.state.set_shard(shard);
+            snapshot
+        };
+        let snapshot = match version {
+            IMAGE_VERSION => codec::decode_within(body, IMAGE_STRUCTURE_MAX),
+            _ => codec::decode_within(body, IMAGE_STRUCTURE_MAX).map(with_shard),
+        };
+        snapshot.filter(valid).ok_or(ImageError::Damaged)
     }
 }
 

@@ -1,0 +1,124 @@
+//! The settings of `shards=N`: those of the single leader, which every group uses, and those of the
+//! layer above the groups.
+
+mod predict;
+mod profile;
+mod switch;
+
+use std::time::Duration;
+
+use super::{ConfigError, Election, Routing, Settings};
+pub use crate::state::Partitioning;
+use crate::state::{GroupId, KEY_BYTES_MAX, Shard, ShardMap};
+
+pub(super) use profile::PROFILES;
+pub(super) use switch::{SHARDED, SHARDS};
+
+/// Every node has a replica of every group, and each group sends its own heartbeats.
+const SHARDS_MAX: u8 = 64;
+
+/// The values of all switches. The table in `switch.rs` describes each field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the table of switches describes each field")]
+pub struct ShardedSettings {
+    /// The settings of every group.
+    pub groups: Settings,
+    pub shards: u8,
+    pub partitioning: Partitioning,
+    /// Empty for `splits=even`.
+    pub splits: Vec<String>,
+    /// `ownership-check=apply`
+    pub checks_ownership: bool,
+    /// `move-order=freeze-first`
+    pub freezes_first: bool,
+    pub cross_shard_transactions: bool,
+    /// `commit-decision=replicated`
+    pub replicates_decision: bool,
+    /// `None` is `in-doubt-timeout=never`.
+    pub in_doubt_timeout: Option<Duration>,
+    /// `cross-shard-reads=locked`
+    pub locks_reads: bool,
+}
+
+impl ShardedSettings {
+    /// Four groups with these settings, and every protection of the shards on.
+    pub(super) fn of(groups: Settings) -> Self {
+        ShardedSettings {
+            groups,
+            shards: 4,
+            partitioning: Partitioning::Hash,
+            splits: Vec::new(),
+            checks_ownership: true,
+            freezes_first: true,
+            cross_shard_transactions: true,
+            replicates_decision: true,
+            in_doubt_timeout: Some(Duration::from_millis(500)),
+            locks_reads: true,
+        }
+    }
+
+    /// The shard map of a new cluster.
+    pub(crate) fn initial_map(&self) -> ShardMap {
+        if !self.splits.is_empty() {
+            return ShardMap::new(&self.splits, self.shards);
+        }
+        let shards = u32::from(self.shards);
+        let split = |part: u32| match self.partitioning {
+            Partitioning::Hash => format!("{:04x}", part * 0x1_0000 / shards),
+            Partitioning::Range => {
+                let pair = part * 26 * 26 / shards;
+                [pair / 26, pair % 26].map(|at| char::from(b'a' + at as u8)).iter().collect()
+            }
+        };
+        ShardMap::new(&(1..shards).map(split).collect::<Vec<_>>(), self.shards)
+    }
+
+    /// The state of a group before its first entry.
+    pub(crate) fn initial_shard(&self, group: GroupId) -> Shard {
+        Shard::new(group, self.partitioning, self.initial_map(), self.checks_ownership)
+    }
+
+    /// Returns [`ConfigError::Invalid`] for the first rule that the values break.
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        self.groups.check()?;
+        let is_split = |split: &String| {
+            (1..=KEY_BYTES_MAX).contains(&split.len()) && self.partitioning.is_bound(split)
+        };
+        let day = Duration::from_secs(24 * 3600);
+        let rules: [(bool, &[&str], _, _); 4] = [
+            (
+                !self.splits.iter().all(is_split) || !self.splits.is_sorted_by(|a, b| a < b),
+                &["partitioning", "splits"],
+                "split points must ascend; they are keys, or with partitioning=hash slots from \
+                 0000 to ffff",
+                "sort them, or set splits=even",
+            ),
+            (
+                self.in_doubt_timeout.is_some_and(|timeout| timeout.is_zero() || timeout > day),
+                &["in-doubt-timeout"],
+                "a transaction needs some time to commit, and the longest supported time is 24 \
+                 hours",
+                "set it to several times the latency of a write, or to never",
+            ),
+            (
+                self.groups.routing == Routing::Redirect,
+                &["shards", "routing"],
+                "a node must be able to reach the leader of every group, to coordinate \
+                 transactions and moves",
+                "set routing=forward",
+            ),
+            (
+                self.groups.election == Election::Lease,
+                &["shards", "election"],
+                "a cluster has only one lock in the lock service, and each group would need its own",
+                "set election=raft",
+            ),
+        ];
+        let Some((_, switches, why, help)) = rules.into_iter().find(|(broken, ..)| *broken) else {
+            return Ok(());
+        };
+        let shown = self.values().into_iter().filter(|(name, _)| switches.contains(name));
+        let shown: Vec<String> = shown.map(|(name, value)| format!("{name}={value}")).collect();
+        Err(ConfigError::Invalid { what: shown.join(", "), why, help })
+    }
+}

@@ -1,0 +1,53 @@
+//! The profiles with shards. `docs/sharded-store.md` says where each differs from the store that it
+//! imitates.
+
+use super::{Partitioning, ShardedSettings};
+use crate::settings::profile::raft;
+use crate::settings::{Election, Fsync, Profile, Reads, Replication, Settings};
+
+pub(in crate::settings) const PROFILES: [Profile<ShardedSettings>; 3] = [
+    Profile {
+        name: "sharded",
+        meaning: "four Raft groups that divide the hash slots, with all protections on: \
+                  transactions across shards are strictly serializable, also while ranges move",
+        row: || ShardedSettings::of(raft()),
+    },
+    Profile {
+        name: "redis-cluster",
+        meaning: "like Redis Cluster: three shards of hash slots, whose masters acknowledge from \
+                  memory and are replaced by a majority; no transactions across shards",
+        row: redis_cluster,
+    },
+    Profile {
+        name: "cockroachdb",
+        meaning: "like CockroachDB: ranges of keys, each a Raft group that reads under a lease, and \
+                  transactions across them with a replicated transaction record",
+        row: cockroachdb,
+    },
+];
+
+fn redis_cluster() -> ShardedSettings {
+    let groups = Settings {
+        replication: Replication::Async,
+        election: Election::MostRecent,
+        completeness: false,
+        reads: Reads::Leader,
+        fsync: Fsync::Never,
+        ..raft()
+    };
+    ShardedSettings {
+        shards: 3,
+        cross_shard_transactions: false,
+        locks_reads: false,
+        ..ShardedSettings::of(groups)
+    }
+}
+
+/// The split points divide the accounts, lists and registers of the workloads.
+fn cockroachdb() -> ShardedSettings {
+    ShardedSettings {
+        partitioning: Partitioning::Range,
+        splits: ["a4", "l2", "r2"].map(String::from).into(),
+        ..ShardedSettings::of(Settings { reads: Reads::Lease, ..raft() })
+    }
+}

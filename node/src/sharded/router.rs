@@ -1,0 +1,176 @@
+//! The router: it sends a client's request to the group that owns its keys. Every node has one.
+//!
+//! Its map is only a cache. A group that does not own a key answers with the group that got the key
+//! from it (Redis Cluster: `MOVED`), and the router corrects its map and tries again. It also tries
+//! again while keys are locked or frozen. It never repeats a request that may have taken effect.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt;
+
+use super::task::{Host, Task};
+use super::{migration, two_phase};
+use crate::replica::Effect;
+use crate::request::{Failure, FailureKind, Outcome, Request, RequestId};
+use crate::state::{
+    Answer, Change, Command, GroupId, Partitioning, Placement, Query, Refusal, Scope, ShardCommand,
+};
+use crate::types::Now;
+
+/// The longest pause before a retry doubles from the first value to the last.
+const BACKOFF_FIRST: Duration = Duration::from_millis(2);
+const BACKOFF_LAST: Duration = Duration::from_millis(64);
+
+/// Locks and resources are not sharded. A fencing token is a log index, so it could fall in a move.
+const LOCK_GROUP: GroupId = GroupId(0);
+
+pub(super) const BUSY: Outcome = Outcome::Answered(Answer::Refused(Refusal::Busy));
+
+pub(super) async fn serve(task: Task, id: RequestId, request: Request, deadline: Now) {
+    let mut outcome = route(&task, &request, deadline).await;
+    if let Outcome::Failed(failure) = &mut outcome {
+        failure.definite |= !request.is_write();
+    }
+    task.host().groups.effects.push(Effect::Reply { id, outcome });
+}
+
+async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
+    if let Some(why) = unsupported(request) {
+        return Outcome::Failed(Failure::definite(FailureKind::Unsupported, why));
+    }
+    match request {
+        Request::Promote => return Box::pin(promote(task, deadline)).await,
+        Request::ReadLocal(Query::Owner { key }) => {
+            let placement = task.host().owner(task.settings.partitioning, key);
+            return Outcome::Answered(Answer::Owner(Box::new(placement)));
+        }
+        Request::Write(Change { command: Command::Shard(command), .. }) => {
+            if let ShardCommand::Move { range, to, .. } = &**command {
+                return Box::pin(migration::request(task, range.clone(), *to, deadline)).await;
+            }
+        }
+        _ => {}
+    }
+    // The last attempt starts early enough for the client to get a definite answer.
+    let give_up = deadline - deadline.saturating_sub(task.now()) / 4;
+    let (mut backoff, mut redirects) = (BACKOFF_FIRST, 0);
+    loop {
+        let outcome = attempt(task, request, deadline).await;
+        match outcome.answer() {
+            Some(Answer::Owner(placement)) => {
+                task.host().map.assign(&placement.range, placement.group);
+                redirects += 1;
+                // Replicas that are behind can point at each other.
+                if redirects % 4 != 0 {
+                    continue;
+                }
+            }
+            Some(Answer::Refused(Refusal::Busy)) => {}
+            _ => return outcome,
+        }
+        let pause = backoff.mul_f64(task.host().random.random_range(0.25..1.0));
+        if task.now() + pause >= give_up {
+            return BUSY;
+        }
+        task.sleep(pause).await;
+        backoff = BACKOFF_LAST.min(2 * backoff);
+    }
+}
+
+/// Says why shards do not offer a request.
+fn unsupported(request: &Request) -> Option<&'static str> {
+    Some(match request {
+        Request::Write(Change { key: Some(_), .. }) => {
+            "idempotency keys do not exist with shards, because they would not move with their \
+             range; help: use a compare-and-set or a transaction with a comparison"
+        }
+        Request::ReadAfter { .. } => {
+            "consistency=session does not exist with shards, because a position belongs to one \
+             group; help: use consistency=linearizable or bounded"
+        }
+        Request::Read(Query::Changes { .. }) | Request::ReadLocal(Query::Changes { .. }) => {
+            "watches do not exist with shards, because the groups have no common order of \
+             revisions; help: read the keys instead"
+        }
+        Request::Configure(_) => {
+            "members cannot change with shards; help: give every node all others with --peer"
+        }
+        _ => return None,
+    })
+}
+
+/// Sends a request once, by the current map.
+async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
+    let partitioning = task.settings.partitioning;
+    let key = match request {
+        Request::Write(Change { command: Command::Transaction(transaction), .. }) => {
+            let scopes = task.host().split(partitioning, transaction.scope());
+            if scopes.len() > 1 {
+                return Box::pin(two_phase::transact(task, transaction, scopes, deadline)).await;
+            }
+            let group = scopes.into_keys().next().unwrap_or_default();
+            return task.call(group, request.clone(), deadline).await;
+        }
+        Request::Write(change) => change.command.key(),
+        Request::Read(query) | Request::ReadLocal(query) | Request::ReadBounded { query, .. } => {
+            match query {
+                Query::List { prefix } => {
+                    let is_local = matches!(request, Request::ReadLocal(_));
+                    return Box::pin(two_phase::list(task, prefix, is_local, deadline)).await;
+                }
+                Query::Get { key } => Some(key),
+                _ => None,
+            }
+        }
+        _ => None,
+    };
+    let group = key.map_or(LOCK_GROUP, |key| task.host().map.owner(&partitioning.position(key)));
+    task.call(group, request.clone(), deadline).await
+}
+
+/// Makes this node a candidate in every group.
+async fn promote(task: &Task, deadline: Now) -> Outcome {
+    let groups = task.host().groups.ids();
+    let calls: Vec<_> = groups.map(|group| task.call(group, Request::Promote, deadline)).collect();
+    for call in calls {
+        if let failed @ Outcome::Failed(_) = call.await {
+            return failed;
+        }
+    }
+    Outcome::Answered(Answer::Written)
+}
+
+impl Host {
+    /// Updates the map from this node's own replicas, which spares most requests a correction.
+    pub(super) fn refresh_map(&mut self) {
+        for group in self.groups.ids() {
+            for range in self.groups.shard(group).into_iter().flat_map(|shard| shard.ranges()) {
+                self.map.assign(&range, group);
+            }
+        }
+    }
+
+    /// The owner of a key as far as this node's replicas know. It needs no leader.
+    fn owner(&self, partitioning: Partitioning, key: &str) -> Placement {
+        let position = partitioning.position(key);
+        let claim = |group| {
+            let placement = self.groups.shard(group)?.map().placement(&position);
+            (placement.group == group).then_some(placement)
+        };
+        self.groups.ids().find_map(claim).unwrap_or_else(|| self.map.placement(&position))
+    }
+
+    fn split(&self, partitioning: Partitioning, scope: Scope) -> BTreeMap<GroupId, Scope> {
+        let mut scopes = BTreeMap::<GroupId, Scope>::new();
+        let owner = |key: &Arc<str>| self.map.owner(&partitioning.position(key));
+        for key in scope.reads {
+            scopes.entry(owner(&key)).or_default().reads.insert(key);
+        }
+        for key in scope.writes {
+            scopes.entry(owner(&key)).or_default().writes.insert(key);
+        }
+        scopes
+    }
+}

@@ -1,0 +1,199 @@
+//! Tasks: procedures that ask several groups in turn, written as `async` functions.
+//!
+//! No runtime is involved. A task is polled when a group has answered it or its timer is due, in an
+//! order that depends only on the inputs, so the replica stays deterministic.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use rand_xoshiro::Xoshiro256PlusPlus;
+
+use super::groups::Groups;
+use crate::replica::Input;
+use crate::request::{Failure, FailureKind, Outcome, Request, RequestId};
+use crate::settings::sharded::ShardedSettings;
+use crate::state::{Answer, Command, GroupId, ShardCommand, ShardMap, TransactionId};
+use crate::types::Now;
+
+/// How long a task that serves no client waits for a group.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause after which such a task tries again.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// At most one task with each id runs at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum TaskId {
+    Client(RequestId),
+    Migration(GroupId),
+    Delivery(TransactionId),
+    InDoubt(GroupId),
+    Housekeeping,
+}
+
+/// What the tasks of a node share.
+pub(super) struct Host {
+    pub(super) now: Now,
+    pub(super) groups: Groups,
+    /// The router's cache of the shard map.
+    pub(super) map: ShardMap,
+    pub(super) random: Xoshiro256PlusPlus,
+    pub(super) last_transaction: TransactionId,
+    pub(super) waits: Waits,
+}
+
+/// What the tasks wait for.
+#[derive(Default)]
+pub(super) struct Waits {
+    calls: BTreeMap<RequestId, Call>,
+    next_call: RequestId,
+    timers: BTreeSet<(Now, TaskId)>,
+    ready: VecDeque<TaskId>,
+}
+
+struct Call {
+    task: TaskId,
+    deadline: Now,
+    outcome: Rc<Cell<Option<Outcome>>>,
+}
+
+impl Waits {
+    pub(super) fn on_reply(&mut self, id: RequestId, outcome: Outcome) {
+        if let Some(call) = self.calls.remove(&id) {
+            call.outcome.set(Some(outcome));
+            self.ready.push_back(call.task);
+        }
+    }
+
+    /// A group drops a request after its deadline without a reply.
+    pub(super) fn expire_calls(&mut self, now: Now) {
+        let expired = self.calls.iter().filter(|(_, call)| call.deadline <= now);
+        for id in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.on_reply(id, unknown("a group did not answer in time"));
+        }
+    }
+
+    pub(super) fn on_tick(&mut self, now: Now) {
+        while self.next_timer().is_some_and(|due| due <= now) {
+            self.ready.extend(self.timers.pop_first().map(|(_, task)| task));
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Now> {
+        self.timers.first().map(|(due, _)| *due)
+    }
+}
+
+/// The failure of a request that may have taken effect.
+pub(super) fn unknown(message: &str) -> Outcome {
+    let failure = Failure::definite(FailureKind::ForwardLost, message);
+    Outcome::Failed(Failure { definite: false, ..failure })
+}
+
+/// A task's access to its node.
+pub(super) struct Task {
+    id: TaskId,
+    host: Rc<RefCell<Host>>,
+    pub(super) settings: Rc<ShardedSettings>,
+}
+
+impl Task {
+    /// The result must be dropped before the next `await`.
+    pub(super) fn host(&self) -> RefMut<'_, Host> {
+        self.host.borrow_mut()
+    }
+
+    pub(super) fn now(&self) -> Now {
+        self.host().now
+    }
+
+    /// Sends a request to this node's replica of a group, which forwards it to its leader. It is
+    /// sent at once, so several calls run in parallel, and the result need not be awaited.
+    pub(super) fn call(&self, group: GroupId, request: Request, deadline: Now) -> Reply {
+        let (outcome, host) = (Rc::new(Cell::new(None)), &mut *self.host());
+        let id = host.waits.next_call;
+        host.waits.next_call += 1;
+        host.waits.calls.insert(id, Call { task: self.id, deadline, outcome: Rc::clone(&outcome) });
+        host.groups.step_one(host.now, group, Input::Request { id, request, deadline });
+        Reply(outcome)
+    }
+
+    /// Appends a command to the log of a group, like [`Task::call`].
+    pub(super) fn propose(&self, group: GroupId, command: ShardCommand) -> Reply {
+        let request = Request::Write(Command::Shard(Box::new(command)).into());
+        self.call(group, request, self.now() + CALL_TIMEOUT)
+    }
+
+    pub(super) async fn sleep(&self, pause: Duration) {
+        let due = self.now() + pause;
+        self.host().waits.timers.insert((due, self.id));
+        poll_fn(|_| if self.now() >= due { Poll::Ready(()) } else { Poll::Pending }).await;
+    }
+}
+
+/// The outcome of a call.
+pub(super) struct Reply(Rc<Cell<Option<Outcome>>>);
+
+impl Future for Reply {
+    type Output = Outcome;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Outcome> {
+        self.0.take().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Outcome {
+    /// `None` for a failure.
+    pub(super) fn answer(&self) -> Option<&Answer> {
+        match self {
+            Outcome::Done { answer, .. } | Outcome::Answered(answer) => Some(answer),
+            Outcome::Failed(_) => None,
+        }
+    }
+
+    pub(super) fn is_written(&self) -> bool {
+        self.answer() == Some(&Answer::Written)
+    }
+}
+
+/// The running tasks of a node.
+pub(super) struct Tasks {
+    pub(super) host: Rc<RefCell<Host>>,
+    settings: Rc<ShardedSettings>,
+    running: BTreeMap<TaskId, Pin<Box<dyn Future<Output = ()>>>>,
+}
+
+impl Tasks {
+    pub(super) fn new(host: Host, settings: ShardedSettings) -> Self {
+        let (host, settings) = (Rc::new(RefCell::new(host)), Rc::new(settings));
+        Tasks { host, settings, running: BTreeMap::new() }
+    }
+
+    /// Starts a task, unless one with this id is running.
+    pub(super) fn spawn<F>(&mut self, id: TaskId, body: impl FnOnce(Task) -> F)
+    where
+        F: Future<Output = ()> + 'static,
+    {
+        self.running.entry(id).or_insert_with(|| {
+            self.host.borrow_mut().waits.ready.push_back(id);
+            let (host, settings) = (Rc::clone(&self.host), Rc::clone(&self.settings));
+            Box::pin(body(Task { id, host, settings }))
+        });
+    }
+
+    /// Runs the tasks until all of them wait.
+    pub(super) fn run(&mut self) {
+        loop {
+            let Some(id) = self.host.borrow_mut().waits.ready.pop_front() else { return };
+            let Some(task) = self.running.get_mut(&id) else { continue };
+            if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
+                self.running.remove(&id);
+            }
+        }
+    }
+}

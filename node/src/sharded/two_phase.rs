@@ -1,0 +1,236 @@
+//! Operations on several shards: two-phase commit with strict two-phase locking. Switches:
+//! `cross-shard-transactions`, `commit-decision`, `cross-shard-reads`, `in-doubt-timeout`.
+//!
+//! The node that received the request is the coordinator. The first participant is the *home*.
+//!
+//! 1. **Prepare.** The home, and then all others, lock their keys and return the values.
+//! 2. **Decide.** The coordinator executes the transaction on these values, and appends all its
+//!    writes to the home's log. This entry commits the transaction, and the client gets its answer.
+//! 3. **Commit.** The home's leader delivers the writes to the others, which release their locks.
+//!
+//! A participant that waits too long asks the home to abort, and the home's log orders that request
+//! and the decision. So no step depends on one node, as in Spanner (Corbett et al., 2012). The home
+//! must prepare first: it reports an unknown transaction as aborted, and must not commit it later.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::router::BUSY;
+use super::task::{RETRY_PAUSE, Reply, Task, unknown};
+use crate::request::{Failure, FailureKind, Outcome, Request};
+use crate::state::{
+    Answer, Command, GroupId, LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query, Refusal, Scope,
+    ShardCommand, Transaction, TransactionId, Writes,
+};
+use crate::types::Now;
+
+type Scopes = BTreeMap<GroupId, Scope>;
+type Entries = BTreeMap<Arc<str>, Arc<str>>;
+
+/// One attempt of a transaction whose keys are in several groups.
+pub(super) async fn transact(
+    task: &Task,
+    transaction: &Transaction,
+    scopes: Scopes,
+    deadline: Now,
+) -> Outcome {
+    if !task.settings.cross_shard_transactions {
+        let message = "the keys of the transaction are in several shards, and \
+                       cross-shard-transactions is off; help: give them one hash tag, such as \
+                       {user7}, or move them into one group";
+        return Outcome::Failed(Failure::definite(FailureKind::Unsupported, message));
+    }
+    let evaluate = |entries: Entries| transaction.evaluate(&entries);
+    if !task.settings.locks_reads && scopes.values().all(|scope| scope.writes.is_empty()) {
+        return scatter_gather(task, scopes, Request::Read, evaluate, deadline).await;
+    }
+    coordinate(task, scopes, evaluate, deadline).await
+}
+
+/// One attempt to read all keys with a prefix. It involves every group.
+pub(super) async fn list(task: &Task, prefix: &Arc<str>, is_local: bool, deadline: Now) -> Outcome {
+    let scope = Scope { prefix: Some(Arc::clone(prefix)), ..Scope::default() };
+    let scopes: Scopes = task.host().groups.ids().map(|group| (group, scope.clone())).collect();
+    let evaluate = |entries: Entries| {
+        let bytes: usize = entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+        if entries.len() > LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
+            return (Answer::Refused(Refusal::TooLarge), Writes::new());
+        }
+        (Answer::Entries(entries.into_iter().collect()), Writes::new())
+    };
+    if is_local || !task.settings.locks_reads {
+        let read = if is_local { Request::ReadLocal } else { Request::Read };
+        return scatter_gather(task, scopes, read, evaluate, deadline).await;
+    }
+    // The attempt would fail, and its locks in the other groups would delay the end of the move.
+    let is_frozen = |group: &GroupId| {
+        task.host().groups.shard(*group).is_some_and(|one| one.frozen().is_some())
+    };
+    if scopes.keys().any(is_frozen) {
+        return BUSY;
+    }
+    coordinate(task, scopes, evaluate, deadline).await
+}
+
+/// Reads each group at another moment, so the result can hold one half of a transaction.
+async fn scatter_gather(
+    task: &Task,
+    scopes: Scopes,
+    read: fn(Query) -> Request,
+    evaluate: impl FnOnce(Entries) -> (Answer, Writes),
+    deadline: Now,
+) -> Outcome {
+    let call = |(group, scope)| task.call(group, read(Query::Scope(Box::new(scope))), deadline);
+    let mut entries = Entries::new();
+    match gather(task, scopes.into_iter().map(call).collect(), &mut entries).await {
+        Ok(()) => Outcome::Answered(evaluate(entries).0),
+        Err(outcome) => outcome,
+    }
+}
+
+/// Collects the entries of all calls. The error is the first other outcome; it is definite, because
+/// nothing was written yet.
+async fn gather(task: &Task, calls: Vec<Reply>, entries: &mut Entries) -> Result<(), Outcome> {
+    let mut result = Ok(());
+    for call in calls {
+        let error = match call.await {
+            Outcome::Done { answer: Answer::Entries(found), .. } => {
+                entries.extend(found);
+                continue;
+            }
+            Outcome::Failed(failure) => Outcome::Failed(Failure { definite: true, ..failure }),
+            refused => refused,
+        };
+        if let Some(Answer::Owner(placement)) = error.answer() {
+            task.host().map.assign(&placement.range, placement.group);
+        }
+        result = result.and(Err(error));
+    }
+    result
+}
+
+async fn coordinate(
+    task: &Task,
+    scopes: Scopes,
+    evaluate: impl FnOnce(Entries) -> (Answer, Writes),
+    deadline: Now,
+) -> Outcome {
+    task.host().last_transaction.number += 1;
+    let id = task.host().last_transaction;
+    let home = scopes.keys().next().copied().unwrap_or_default();
+    let prepare = |(group, scope): (&GroupId, &Scope)| {
+        let command = Box::new(ShardCommand::Prepare { id, home, scope: scope.clone() });
+        task.call(*group, Request::Write(Command::Shard(command).into()), deadline)
+    };
+    let abort = |participants: usize, outcome: Outcome| {
+        for group in scopes.keys().take(participants) {
+            drop(task.propose(*group, ShardCommand::Abort { id }));
+        }
+        outcome
+    };
+    let mut entries = Entries::new();
+    match gather(task, scopes.iter().take(1).map(prepare).collect(), &mut entries).await {
+        Ok(()) => {}
+        Err(failed @ Outcome::Failed(_)) => return abort(1, failed),
+        Err(refused) => return refused,
+    }
+    let others = scopes.iter().skip(1).map(prepare).collect();
+    if let Err(outcome) = gather(task, others, &mut entries).await {
+        return abort(scopes.len(), outcome);
+    }
+    let (answer, writes) = evaluate(entries);
+    let part = |scope: &Scope| -> Writes {
+        writes.iter().filter(|(key, _)| scope.writes.contains(key)).cloned().collect()
+    };
+    let writes: BTreeMap<_, _> =
+        scopes.iter().map(|(group, scope)| (*group, part(scope))).collect();
+    // A transaction that only reads is decided too. That proves that it held all its locks at once.
+    let decide = ShardCommand::Decide { id, writes: writes.clone() };
+    if decide.validate().is_err() {
+        return abort(scopes.len(), Outcome::Answered(Answer::Refused(Refusal::TooLarge)));
+    }
+    let committed = if task.settings.replicates_decision {
+        insist(task, home, decide).await
+    } else {
+        commit_from_memory(task, id, writes).await
+    };
+    match committed {
+        Committed::Yes => Outcome::Answered(answer),
+        Committed::No => abort(scopes.len(), BUSY),
+        Committed::Unknown => unknown("a participant no longer knows the transaction"),
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Committed {
+    Yes,
+    No,
+    Unknown,
+}
+
+/// Repeats a `Decide` or a `Commit` until the group answers.
+async fn insist(task: &Task, group: GroupId, command: ShardCommand) -> Committed {
+    let mut if_not_prepared = Committed::No;
+    loop {
+        match task.propose(group, command.clone()).await {
+            Outcome::Failed(failure) if failure.definite => {}
+            // If this attempt has committed, the group can forget that before the next one arrives.
+            Outcome::Failed(_) => if_not_prepared = Committed::Unknown,
+            outcome if outcome.is_written() => return Committed::Yes,
+            _ => return if_not_prepared,
+        }
+        task.sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// `commit-decision=memory`: commits one participant after the other. If this process ends in
+/// between, no node knows that the rest must commit.
+async fn commit_from_memory(
+    task: &Task,
+    id: TransactionId,
+    writes: BTreeMap<GroupId, Writes>,
+) -> Committed {
+    let mut all = Committed::Yes;
+    for (group, writes) in writes {
+        if insist(task, group, ShardCommand::Commit { id, writes }).await != Committed::Yes {
+            all = Committed::Unknown;
+        }
+    }
+    all
+}
+
+/// At the home's leader: delivers a decision to the other participants, and then forgets it. The
+/// task is started again as long as the decision is in the state.
+pub(super) async fn deliver(task: Task, home: GroupId, id: TransactionId) {
+    let decision = task.host().groups.shard(home).and_then(|one| one.decisions().get(&id).cloned());
+    let Some(decision) = decision else { return };
+    let commit = |(group, writes)| task.propose(group, ShardCommand::Commit { id, writes });
+    let mut is_delivered = true;
+    for call in decision.into_iter().map(commit).collect::<Vec<_>>() {
+        // A participant that is no longer prepared has got the decision before.
+        is_delivered &= call.await.answer().is_some();
+    }
+    if !(is_delivered && task.propose(home, ShardCommand::Forget { id }).await.is_written()) {
+        task.sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// At a participant's leader: aborts the transactions that stay prepared for `timeout`, unless their
+/// home has decided to commit.
+pub(super) async fn resolve_in_doubt(task: Task, group: GroupId, timeout: Duration) {
+    let prepared = || -> BTreeMap<TransactionId, GroupId> {
+        let host = task.host();
+        let prepared = host.groups.shard(group).into_iter().flat_map(|shard| shard.prepared());
+        prepared.map(|(id, prepared)| (*id, prepared.home)).collect()
+    };
+    let before = prepared();
+    task.sleep(timeout).await;
+    let in_doubt = prepared().into_iter().filter(|(id, _)| before.contains_key(id));
+    let ask = |(id, home)| (id, home, task.propose(home, ShardCommand::Abort { id }));
+    for (id, home, call) in in_doubt.map(ask).collect::<Vec<_>>() {
+        if call.await.is_written() && home != group {
+            drop(task.propose(group, ShardCommand::Abort { id }));
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The log entries with which groups move ranges and commit transactions together.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::map::{GroupId, Range};
+use crate::state::{TRANSACTION_BYTES_MAX, check_key, check_value};
+
+/// One attempt of a cross-shard transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct TransactionId {
+    /// Random, and different for every process of a node.
+    pub(crate) coordinator: u64,
+    pub(crate) number: u64,
+}
+
+/// New values by key; `None` deletes the key.
+pub(crate) type Writes = Vec<(Arc<str>, Option<Arc<str>>)>;
+
+/// The keys that an operation uses in one group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scope {
+    /// Keys that are only read.
+    pub(crate) reads: BTreeSet<Arc<str>>,
+    /// Keys that may be written.
+    pub(crate) writes: BTreeSet<Arc<str>>,
+    /// All keys with this prefix are read, including those that do not exist yet.
+    pub(crate) prefix: Option<Arc<str>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ShardCommand {
+    /// Starts to move the part of a range that this group owns from its start on. The answer is the
+    /// owner of that start if no move is needed here, and otherwise `Busy`.
+    Move { range: Range, to: GroupId, freezes: bool },
+    /// A chunk of a move, at its target. With the last one the target owns the range.
+    Install {
+        source: GroupId,
+        number: u64,
+        range: Range,
+        entries: Vec<(Arc<str>, Arc<str>)>,
+        is_last: bool,
+    },
+    /// At the source: gives up the range of a move, and deletes the next chunk of it.
+    Drop { number: u64 },
+    /// Locks the keys and returns their values. `home` is the group that records the decision.
+    Prepare { id: TransactionId, home: GroupId, scope: Scope },
+    /// At the home group: commits, and records the writes of every other participant.
+    Decide { id: TransactionId, writes: BTreeMap<GroupId, Writes> },
+    /// Applies the writes and releases the locks.
+    Commit { id: TransactionId, writes: Writes },
+    /// Releases the locks. The answer is `Busy` if this group has decided to commit.
+    Abort { id: TransactionId },
+    /// At the home group: every participant has committed.
+    Forget { id: TransactionId },
+}
+
+impl Scope {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.reads.iter().chain(&self.writes)
+    }
+
+    pub(in crate::state) fn validate(&self) -> Result<(), String> {
+        check_entries(self.keys().chain(&self.prefix).map(|key| (key, None)))
+    }
+}
+
+impl ShardCommand {
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        match self {
+            ShardCommand::Move { range, .. } => check_range(range),
+            ShardCommand::Install { range, entries, .. } => {
+                check_range(range)?;
+                check_entries(entries.iter().map(|(key, value)| (key, Some(value))))
+            }
+            ShardCommand::Prepare { scope, .. } => scope.validate(),
+            ShardCommand::Decide { writes, .. } => check_writes(writes.values().flatten()),
+            ShardCommand::Commit { writes, .. } => check_writes(writes.iter()),
+            ShardCommand::Drop { .. }
+            | ShardCommand::Abort { .. }
+            | ShardCommand::Forget { .. } => Ok(()),
+        }
+    }
+
+    /// A prepared transaction must be able to commit, so the quota applies to its first phase.
+    pub(in crate::state) fn may_add_data(&self) -> bool {
+        match self {
+            ShardCommand::Install { .. } => true,
+            ShardCommand::Prepare { scope, .. } => !scope.writes.is_empty(),
+            _ => false,
+        }
+    }
+}
+
+fn check_range(range: &Range) -> Result<(), String> {
+    check_entries(range.end.iter().chain([&range.start]).map(|bound| (bound, None)))?;
+    let is_valid = range.ends_after(&range.start);
+    is_valid.then_some(()).ok_or_else(|| format!("expected an end after the start, got {range}"))
+}
+
+fn check_writes<'a>(
+    writes: impl Iterator<Item = &'a (Arc<str>, Option<Arc<str>>)>,
+) -> Result<(), String> {
+    check_entries(writes.map(|(key, value)| (key, value.as_ref())))
+}
+
+fn check_entries<'a>(
+    entries: impl Iterator<Item = (&'a Arc<str>, Option<&'a Arc<str>>)>,
+) -> Result<(), String> {
+    let mut bytes = 0;
+    for (key, value) in entries {
+        let value = value.map_or("", |value| value);
+        check_key(key).and(check_value(value))?;
+        bytes += key.len() + value.len();
+    }
+    let too_large = || format!("expected at most {TRANSACTION_BYTES_MAX} bytes, got {bytes}");
+    (bytes <= TRANSACTION_BYTES_MAX).then_some(()).ok_or_else(too_large)
+}

@@ -1,0 +1,200 @@
+//! The shard map: which group owns which range of positions.
+//!
+//! The position of a key is the key itself or its hash, so range and hash partitioning differ in
+//! one function.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::str::FromStr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::fnv::fnv1a;
+
+/// A replication group. It is counted from 0 and written from `g1`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct GroupId(pub(crate) u8);
+
+impl GroupId {
+    pub(crate) fn index(self) -> usize {
+        self.0.into()
+    }
+}
+
+impl fmt::Display for GroupId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "g{}", self.index() + 1)
+    }
+}
+
+impl FromStr for GroupId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.strip_prefix('g').and_then(|digits| digits.parse::<u8>().ok());
+        let group = number.and_then(|number| number.checked_sub(1)).map(GroupId);
+        group.ok_or_else(|| format!("expected a group such as \"g1\", got \"{text}\""))
+    }
+}
+
+/// How a key gets its position in the shard map.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Partitioning {
+    /// One of 65,536 hash slots, written `0000` to `ffff` (Redis Cluster).
+    Hash,
+    /// The key itself (CockroachDB, HBase).
+    Range,
+}
+
+impl Partitioning {
+    /// As in Redis Cluster, only the hash tag is hashed if the key has one: `{user7}/name`.
+    pub(crate) fn position(self, key: &str) -> Cow<'_, str> {
+        if self == Partitioning::Range {
+            return Cow::Borrowed(key);
+        }
+        let tag = key.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
+        let hashed = tag.map(|(tag, _)| tag).filter(|tag| !tag.is_empty()).unwrap_or(key);
+        // The last byte barely changes the high bits of FNV, so they are mixed (Fibonacci hashing).
+        let slot = fnv1a(hashed.as_bytes()).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
+        let digit = |shift: u32| char::from(b"0123456789abcdef"[(slot >> shift) as usize & 15]);
+        Cow::Owned([12, 8, 4, 0].into_iter().map(digit).collect())
+    }
+
+    /// Whether a range can start or end here.
+    pub(crate) fn is_bound(self, bound: &str) -> bool {
+        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        self == Partitioning::Range || (matches!(bound.len(), 0 | 4) && bound.bytes().all(is_digit))
+    }
+}
+
+/// The positions from `start` up to but excluding `end`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Range {
+    pub(crate) start: Arc<str>,
+    /// `None` is after every position.
+    pub(crate) end: Option<Arc<str>>,
+}
+
+impl Range {
+    pub(crate) fn contains(&self, position: &str) -> bool {
+        *self.start <= *position && self.ends_after(position)
+    }
+
+    pub(crate) fn ends_after(&self, position: &str) -> bool {
+        self.end.as_deref().is_none_or(|end| position < end)
+    }
+
+    pub(super) fn overlaps(&self, other: &Range) -> bool {
+        self.ends_after(&other.start) && other.ends_after(&self.start)
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.end {
+            Some(end) => write!(f, "the range from {:?} to {end:?}", self.start),
+            None => write!(f, "the range from {:?} to the end", self.start),
+        }
+    }
+}
+
+/// A range and its owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Placement {
+    pub(crate) range: Range,
+    pub(crate) group: GroupId,
+}
+
+/// The owner of every position, by the start of its range. Neighbors have different owners.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ShardMap(BTreeMap<Arc<str>, GroupId>);
+
+impl ShardMap {
+    /// Gives the ranges between ascending split points to the groups in turn.
+    pub(crate) fn new(splits: &[String], groups: u8) -> Self {
+        let starts = [""].into_iter().chain(splits.iter().map(String::as_str)).map(Arc::from);
+        let mut map = ShardMap(starts.zip((0..groups).map(GroupId).cycle()).collect());
+        map.merge_neighbors();
+        map
+    }
+
+    fn start_of(&self, position: &str) -> Option<(&Arc<str>, &GroupId)> {
+        self.0.range::<str, _>((Unbounded, Included(position))).next_back()
+    }
+
+    pub(crate) fn owner(&self, position: &str) -> GroupId {
+        self.start_of(position).map_or(GroupId(0), |(_, group)| *group)
+    }
+
+    /// The range that contains a position.
+    pub(crate) fn placement(&self, position: &str) -> Placement {
+        let start = self.start_of(position).map(|(start, _)| Arc::clone(start)).unwrap_or_default();
+        let next = self.0.range::<str, _>((Excluded(position), Unbounded)).next();
+        let range = Range { start, end: next.map(|(start, _)| Arc::clone(start)) };
+        Placement { range, group: self.owner(position) }
+    }
+
+    pub(crate) fn placements(&self) -> impl Iterator<Item = Placement> {
+        self.0.keys().map(|start| self.placement(start))
+    }
+
+    pub(crate) fn assign(&mut self, range: &Range, group: GroupId) {
+        if !range.ends_after(&range.start) {
+            return;
+        }
+        if let Some(end) = &range.end {
+            self.0.insert(Arc::clone(end), self.owner(end));
+        }
+        self.0.retain(|start, _| !range.contains(start));
+        self.0.insert(Arc::clone(&range.start), group);
+        self.merge_neighbors();
+    }
+
+    fn merge_neighbors(&mut self) {
+        let mut previous = None;
+        self.0.retain(|_, group| previous.replace(*group) != Some(*group));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn an_assignment_changes_exactly_the_positions_of_its_range(
+            moves in prop::collection::vec((0..9_usize, 0..10_usize, 0..3_u8), 0..20),
+        ) {
+            let position = |at: usize| Arc::<str>::from(at.to_string());
+            let mut map = ShardMap::new(&["3".into(), "6".into()], 2);
+            let mut owners = [0, 0, 0, 1, 1, 1, 0, 0, 0];
+            for (start, end, group) in moves {
+                let range = Range { start: position(start), end: (end < 9).then(|| position(end)) };
+                map.assign(&range, GroupId(group));
+                (start..end).for_each(|at| owners[at] = group);
+                for (at, owner) in owners.into_iter().enumerate() {
+                    let Placement { range, group } = map.placement(&position(at));
+                    prop_assert_eq!(group, GroupId(owner));
+                    prop_assert!(range.contains(&position(at)));
+                    prop_assert!(range.end.is_none_or(|end| map.owner(&end) != group));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn similar_keys_spread_over_the_slots_unless_they_share_a_hash_tag() {
+        let slot = |key: &str| Partitioning::Hash.position(key).into_owned();
+        let map = ShardMap::new(&["4000".into(), "8000".into(), "c000".into()], 4);
+        let mut counts = [0; 4];
+        (0..1000).for_each(|key| counts[map.owner(&slot(&format!("k{key}"))).index()] += 1);
+        assert!(counts.iter().all(|count| (200..300).contains(count)), "{counts:?}");
+        assert_eq!(slot("{user7}/name"), slot("cart/{user7}"));
+        assert_ne!(slot("{}/name"), slot("{}/cart"));
+    }
+}

@@ -1,0 +1,166 @@
+//! The replicated state that a group has as one shard of several: the ranges that it owns, the range
+//! that it is moving away, and its prepared transactions.
+//!
+//! Every command is checked against it when it is applied, and every read when it is answered. So a
+//! router with an outdated map can send a request to the wrong group, but cannot get it executed.
+
+mod command;
+mod map;
+mod moves;
+mod transactions;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use command::{Scope, ShardCommand, TransactionId, Writes};
+pub use map::Partitioning;
+pub(crate) use map::{GroupId, Placement, Range, ShardMap};
+pub(crate) use moves::{Chunk, Move, MoveStage};
+pub(crate) use transactions::Prepared;
+
+use super::watch::Values;
+use super::{Answer, Command, LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query, Refusal};
+
+/// The answer to a request that can succeed later: its keys are locked, or their range is frozen.
+const BUSY: Answer = Answer::Refused(Refusal::Busy);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Shard {
+    group: GroupId,
+    partitioning: Partitioning,
+    /// False with `ownership-check=router`.
+    checks_ownership: bool,
+    /// Exact for the ranges of this group. For any other it names the group that got the range from
+    /// this one, or its first owner.
+    map: ShardMap,
+    moving: Option<Move>,
+    /// For each source, the number of the last move that has ended here.
+    installed: BTreeMap<GroupId, u64>,
+    prepared: BTreeMap<TransactionId, Prepared>,
+    /// The committed transactions of which this is the home, with the writes of the other groups.
+    decisions: BTreeMap<TransactionId, BTreeMap<GroupId, Writes>>,
+}
+
+impl Shard {
+    pub(crate) fn new(
+        group: GroupId,
+        partitioning: Partitioning,
+        map: ShardMap,
+        checks_ownership: bool,
+    ) -> Self {
+        let (installed, prepared, decisions) = Default::default();
+        let moving = None;
+        Shard { group, partitioning, checks_ownership, map, moving, installed, prepared, decisions }
+    }
+
+    pub(crate) fn map(&self) -> &ShardMap {
+        &self.map
+    }
+
+    /// The ranges of this group, including a frozen one.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range> {
+        self.map.placements().filter(|one| one.group == self.group).map(|one| one.range)
+    }
+
+    pub(crate) fn moving(&self) -> Option<&Move> {
+        self.moving.as_ref()
+    }
+
+    pub(crate) fn prepared(&self) -> &BTreeMap<TransactionId, Prepared> {
+        &self.prepared
+    }
+
+    pub(crate) fn decisions(&self) -> &BTreeMap<TransactionId, BTreeMap<GroupId, Writes>> {
+        &self.decisions
+    }
+
+    /// The answer to a command that this group must not execute now.
+    pub(super) fn refuse_command(&self, command: &Command) -> Option<Answer> {
+        match command {
+            Command::Transaction(transaction) => self.refuse_scope(&transaction.scope()),
+            command => self.refuse_key(command.key()?, true),
+        }
+    }
+
+    pub(super) fn refuse_query(&self, query: &Query) -> Option<Answer> {
+        match query {
+            Query::Get { key } => self.refuse_key(key, false),
+            _ => None,
+        }
+    }
+
+    fn refuse_scope(&self, scope: &Scope) -> Option<Answer> {
+        let reads = scope.reads.iter().map(|key| (key, false));
+        let mut keys = reads.chain(scope.writes.iter().map(|key| (key, true)));
+        keys.find_map(|(key, writes)| self.refuse_key(key, writes))
+    }
+
+    fn refuse_key(&self, key: &str, writes: bool) -> Option<Answer> {
+        self.refuse_foreign(key).or_else(|| self.is_locked(key, writes).then_some(BUSY))
+    }
+
+    fn refuse_foreign(&self, key: &str) -> Option<Answer> {
+        let position = self.partitioning.position(key);
+        if self.checks_ownership && self.map.owner(&position) != self.group {
+            return Some(self.owner_of(&position));
+        }
+        self.frozen().is_some_and(|range| range.contains(&position)).then_some(BUSY)
+    }
+
+    fn owner_of(&self, position: &str) -> Answer {
+        Answer::Owner(Box::new(self.map.placement(position)))
+    }
+
+    /// The existing keys of a scope with their values, regardless of locks.
+    pub(super) fn read(&self, values: &Values, scope: &Scope) -> Answer {
+        if let Some(refusal) = scope.keys().find_map(|key| self.refuse_foreign(key)) {
+            return refusal;
+        }
+        let named = scope.keys().filter_map(|key| Some((key, values.get(key)?)));
+        let listed = scope.prefix.iter().flat_map(|prefix| {
+            values.iter_from(prefix).take_while(move |(key, _)| key.starts_with(&**prefix))
+        });
+        // During a move, a group holds keys that it does not own.
+        let owns = |key: &str| self.map.owner(&self.partitioning.position(key)) == self.group;
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for (key, value) in named.chain(listed.filter(|(key, _)| owns(key))) {
+            bytes += key.len() + value.len();
+            if entries.len() == LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
+                return Answer::Refused(Refusal::TooLarge);
+            }
+            entries.push((Arc::clone(key), Arc::clone(value)));
+        }
+        Answer::Entries(entries)
+    }
+
+    pub(super) fn carry_out(
+        &mut self,
+        values: &mut Values,
+        index: u64,
+        command: ShardCommand,
+    ) -> Answer {
+        match command {
+            ShardCommand::Move { range, to, freezes } => self.start_move(index, range, to, freezes),
+            ShardCommand::Install { source, number, range, entries, is_last } => {
+                self.install(values, (source, number), &range, entries, is_last)
+            }
+            ShardCommand::Drop { number } => self.drop_chunk(values, number),
+            ShardCommand::Prepare { id, home, scope } => {
+                self.prepare(values, id, Prepared { home, scope })
+            }
+            ShardCommand::Decide { id, writes } => self.decide(values, id, writes),
+            ShardCommand::Commit { id, writes } => self.commit(values, id, writes),
+            ShardCommand::Abort { id } if self.decisions.contains_key(&id) => BUSY,
+            ShardCommand::Abort { id } => {
+                self.prepared.remove(&id);
+                Answer::Written
+            }
+            ShardCommand::Forget { id } => {
+                self.decisions.remove(&id);
+                Answer::Written
+            }
+        }
+    }
+}

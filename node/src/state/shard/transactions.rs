@@ -1,0 +1,135 @@
+//! A participant of two-phase commit: its locks and, in the home group, the decision.
+//! `sharded/two_phase.rs` is the coordinator.
+//!
+//! A conflict is refused at once instead of waiting, so there are no deadlocks. A transaction that
+//! the home group neither holds prepared nor has decided counts as aborted (presumed abort: Mohan,
+//! Lindsay and Obermarck, 1986).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{BUSY, GroupId, Range, Scope, Shard, TransactionId, Writes};
+use crate::state::operation::transact;
+use crate::state::watch::Values;
+use crate::state::{Answer, Operation, Refusal, Transaction};
+
+/// Limits the prepared transactions and the decisions of a group. Every request is compared with
+/// all prepared ones.
+const TRANSACTIONS_MAX: usize = 1024;
+
+/// A transaction that holds shared locks on what it reads, and exclusive ones on what it may write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Prepared {
+    pub(crate) home: GroupId,
+    pub(super) scope: Scope,
+}
+
+impl Shard {
+    fn scopes(&self) -> impl Iterator<Item = &Scope> {
+        self.prepared.values().map(|prepared| &prepared.scope)
+    }
+
+    pub(super) fn is_locked(&self, key: &str, for_write: bool) -> bool {
+        self.scopes().any(|Scope { reads, writes, prefix }| {
+            let is_listed = || prefix.as_deref().is_some_and(|prefix| key.starts_with(prefix));
+            writes.contains(key) || (for_write && (reads.contains(key) || is_listed()))
+        })
+    }
+
+    /// A lock on a prefix counts for every range.
+    pub(super) fn has_locks_in(&self, range: &Range) -> bool {
+        let is_inside = |key: &Arc<str>| range.contains(&self.partitioning.position(key));
+        self.scopes().any(|scope| scope.prefix.is_some() || scope.keys().any(is_inside))
+    }
+
+    fn can_lock_prefix(&self, prefix: &str) -> bool {
+        let mut written = self.scopes().flat_map(|scope| &scope.writes);
+        self.frozen().is_none() && !written.any(|key| key.starts_with(prefix))
+    }
+
+    pub(super) fn prepare(&mut self, values: &Values, id: TransactionId, new: Prepared) -> Answer {
+        if let Some(refusal) = self.refuse_scope(&new.scope) {
+            return refusal;
+        }
+        if self.prepared.len() + self.decisions.len() >= TRANSACTIONS_MAX
+            || new.scope.prefix.as_deref().is_some_and(|prefix| !self.can_lock_prefix(prefix))
+        {
+            return BUSY;
+        }
+        let answer = self.read(values, &new.scope);
+        if matches!(answer, Answer::Entries(_)) {
+            self.prepared.insert(id, new);
+        }
+        answer
+    }
+
+    pub(super) fn decide(
+        &mut self,
+        values: &mut Values,
+        id: TransactionId,
+        mut writes: BTreeMap<GroupId, Writes>,
+    ) -> Answer {
+        if self.decisions.contains_key(&id) {
+            return Answer::Written;
+        }
+        let answer = self.commit(values, id, writes.remove(&self.group).unwrap_or_default());
+        if answer == Answer::Written {
+            self.decisions.insert(id, writes);
+        }
+        answer
+    }
+
+    pub(super) fn commit(
+        &mut self,
+        values: &mut Values,
+        id: TransactionId,
+        writes: Writes,
+    ) -> Answer {
+        if self.prepared.remove(&id).is_none() {
+            return Answer::Refused(Refusal::NotPrepared);
+        }
+        for (key, value) in writes {
+            match value {
+                Some(value) => drop(values.insert(key, value)),
+                None => drop(values.remove(&key)),
+            }
+        }
+        Answer::Written
+    }
+}
+
+impl Transaction {
+    /// The keys of the comparisons and of both branches.
+    pub(crate) fn scope(&self) -> Scope {
+        let mut scope = Scope::default();
+        scope.reads.extend(self.compare.iter().map(|comparison| Arc::clone(&comparison.key)));
+        for operation in self.success.iter().chain(&self.failure) {
+            match operation {
+                Operation::Get { key } => scope.reads.insert(Arc::clone(key)),
+                Operation::Put { key, .. }
+                | Operation::Delete { key }
+                | Operation::Increment { key, .. }
+                | Operation::Append { key, .. } => scope.writes.insert(Arc::clone(key)),
+            };
+        }
+        scope.reads.retain(|key| !scope.writes.contains(key));
+        scope
+    }
+
+    /// Executes the transaction on a copy of the keys of its scope. Returns its answer and the keys
+    /// that it changed.
+    pub(crate) fn evaluate(&self, before: &BTreeMap<Arc<str>, Arc<str>>) -> (Answer, Writes) {
+        let mut values = Values::default();
+        for (key, value) in before {
+            values.insert(Arc::clone(key), Arc::clone(value));
+        }
+        let answer = transact(&mut values, self.clone()).unwrap_or_else(Answer::Refused);
+        let changed = self.scope().writes.into_iter().filter_map(|key| {
+            let after = values.get(&key);
+            (after != before.get(&key)).then(|| (key, after.cloned()))
+        });
+        (answer, changed.collect())
+    }
+}
