@@ -24,6 +24,8 @@ mod request;
 mod server;
 pub mod settings;
 mod sharded;
+#[cfg(test)]
+mod simulation;
 mod single_leader;
 mod state;
 mod storage;

@@ -40,8 +40,11 @@ fn the_description_lists_every_profile_with_every_switch_of_its_model() {
     assert_eq!(description["profiles"][1]["name"], "async");
     for profile in description["profiles"].as_array().expect("a list") {
         let leaders = &profile["settings"]["leaders"];
-        let applies =
-            |switch: &&Value| switch["leaders"].as_array().expect("a list").contains(leaders);
+        let has_shards = profile["settings"].get("shards").is_some();
+        let applies = |switch: &&Value| {
+            switch["leaders"].as_array().expect("a list").contains(leaders)
+                && (has_shards || switch["only_with_shards"] == false)
+        };
         let count = switches.iter().filter(applies).count();
         assert_eq!(profile["settings"].as_object().expect("an object").len(), count);
     }

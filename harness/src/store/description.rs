@@ -483,7 +483,10 @@ impl Description {
     pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, String> {
         let mut json = to_json(self);
         for (name, value) in settings {
-            if let Some(patch) = self.when.get(name).and_then(|values| values.get(value)) {
+            let Some(patches) = self.when.get(name) else { continue };
+            if let Some(patch) =
+                patches.get(value).or(patches.get("*").filter(|_| !value.is_empty()))
+            {
                 merge(&mut json, patch);
             }
         }

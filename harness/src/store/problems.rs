@@ -37,6 +37,7 @@ pub(crate) fn problems(
             found.retain(|problem| !all.contains(problem));
             let never = match setting {
                 None if !switches.contains(name) => Some(format!("`{name}` is no setting")),
+                _ if value == "*" => None,
                 Some(setting) if !setting.values.is_empty() && !setting.values.contains(value) => {
                     (*value != setting.default).then(|| format!("`{name}` cannot be `{value}`"))
                 }

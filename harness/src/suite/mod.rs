@@ -374,6 +374,7 @@ pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
         builtin(),
         ("multi-leader.yaml", include_str!("../../../workloads/suites/multi-leader.yaml")),
         ("leaderless.yaml", include_str!("../../../workloads/suites/leaderless.yaml")),
+        ("shards.yaml", include_str!("../../../workloads/suites/shards.yaml")),
     ];
     of_the_built_in_store.into_iter().chain(embedded::suites())
 }

@@ -117,5 +117,11 @@ fn add_switches<S>(table: &[Switch<S>], switches: &mut Vec<Value>) {
 }
 
 fn switch(name: &str, meaning: &str, values: &str) -> Value {
-    json!({"name": name, "meaning": meaning, "values": values, "leaders": Model::having(name)})
+    json!({
+        "name": name,
+        "meaning": meaning,
+        "values": values,
+        "leaders": Model::having(name),
+        "only_with_shards": sharded::SHARDED.iter().any(|one| one.name == name),
+    })
 }

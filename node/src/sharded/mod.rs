@@ -13,6 +13,8 @@ mod router;
 mod status;
 mod tag;
 mod task;
+#[cfg(test)]
+mod tests;
 mod two_phase;
 
 use std::time::Duration;

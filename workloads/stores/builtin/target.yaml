@@ -1,6 +1,6 @@
 # The built-in store. Its API is explained in docs/http-api.md.
 name: store
-about: "the built-in store: one leader, many or none; every protection can be switched off"
+about: "the built-in store: one leader, one per shard, many or none; every protection can be switched off"
 set:
   profile: { default: raft, about: a named set of all protections }
   bug: { about: "a seeded bug, activated in the store's code" }
@@ -201,7 +201,38 @@ when:
         watch: null
         send: null
         poll: null
+  # Each shard has its own log, so nothing that refers to one order of all writes exists.
+  shards:
+    "*": &shards
+      replicas: /replicas
+      group: /group
+      owner: { GET: "/shards/owner/{key}", group: /group }
+      # `a400` is both a hash slot and a key among the accounts of the bank.
+      tasks:
+        reshard:
+          steps:
+            - { POST: /shards/move, body: { start: "", end: a400, to: g2 } }
+            - { POST: /shards/move, body: { start: a400, to: g1 } }
+          observe: { GET: /shards/owner/r0 }
+        reshard-again:
+          steps:
+            - { POST: /shards/move, body: { start: a400, to: g2 } }
+            - { POST: /shards/move, body: { start: "", end: a400, to: g1 } }
+          observe: { GET: /shards/owner/r0 }
+      voters: null
+      learners: null
+      promote: null
+      add: null
+      remove: null
+      spare: null
+      once: null
+      seen: null
+      consistency: { session: null }
+      http: { watch: null, send: null, poll: null }
   profile:
+    sharded: *shards
+    redis-cluster: *shards
+    cockroachdb: *shards
     multi-leader: *many
     leaderless: *none
     couchdb: *many

@@ -1,8 +1,6 @@
 //! Tests of the engine: the laws of merging, and a deterministic simulation whose histories the
 //! checkers of `splitbrain-workloads` judge.
 
-mod clients;
 mod laws;
 mod predictions;
 mod scenario;
-mod world;

@@ -5,10 +5,10 @@ use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use super::scenario::{Findings, Load, Scenario, settings};
-use super::world::World;
 use crate::long_tests::cases;
 use crate::settings::eventual::{Cause, Conflicts, EventualSettings, Leaders, Timestamps};
 use crate::settings::{Anomaly, BUGS, Bug, Model, Prediction};
+use crate::simulation::World;
 
 const FAULTS: [Cause; 4] = [Cause::Concurrency, Cause::Outage, Cause::Clock, Cause::LostDisk];
 
@@ -99,7 +99,8 @@ fn overlapping_quorums_are_regular_but_not_linearizable_without_both_phases_of_a
 fn under_skew_only_a_hybrid_clock_keeps_a_write_that_has_seen_the_old_value() {
     let loses = |line: &str, seed| {
         let scenario = Scenario::new(settings(line, &[]), 4, Load::Register, Cause::Clock, seed);
-        let (mut history, mut findings) = (World::run(&scenario).0, Findings::default());
+        let (mut history, mut findings) =
+            (World::run(&mut scenario.clone()).history, Findings::default());
         scenario.judge(&mut history, Some("eventual=any-concurrent"), &mut findings);
         findings.anomalies.first().map(|(_, why)| format!("{scenario}\n  {why}"))
     };
@@ -205,13 +206,14 @@ fn every_seeded_bug_causes_its_anomaly_where_none_is_predicted() {
 #[test]
 fn damaged_frames_stop_no_node() {
     for seed in 0..cases(40) {
-        World::run(&Scenario { damages_frames: true, ..random_scenario(seed) });
+        World::run(&mut Scenario { damages_frames: true, ..random_scenario(seed) });
     }
 }
 
 #[test]
 fn the_same_seed_gives_the_same_history() {
     for scenario in (0..3).map(random_scenario) {
-        assert!(World::run(&scenario) == World::run(&scenario), "{scenario}");
+        let history = || World::run(&mut scenario.clone()).history;
+        assert!(history() == history(), "{scenario}");
     }
 }

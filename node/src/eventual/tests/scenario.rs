@@ -8,9 +8,11 @@ use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 use splitbrain_workloads::workload::WorkloadSpec;
 
-use super::world::World;
+use crate::eventual::Engine;
+use crate::replica::Startup;
 use crate::settings::eventual::{Cause, Conflicts, Counters, EventualSettings, Leaders};
 use crate::settings::{Anomaly, Bug, Model, Prediction};
+use crate::simulation::{Finished, Setup, Simulated, World};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
@@ -128,7 +130,12 @@ impl Scenario {
 
     /// Judges the history from the weakest level to the strongest.
     pub(super) fn run(&self) -> Findings {
-        let (mut history, is_at_rest) = World::run(self);
+        let Finished { mut history, statuses, .. } = World::run(&mut self.clone());
+        // No hint and no unconfirmed change is left.
+        let is_at_rest = statuses.iter().all(|status| {
+            let feeds = status["feeds"].as_array().expect("a list");
+            status["hints"] == 0 && feeds.iter().all(|feed| feed["lag_changes"] == 0)
+        });
         let mut findings = Findings::default();
         if !is_at_rest {
             findings.anomalies.push((Anomaly::Divergence, "replication never came to rest".into()));
@@ -189,6 +196,20 @@ impl Scenario {
             };
             findings.anomalies.push((anomaly, explanation));
         }
+    }
+}
+
+impl Simulated for Scenario {
+    type Replica = Engine;
+
+    fn setup(&self) -> Setup {
+        let Scenario { nodes, faults, damages_frames, seed, .. } = *self;
+        let (workload, fsync) = (self.load.spec(), self.settings.fsync);
+        Setup { nodes, workload, faults, fsync, damages_frames, seed, pace: 1, has_operator: false }
+    }
+
+    fn open(&self, startup: &Startup) -> Engine {
+        Engine::open(startup, &self.settings).expect("its own data")
     }
 }
 

@@ -1,4 +1,7 @@
-//! The simulated cluster: time, network, disks, clocks and faults, all from one seed.
+//! A simulated cluster of any [`Replica`]: time, network, disks, clocks and faults, all from one
+//! seed. Its clients run a real workload, so the real checkers can judge the history.
+
+mod clients;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -8,20 +11,62 @@ use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::workload::WorkloadSpec;
 
-use super::clients::Clients;
-use super::scenario::Scenario;
-use crate::eventual::Engine;
 use crate::replica::{Effect, Input, Replica, Startup};
+use crate::request::{Request, RequestId};
 use crate::settings::Fsync;
 use crate::settings::eventual::Cause;
 use crate::storage::wal::{Record, Token};
 use crate::types::{NodeId, Now, WallTime};
+use clients::Clients;
 
 /// Clients and faults are active for this long, and the nodes then get as long to converge.
 const PHASE: Duration = Duration::from_millis(1500);
 
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The ids of the operator's requests start here, above those of the clients.
+const OPERATOR: RequestId = 1 << 32;
+
+/// A replication model with its settings.
+pub(crate) trait Simulated {
+    type Replica: Replica;
+
+    fn setup(&self) -> Setup;
+
+    fn open(&self, startup: &Startup) -> Self::Replica;
+
+    /// The next request of the operator. Its outcome is not recorded.
+    fn operate(&self, _random: &mut Xoshiro256PlusPlus) -> Option<Request> {
+        None
+    }
+
+    /// Sees a replica after each of its batches, before the effects are carried out.
+    fn inspect(&mut self, _replica: &Self::Replica) {}
+}
+
+pub(crate) struct Setup {
+    pub(crate) nodes: u16,
+    pub(crate) workload: WorkloadSpec,
+    /// `Clock` and `LostDisk` come in addition to outages.
+    pub(crate) faults: Cause,
+    pub(crate) fsync: Fsync,
+    pub(crate) damages_frames: bool,
+    pub(crate) seed: u64,
+    /// Multiplies the phases, the timeout of clients and the time between faults, for a model whose
+    /// requests take several round trips.
+    pub(crate) pace: u32,
+    pub(crate) has_operator: bool,
+}
+
+pub(crate) struct Finished {
+    pub(crate) history: History,
+    /// The status of each node before the final reads.
+    pub(crate) statuses: Vec<serde_json::Value>,
+    /// The most records that a node has in its log at the end.
+    pub(crate) longest_log: usize,
+}
 
 enum Event {
     /// A frame arrives, for whichever process of the node runs then.
@@ -40,6 +85,7 @@ enum Event {
     Request(usize),
     Timeout(u64),
     Fault,
+    Operate,
     Start(usize),
 }
 
@@ -47,21 +93,34 @@ enum ProcessEvent {
     Tick,
     /// The oldest unsynced batch reaches the disk.
     Sync,
-    Save(u64, Vec<u8>),
+    /// The oldest unsaved snapshot reaches the disk.
+    Save,
+    Computed(u64),
 }
 
 #[derive(Default)]
 struct Disk {
     log: Vec<Record>,
-    unsynced: VecDeque<(Vec<Record>, Token)>,
+    /// Each batch with the purge that follows it, or 0.
+    unsynced: VecDeque<(Vec<Record>, Token, u64)>,
     /// The records that were purged since the start of the process.
     purged: u64,
+    was_purged: bool,
     snapshot: Option<Vec<u8>>,
+    unsaved: VecDeque<(u64, Vec<u8>)>,
 }
 
-#[derive(Default)]
-struct Node {
-    engine: Option<Engine>,
+impl Disk {
+    fn purge(&mut self, records: u64) {
+        let count = records.saturating_sub(self.purged).min(self.log.len() as u64);
+        self.log.drain(..count as usize);
+        self.purged += count;
+        self.was_purged |= count > 0;
+    }
+}
+
+struct Node<R> {
+    replica: Option<R>,
     process: u32,
     started: Now,
     /// The time of the earliest tick that is scheduled.
@@ -71,13 +130,16 @@ struct Node {
     skew: i64,
 }
 
-pub(super) struct World<'s> {
-    scenario: &'s Scenario,
+pub(crate) struct World<'s, S: Simulated> {
+    model: &'s mut S,
+    setup: Setup,
+    /// The end of the load and of the faults.
+    phase: Now,
     random: Xoshiro256PlusPlus,
     now: Now,
     events: BTreeMap<(Now, u64), Event>,
     scheduled: u64,
-    nodes: Vec<Node>,
+    nodes: Vec<Node<S::Replica>>,
     clients: Clients,
     /// The directions in which frames are dropped.
     cuts: Vec<(usize, usize)>,
@@ -90,40 +152,46 @@ fn id(node: usize) -> NodeId {
     NodeId(node as u16 + 1)
 }
 
-impl<'s> World<'s> {
-    /// Runs the load under faults, heals, waits, and reads everything at every node. Also returns
-    /// whether replication had come to rest: no hint and no unconfirmed change was left.
-    pub(super) fn run(scenario: &'s Scenario) -> (History, bool) {
+impl<'s, S: Simulated> World<'s, S> {
+    /// Runs the load under faults, heals, waits, and reads everything at every node.
+    pub(crate) fn run(model: &'s mut S) -> Finished {
+        let setup = model.setup();
+        let (phase, workload) = (PHASE * setup.pace, setup.workload.clone());
+        let node = |_| {
+            let (process, started, tick, disk, skew) = Default::default();
+            Node { replica: None, process, started, tick, disk, skew }
+        };
         let mut world = World {
-            scenario,
-            random: Xoshiro256PlusPlus::seed_from_u64(scenario.seed),
+            model,
+            phase,
+            random: Xoshiro256PlusPlus::seed_from_u64(setup.seed),
             now: Now::ZERO,
             events: BTreeMap::new(),
             scheduled: 0,
-            nodes: (0..scenario.nodes).map(|_| Node::default()).collect(),
-            clients: Clients::new(&scenario.load.spec(), scenario.nodes, Seed(scenario.seed)),
+            nodes: (0..setup.nodes).map(node).collect(),
+            clients: Clients::new(&workload, setup.nodes, Seed(setup.seed)),
             cuts: Vec::new(),
             loss: 0.0,
             has_lost_disk: false,
+            setup,
         };
         let nodes = 0..world.nodes.len();
         nodes.clone().for_each(|node| world.start(node));
         for client in 0..world.clients.count() {
             world.schedule(0..20_000, Event::Request(client));
         }
-        if scenario.faults != Cause::Concurrency {
-            world.schedule(50_000..200_000, Event::Fault);
+        if world.setup.faults != Cause::Concurrency {
+            world.schedule(world.paced(50_000..200_000), Event::Fault);
         }
-        world.run_until(PHASE);
+        if world.setup.has_operator {
+            world.schedule(world.paced(50_000..200_000), Event::Operate);
+        }
+        world.run_until(phase);
         (world.cuts, world.loss) = (Vec::new(), 0.0);
         world.nodes.iter_mut().for_each(|node| node.skew = 0);
-        world.run_until(2 * PHASE);
-        let is_at_rest = world.nodes.iter().flat_map(|node| &node.engine).all(|engine| {
-            let status = engine.status().fields;
-            let feeds = status["feeds"].as_array().expect("a list");
-            status["hints"] == 0 && feeds.iter().all(|feed| feed["lag_changes"] == 0)
-        });
-        let workload = scenario.load.spec();
+        world.run_until(2 * phase);
+        let replicas = world.nodes.iter().flat_map(|node| &node.replica);
+        let statuses = replicas.map(|replica| replica.status().fields).collect();
         let local = nodes
             .flat_map(|node| workload.local_operations().into_iter().map(move |op| (node, op)));
         for (node, op) in local.chain(workload.final_operations().into_iter().map(|op| (0, op))) {
@@ -133,7 +201,13 @@ impl<'s> World<'s> {
                 world.run_until(world.now + Duration::from_millis(1));
             }
         }
-        (world.clients.into_history(), is_at_rest)
+        let longest_log = world.nodes.iter().map(|node| node.disk.log.len()).max().unwrap_or(0);
+        Finished { history: world.clients.into_history(), statuses, longest_log }
+    }
+
+    fn paced(&self, delay: Range<u64>) -> Range<u64> {
+        let pace = u64::from(self.setup.pace);
+        delay.start * pace..delay.end * pace
     }
 
     /// Schedules an event after a random number of microseconds.
@@ -145,7 +219,7 @@ impl<'s> World<'s> {
 
     /// Most messages and syncs are fast, and a few are slow enough to be overtaken by whole requests.
     fn latency(&mut self) -> Range<u64> {
-        let slow = if self.scenario.seed.is_multiple_of(2) { 0.1 } else { 0.3 };
+        let slow = if self.setup.seed.is_multiple_of(2) { 0.1 } else { 0.3 };
         if self.random.random_bool(slow) { 2_000..30_000 } else { 100..2_000 }
     }
 
@@ -159,31 +233,42 @@ impl<'s> World<'s> {
                 Event::Process { node, process, event } if process == self.nodes[node].process => {
                     self.on_process_event(node, event);
                 }
-                Event::Request(client) if self.now < PHASE => {
+                Event::Request(client) if self.now < self.phase => {
                     if let Some((node, request)) = self.clients.invoke(client, self.now) {
                         self.submit(node, request);
                     }
                 }
                 Event::Timeout(request) => self.complete(request, None),
-                Event::Fault if self.now < PHASE => {
+                Event::Fault if self.now < self.phase => {
                     self.inject_fault();
-                    self.schedule(20_000..300_000, Event::Fault);
+                    self.schedule(self.paced(20_000..300_000), Event::Fault);
                 }
+                Event::Operate if self.now < self.phase => self.operate(),
                 Event::Start(node) => self.start(node),
-                Event::Process { .. } | Event::Request(_) | Event::Fault => {}
+                Event::Process { .. } | Event::Request(_) | Event::Fault | Event::Operate => {}
             }
         }
         self.now = end;
     }
 
+    fn operate(&mut self) {
+        let node = self.random.random_range(0..self.nodes.len());
+        if let Some(request) = self.model.operate(&mut self.random) {
+            let deadline = self.now - self.nodes[node].started + CLIENT_TIMEOUT * self.setup.pace;
+            self.step(node, Input::Request { id: OPERATOR + self.scheduled, request, deadline });
+        }
+        self.schedule(self.paced(20_000..300_000), Event::Operate);
+    }
+
     fn submit(&mut self, node: usize, id: u64) {
-        if self.nodes[node].engine.is_none() {
+        if self.nodes[node].replica.is_none() {
             let client = self.clients.refuse(id, self.now);
             return self.schedule(5_000..40_000, Event::Request(client));
         }
-        let timeout = CLIENT_TIMEOUT.as_micros() as u64;
-        self.schedule(timeout..timeout + 1, Event::Timeout(id));
-        let deadline = self.now - self.nodes[node].started + CLIENT_TIMEOUT;
+        let timeout = CLIENT_TIMEOUT * self.setup.pace;
+        let micros = timeout.as_micros() as u64;
+        self.schedule(micros..micros + 1, Event::Timeout(id));
+        let deadline = self.now - self.nodes[node].started + timeout;
         self.step(node, Input::Request { id, request: self.clients.request(id), deadline });
     }
 
@@ -203,11 +288,15 @@ impl<'s> World<'s> {
                 Input::Tick
             }
             ProcessEvent::Sync => {
-                let (records, token) = disk.unsynced.pop_front().expect("one event per batch");
+                let (records, token, purge) =
+                    disk.unsynced.pop_front().expect("one event per batch");
                 disk.log.extend(records);
+                disk.purge(purge);
                 Input::Flushed(token)
             }
-            ProcessEvent::Save(number, image) => {
+            ProcessEvent::Computed(number) => Input::Computed { number },
+            ProcessEvent::Save => {
+                let (number, image) = disk.unsaved.pop_front().expect("one event per snapshot");
                 let bytes = image.len() as u64;
                 disk.snapshot = Some(image);
                 Input::Saved { number, bytes }
@@ -217,17 +306,19 @@ impl<'s> World<'s> {
     }
 
     fn step(&mut self, node: usize, input: Input) {
-        let Node { engine: Some(engine), started, skew, tick, process, .. } = &mut self.nodes[node]
+        let Node { replica: Some(replica), started, skew, tick, process, .. } =
+            &mut self.nodes[node]
         else {
             return;
         };
         let (now, process) = (self.now - *started, *process);
         let wall =
             (1_800_000_000_000_000 + self.now.as_micros() as u64).saturating_add_signed(*skew);
-        engine.step(now, Input::Clock(WallTime(wall)));
-        engine.step(now, input);
-        let effects = engine.finish(now);
-        let timer = (*started + engine.next_timer()).max(self.now);
+        replica.step(now, Input::Clock(WallTime(wall)));
+        replica.step(now, input);
+        let effects = replica.finish(now);
+        self.model.inspect(replica);
+        let timer = (*started + replica.next_timer()).max(self.now);
         if tick.is_none_or(|scheduled| timer < scheduled) {
             *tick = Some(timer);
             let delay = (timer - self.now).as_micros() as u64;
@@ -246,7 +337,9 @@ impl<'s> World<'s> {
         match effect {
             Effect::Send { to, mut payload, .. } => {
                 let to = usize::from(to.0 - 1);
-                if self.scenario.damages_frames && self.now < PHASE && self.random.random_bool(0.2)
+                if self.setup.damages_frames
+                    && self.now < self.phase
+                    && self.random.random_bool(0.2)
                 {
                     let at = self.random.random_range(0..payload.len());
                     payload[at] =
@@ -257,23 +350,39 @@ impl<'s> World<'s> {
                 }
             }
             Effect::Persist { records, token } => {
-                disk.unsynced.push_back((records, token));
+                disk.unsynced.push_back((records, token, 0));
                 self.schedule(latency, Event::Process { node, process, event: ProcessEvent::Sync });
             }
-            Effect::Save { number, image, .. } => {
-                let event = ProcessEvent::Save(number, image.run());
-                self.schedule(latency, Event::Process { node, process, event });
+            Effect::Save { number, image, blocks_log, .. } => {
+                disk.unsaved.push_back((number, image.run()));
+                if blocks_log {
+                    // It is on disk before any later record, and replaces the earlier ones.
+                    let image = disk.unsaved.back().expect("just added").1.clone();
+                    disk.unsaved.iter_mut().for_each(|(_, earlier)| earlier.clone_from(&image));
+                    disk.snapshot = Some(image);
+                }
+                self.schedule(latency, Event::Process { node, process, event: ProcessEvent::Save });
             }
             Effect::Purge { records } => {
-                // The real log deletes only whole segments.
-                let most = (records - disk.purged).min(disk.log.len() as u64);
-                let count = most.saturating_sub(self.random.random_range(0..4));
-                disk.log.drain(..count as usize);
-                disk.purged += count;
+                // The real log deletes only whole segments, and after the earlier batches.
+                let records = records.saturating_sub(self.random.random_range(0..4));
+                match disk.unsynced.back_mut() {
+                    Some((.., purge)) => *purge = records,
+                    None => disk.purge(records),
+                }
             }
-            Effect::Reply { id, outcome } => self.complete(id, Some(outcome)),
-            Effect::Members(_) | Effect::Log(..) => {}
-            other => panic!("the engine has no use for {other:?}"),
+            Effect::Compute { number, job } => {
+                job.run();
+                if let Some(event) = number.map(ProcessEvent::Computed) {
+                    self.schedule(latency, Event::Process { node, process, event });
+                }
+            }
+            Effect::Reply { id, outcome } if id < OPERATOR => self.complete(id, Some(outcome)),
+            Effect::Reply { .. }
+            | Effect::Archive { .. }
+            | Effect::Members(_)
+            | Effect::Log(..) => {}
+            Effect::Lock { .. } => panic!("there is no lock service"),
         }
     }
 
@@ -285,10 +394,12 @@ impl<'s> World<'s> {
             initial_peers: Some(others),
             seed: self.random.random(),
             snapshot: own.disk.snapshot.clone(),
+            snapshot_stands_alone: self.setup.fsync != Fsync::Always,
             records: own.disk.log.clone(),
+            purged: own.disk.was_purged,
             ..Startup::default()
         };
-        own.engine = Some(Engine::open(&startup, &self.scenario.settings).expect("its own data"));
+        own.replica = Some(self.model.open(&startup));
         (own.started, own.tick, own.disk.purged) = (self.now, None, 0);
         self.step(node, Input::Tick);
     }
@@ -297,7 +408,7 @@ impl<'s> World<'s> {
         let count = self.nodes.len();
         let node = self.random.random_range(0..count);
         let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
-        match (self.random.random_range(0..12), self.scenario.faults) {
+        match (self.random.random_range(0..12), self.setup.faults) {
             (0..3, _) => {
                 let sides: u32 = self.random.random();
                 self.cuts = pairs.filter(|(a, b)| (sides >> a ^ sides >> b) & 1 == 1).collect();
@@ -322,14 +433,15 @@ impl<'s> World<'s> {
 
     /// A power failure: of the batches that were not synced, only a prefix remains.
     fn crash(&mut self, node: usize) {
-        let Node { engine, disk, process, .. } = &mut self.nodes[node];
-        if engine.take().is_none() {
+        let Node { replica, disk, process, .. } = &mut self.nodes[node];
+        if replica.take().is_none() {
             return;
         }
         *process += 1;
         let kept = self.random.random_range(0..=disk.unsynced.len());
-        disk.log.extend(disk.unsynced.drain(..).take(kept).flat_map(|(records, _)| records));
-        if self.scenario.settings.fsync != Fsync::Always {
+        disk.log.extend(disk.unsynced.drain(..).take(kept).flat_map(|(records, ..)| records));
+        disk.unsaved.clear();
+        if self.setup.fsync != Fsync::Always {
             disk.log.truncate(self.random.random_range(0..=disk.log.len()));
         }
         for request in self.clients.waiting_at(node) {

@@ -7,13 +7,13 @@ use splitbrain_workloads::history::{
     Header, History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::operation::{
-    ClientId, NodeId, Op, Outcome, Reason, Reply, Siblings, Value,
+    ClientId, Condition, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Value,
 };
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::{Generator, WorkloadSpec};
 
 use crate::request::{self, FailureKind, MergeableRequest, Request, RequestId};
-use crate::state::{Answer, Command, Query};
+use crate::state::{self, Answer, Command, Comparison, Query, Relation};
 use crate::types::Now;
 
 /// Each client stays at one node.
@@ -95,11 +95,28 @@ impl Clients {
 
     pub(super) fn request(&self, id: RequestId) -> Request {
         let op = &self.operations[id as usize].op;
+        if let Op::Transaction(transaction) = op {
+            let compare = transaction.conditions.iter().map(|Condition(key, value)| Comparison {
+                key: Arc::clone(&key.0),
+                op: Relation::Equal,
+                value: value.as_ref().map(text),
+            });
+            let transaction = state::Transaction {
+                compare: compare.collect(),
+                success: transaction.then.iter().map(step).collect(),
+                failure: transaction.otherwise.iter().map(step).collect(),
+            };
+            return Request::Write(Command::Transaction(transaction).into());
+        }
         let (key, local) = (Arc::clone(&op.key().0), op.is_local());
-        let text = |value: &Value| value.0.to_string().into();
+        let read = if local { Request::ReadLocal } else { Request::Read };
         match op {
-            Op::Read { .. } if local => Request::ReadLocal(Query::Get { key }),
-            Op::Read { .. } => Request::Read(Query::Get { key }),
+            Op::Read { .. } | Op::ReadList { .. } => read(Query::Get { key }),
+            Op::List { .. } => read(Query::List { prefix: key }),
+            Op::CompareAndSet { expect, value, .. } => {
+                let (expect, value) = (expect.as_ref().map(text), text(value));
+                Request::Write(Command::CompareAndSet { key, expect, value }.into())
+            }
             Op::Write { value, .. } => {
                 Request::Write(Command::Put { key, value: text(value) }.into())
             }
@@ -130,6 +147,10 @@ impl Clients {
         now: Now,
     ) -> Option<usize> {
         let op = &self.operations[id as usize].op;
+        let outcome = outcome.map(|outcome| match outcome {
+            request::Outcome::Done { answer, .. } => request::Outcome::Answered(answer),
+            outcome => outcome,
+        });
         let outcome = match outcome {
             Some(request::Outcome::Answered(Answer::Refused(_))) => {
                 Outcome::Fail(Reason::new("refused"))
@@ -163,11 +184,49 @@ impl Clients {
     }
 }
 
+fn text(value: &Value) -> Arc<str> {
+    value.0.to_string().into()
+}
+
+/// A damaged frame can change a value to any text.
+fn value(text: &Arc<str>) -> Value {
+    Value(text.parse().unwrap_or(-1))
+}
+
+fn list(text: Option<Arc<str>>) -> Vec<Value> {
+    let parse = |text: Arc<str>| serde_json::from_str::<Vec<Arc<str>>>(&text).expect("a list");
+    text.map(parse).unwrap_or_default().iter().map(value).collect()
+}
+
+fn step(step: &Step) -> state::Operation {
+    let key = Arc::clone(&step.key().0);
+    match step {
+        Step::Read(_) | Step::ReadList(_) => state::Operation::Get { key },
+        Step::Write(_, value) => state::Operation::Put { key, value: text(value) },
+        Step::Delete(_) => state::Operation::Delete { key },
+        Step::Increment(_, by) => state::Operation::Increment { key, by: *by },
+        Step::Append(_, value) => state::Operation::Append { key, value: text(value) },
+    }
+}
+
 fn reply(op: &Op, answer: Answer) -> Reply {
-    // A damaged frame can change a value to any text.
-    let value = |text: &Arc<str>| Value(text.parse().unwrap_or(-1));
     match (op, answer) {
-        (Op::Delete { .. }, Answer::Written) => Reply::Deleted,
+        (Op::Transaction(transaction), Answer::Transacted { succeeded, results }) => {
+            let results = transaction.side(succeeded).iter().zip(results).map(|pair| match pair {
+                (Step::Read(_), Answer::Value(text)) => StepReply::Read(text.as_ref().map(value)),
+                (Step::ReadList(_), Answer::Value(text)) => StepReply::Listed(list(text)),
+                _ => StepReply::Done,
+            });
+            Reply::Transacted { succeeded, results: results.collect() }
+        }
+        (Op::ReadList { .. }, Answer::Value(text)) => Reply::Listed(list(text)),
+        (_, Answer::Entries(entries)) => {
+            Reply::Listed(entries.iter().map(|(_, text)| value(text)).collect())
+        }
+        (_, Answer::Compared { swapped, observed }) => {
+            Reply::Compared { swapped, observed: observed.as_ref().map(value) }
+        }
+        (Op::Delete { .. }, Answer::Written | Answer::Deleted { .. }) => Reply::Deleted,
         (_, Answer::Written) => Reply::Written,
         (Op::Increment { .. }, Answer::Value(Some(sum))) => Reply::Incremented(value(&sum)),
         (_, Answer::Value(text)) => Reply::Read(text.as_ref().map(value)),

@@ -1,0 +1,202 @@
+//! One simulated run: its settings, load and faults, and what the invariants and the checkers find.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rand::RngExt;
+use rand_xoshiro::Xoshiro256PlusPlus;
+use serde_json::{Value, json};
+use splitbrain_workloads::judge::{Options, judge};
+use splitbrain_workloads::operation::Outcome;
+use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+
+use crate::replica::Startup;
+use crate::request::Request;
+use crate::settings::Model;
+use crate::settings::eventual::Cause;
+use crate::settings::sharded::{Partitioning, ShardedSettings};
+use crate::sharded::Sharded;
+use crate::simulation::{Finished, Setup, Simulated, World};
+use crate::state::{Command, GroupId, Range, Shard, ShardCommand};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Load {
+    Bank,
+    /// Transactions on lists, which are checked for strict serializability.
+    Transactions,
+    Registers,
+    Deletes,
+    /// Its reads list all shards.
+    Set,
+}
+
+impl Load {
+    pub(super) const ALL: [Load; 5] =
+        [Load::Bank, Load::Transactions, Load::Registers, Load::Deletes, Load::Set];
+
+    fn spec(self) -> Value {
+        match self {
+            Load::Bank => json!({ "bank": { "accounts": 12, "reads": 15 } }),
+            Load::Transactions => json!({ "append": { "keys": 12, "steps": 3 } }),
+            Load::Registers => json!({ "register": { "keys": 8 } }),
+            Load::Deletes => json!({ "deletes": { "keys": 12 } }),
+            Load::Set => json!({ "set": {} }),
+        }
+    }
+}
+
+/// A profile with switches, such as `sharded shards=2`, and with timers that fit the short runs.
+pub(super) fn settings(line: &str) -> ShardedSettings {
+    let (profile, switches) = line.split_once(' ').unwrap_or((line, ""));
+    let switches = format!(
+        "heartbeat=40ms election-timeout=140ms lease-margin=20ms ask-window=60ms start-grace=200ms \
+         snapshot-entries=30 in-doubt-timeout=200ms {switches}"
+    );
+    let switches: Vec<String> = switches.split_whitespace().map(Into::into).collect();
+    match Model::resolve(profile, &switches, &[]) {
+        Ok(Model::Sharded(settings)) => settings,
+        other => panic!("{line}: {other:?}"),
+    }
+}
+
+pub(super) struct Scenario {
+    pub(super) settings: ShardedSettings,
+    pub(super) load: Load,
+    pub(super) faults: Cause,
+    pub(super) moves_ranges: bool,
+    pub(super) seed: u64,
+    /// For each group, the latest state that any node has applied, and its index.
+    pub(super) latest: BTreeMap<GroupId, (u64, Shard)>,
+    pub(super) findings: Findings,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// The first position that two groups served at the same time.
+    pub(super) two_owners: Option<String>,
+    /// A move or a transaction that had not ended long after the heal, or a range without owner.
+    pub(super) unfinished: Option<String>,
+    /// The checkers' reason, unless they passed.
+    pub(super) verdict: Option<String>,
+    pub(super) kinds: BTreeSet<AnomalyKind>,
+    pub(super) moves: u64,
+    pub(super) successes: u64,
+    pub(super) longest_log: usize,
+}
+
+impl Findings {
+    pub(super) fn problem(&self) -> Option<&String> {
+        [&self.two_owners, &self.unfinished, &self.verdict].into_iter().flatten().next()
+    }
+}
+
+impl Scenario {
+    pub(super) fn new(line: &str, load: Load, faults: Cause, seed: u64) -> Self {
+        let (latest, findings) = Default::default();
+        Scenario {
+            settings: settings(line),
+            load,
+            faults,
+            moves_ranges: true,
+            seed,
+            latest,
+            findings,
+        }
+    }
+
+    pub(super) fn run(mut self) -> Findings {
+        let Finished { history, statuses, longest_log } = World::run(&mut self);
+        let replicas =
+            statuses.iter().flat_map(|node| node["replicas"].as_array().expect("a list"));
+        let mut busy = replicas.filter(|one| {
+            !one["moving"].is_null() || one["prepared"] != 0 || one["decisions"] != 0
+        });
+        let ownerless = self.bounds().into_iter().find(|bound| self.owners(bound).is_empty());
+        let assessment = judge(&history, Options::default());
+        let anomalies = assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+        let successes =
+            history.operations.iter().filter(|one| matches!(one.outcome, Outcome::Ok(_)));
+        Findings {
+            unfinished: (busy.next().map(Value::to_string))
+                .or(ownerless.map(|position| format!("no group owns {position:?}"))),
+            verdict: (assessment.verdict != Verdict::Pass).then(|| assessment.reason()),
+            kinds: anomalies.map(|anomaly| anomaly.kind).collect(),
+            successes: successes.count() as u64,
+            longest_log,
+            ..self.findings
+        }
+    }
+
+    /// The positions at which the owners can change.
+    fn bounds(&self) -> BTreeSet<Arc<str>> {
+        let ranges = self.latest.values().flat_map(|(_, shard)| {
+            shard.map().placements().map(|one| one.range).chain(shard.frozen().cloned())
+        });
+        ranges.flat_map(|range| range.end.into_iter().chain([range.start])).collect()
+    }
+
+    /// The groups that would execute a request for a position.
+    fn owners(&self, position: &str) -> Vec<GroupId> {
+        let owners = self.latest.iter().filter(|(group, (_, shard))| {
+            shard.map().owner(position) == **group
+                && !shard.frozen().is_some_and(|range| range.contains(position))
+        });
+        owners.map(|(group, _)| *group).collect()
+    }
+}
+
+impl Simulated for Scenario {
+    type Replica = Sharded;
+
+    fn setup(&self) -> Setup {
+        Setup {
+            nodes: 3,
+            workload: serde_json::from_value(self.load.spec()).expect("a workload"),
+            faults: self.faults,
+            fsync: self.settings.groups.fsync,
+            damages_frames: false,
+            seed: self.seed,
+            pace: 4,
+            has_operator: self.moves_ranges,
+        }
+    }
+
+    fn open(&self, startup: &Startup) -> Sharded {
+        Sharded::open(startup, &self.settings).expect("its own data")
+    }
+
+    fn operate(&self, random: &mut Xoshiro256PlusPlus) -> Option<Request> {
+        let bounds = match self.settings.partitioning {
+            Partitioning::Hash => ["", "2000", "4000", "7000", "8000", "9000", "c000", "e000"],
+            Partitioning::Range => ["", "a2", "a5", "l1", "l3", "r2", "r5", "s/0000000060"],
+        };
+        let start = random.random_range(0..bounds.len());
+        let end = bounds.get(start + random.random_range(1..4)).map(|end| Arc::from(*end));
+        let (range, to) = (Range { start: bounds[start].into(), end }, random.random::<u8>());
+        let command =
+            ShardCommand::Move { range, to: GroupId(to % self.settings.shards), freezes: true };
+        Some(Request::Write(Command::Shard(Box::new(command)).into()))
+    }
+
+    fn inspect(&mut self, replica: &Sharded) {
+        let groups = &replica.tasks.host.borrow().groups;
+        let mut has_changed = false;
+        for group in groups.ids() {
+            let state = groups.replica(group).state();
+            let (applied, shard) = (state.applied(), state.shard().expect("a group is a shard"));
+            let known = self.latest.get(&group);
+            if known.is_none_or(|(latest, _)| applied > *latest) {
+                let was = known.map(|(_, was)| (was.map(), was.moving()));
+                has_changed |= was != Some((shard.map(), shard.moving()));
+                let was_moving = was.is_some_and(|(_, moving)| moving.is_some());
+                self.findings.moves += u64::from(was_moving && shard.moving().is_none());
+                self.latest.insert(group, (applied, shard.clone()));
+            }
+        }
+        if has_changed && self.findings.two_owners.is_none() {
+            let shared = self.bounds().into_iter().find(|bound| self.owners(bound).len() > 1);
+            self.findings.two_owners =
+                shared.map(|position| format!("{:?} own {position:?}", self.owners(&position)));
+        }
+    }
+}

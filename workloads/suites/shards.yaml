@@ -1,0 +1,102 @@
+# The built-in store with shards: one canary for each danger of routing, moving ranges and committing
+# across shards.
+#
+# Each shard is a group with its own leader, and any node routes. The tasks `reshard` and `reshard-again`
+# each move most keys to another group. A canary turns one protection off, and its control has the same
+# plan with the protection on. docs/sharded-store.md explains the results.
+suite: shards
+target: { store: { profile: sharded } }
+defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }
+runs:
+  # --- all protections on ---
+
+  - name: bank-across-shards
+    workload: { bank: { accounts: 16, reads: 20 } }
+    rate: 30
+    duration: 11s
+    faults:
+      - kill: { node: leader of a0, at: 1s, for: 1s }
+      - task: { name: reshard, at: 3s, for: 7s }
+      - kill: { node: leader of a5, at: 3300ms, for: 1s }
+      - partition: { isolate: leader of a1, at: 7s, for: 2s }
+
+  - name: strictly-serializable
+    target: { store: { profile: cockroachdb } }
+    workload: { append: { keys: 12, steps: 4 } }
+    rate: 30
+    duration: 11s
+    faults:
+      - kill: { node: leader of l0, at: 1s, for: 1s }
+      - pause: { node: leader of l3, at: 3500ms, for: 1s }
+      - task: { name: reshard, at: 6s, for: 4s }
+      - kill: { node: leader of l3, at: 6300ms, for: 1s }
+
+  # Each read of the set lists all shards. Snapshots are frequent, so the wiped node gets one per group.
+  - name: lists-across-shards
+    target:
+      store: { profile: raft, set: { shards: 3, partitioning: range, splits: "s/0000000050,s/0000000100", snapshot-entries: 20 } }
+    workload: set
+    duration: 9s
+    faults:
+      - wipe: { node: n2, at: 2s, for: 500ms }
+      - task: { name: reshard, at: 4s, for: 4s }
+
+  # --- routing and moving ---
+
+  # After a move, the other nodes send writes to the old owner until they refresh their maps.
+  - name: stale-router
+    target: { store: { profile: sharded, set: { ownership-check: router } } }
+    workload: &unique-keys { set: { lists: 0 } }
+    rate: 100
+    duration: 5s
+    faults:
+      - task: { name: reshard, at: 1s, for: 3s }
+    expect: { fail: lost-write }
+    control: { store: { profile: sharded, set: { ownership-check: apply } } }
+
+  # The source takes writes while its keys travel. The delay makes that time longer.
+  - name: flip-before-freeze
+    target: { store: { profile: sharded, set: { move-order: flip-first } } }
+    workload: *unique-keys
+    clients: 24
+    rate: 100
+    duration: 6s
+    faults:
+      - delay: { node: all, by: 15ms, at: 500ms, for: 4500ms }
+      - task: { name: reshard, at: 1s, for: 4s }
+    expect: { fail: lost-write }
+    control: { store: { profile: sharded, set: { move-order: freeze-first } } }
+
+  # --- two-phase commit ---
+
+  # Coordinators die between two participants. The second one finds no decision, and aborts.
+  - name: decision-in-memory
+    target: { store: { profile: sharded, set: { commit-decision: memory } } }
+    workload: &many-transfers { bank: { accounts: 64, reads: 1 } }
+    clients: 18
+    rate: 100
+    duration: 9s
+    faults:
+      - kill: { node: all, every: 2s, for: 100ms }
+    expect: { fail: wrong-total }
+    control: { store: { profile: sharded, set: { commit-decision: replicated } } }
+
+  # A read sees one shard before a transfer, and another one after it.
+  - name: reads-without-locks
+    target: { store: { profile: sharded, set: { in-doubt-timeout: never, cross-shard-reads: unlocked } } }
+    workload: { bank: { accounts: 16, reads: 50 } }
+    expect: { fail-without-faults: wrong-total }
+    control: { store: { profile: sharded, set: { in-doubt-timeout: never, cross-shard-reads: locked } } }
+
+  # --- the groups themselves ---
+
+  # A master that is cut off acknowledges writes until it notices that it has lost the majority.
+  - name: master-cut-off
+    target: { store: { profile: redis-cluster } }
+    workload: *unique-keys
+    rate: 150
+    duration: 5s
+    faults:
+      - partition: { isolate: leader, at: 1s, for: 2s }
+    expect: { fail: lost-write }
+    control: { store: { profile: redis-cluster, set: { replication: quorum } } }
