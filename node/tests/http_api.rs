@@ -8,8 +8,14 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 /// The test replaces these addresses of the page with free ones.
-const ADDRESSES: [&str; 5] =
-    ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003", "127.0.0.1:7101", "127.0.0.1:7102"];
+const ADDRESSES: [&str; 6] = [
+    "127.0.0.1:7001",
+    "127.0.0.1:7002",
+    "127.0.0.1:7003",
+    "127.0.0.1:7004",
+    "127.0.0.1:7101",
+    "127.0.0.1:7102",
+];
 
 /// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -74,9 +80,11 @@ impl Node {
         let listen = arguments.iter().position(|argument| argument == "--client-listen");
         let address = &arguments[listen.expect("the page says where clients reach it") + 1];
         let begin = Instant::now();
-        while !curl(&format!("curl {address}/status"))
-            .is_some_and(|told| told["leader"].is_string() || told["up"].is_array())
-        {
+        let is_ready = |told: Value| match told["replicas"].as_array() {
+            Some(replicas) => replicas.iter().all(|replica| replica["leader"].is_string()),
+            None => told["leader"].is_string() || told["up"].is_array(),
+        };
+        while !curl(&format!("curl {address}/status")).is_some_and(is_ready) {
             assert!(begin.elapsed() < PATIENCE, "{arguments:?} knows no leader");
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -125,7 +133,7 @@ fn every_example_of_the_page_is_answered_as_the_page_says() {
         same_but_for_time(expected, got, &command);
         asked += 1;
     }
-    assert_eq!(nodes.len(), 3, "the page starts three nodes");
+    assert_eq!(nodes.len(), 4, "the page starts four nodes");
     assert!(asked > 30, "{asked} examples");
 }
 

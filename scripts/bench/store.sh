@@ -4,6 +4,7 @@
 # Usage: scripts/bench/store.sh [ROUNDS] [SECONDS] [LOAD]      (5 rounds of 3 s a cell)
 #   LOAD, such as 'put 1', selects one load and skips async and the other models.
 #   With `models`, the store is compared only with those, and etcd is not needed.
+#   With `shards`, shards.sh runs instead.
 #
 # store: profile raft over HTTP/JSON. etcd: the one on PATH with its defaults, over gRPC. etcd-json: the
 # same through its JSON gateway. async: the store with replication=async, to show the cost of a majority.
@@ -17,6 +18,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 rounds=${1:-5} seconds=${2:-3} only=${3:-}
+[ "$only" != shards ] || exec scripts/bench/shards.sh "$rounds" "$seconds"
 foreign_max=10
 case $only in
   '') targets=(store etcd etcd-json async multi-leader leaderless) ;;

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Regenerates the table in docs/replication-models.md from runs of the built-in store.
 
-Usage: scripts/dev/replication-models.py [SEED]      (about three minutes; use an idle machine)
+Usage: scripts/dev/replication-models.py [SEED]      (about four minutes; use an idle machine)
 SPLITBRAIN=FILE uses that binary instead of building one.
 
 Every model gets the same four runs. The cells come from their summary.json and history.jsonl.
@@ -23,6 +23,7 @@ MODELS = [
     ("one leader, asynchronous", "async", "linearizable", "leader"),
     ("many leaders", "multi-leader", "eventual", "n1"),
     ("no leader, 2 of 3", "leaderless", "regular", "n1"),
+    ("a leader for each of 4 shards", "sharded", "linearizable", "leader of r0"),
 ]
 REGIONS = {
     "nodes": {"eu": ["n1"], "us": ["n2"], "asia": ["n3"]},

@@ -27,6 +27,8 @@ pub(crate) use command::{
     LIST_ENTRIES_MAX, Operation, Query, RESULTS_BYTES_MAX, Refusal, TRANSACTION_MAX, Transaction,
     VALUE_BYTES_MAX,
 };
+#[cfg(test)]
+pub(crate) use command::{Comparison, Relation};
 pub(crate) use configuration::{Configuration, MEMBERS_MAX, Member};
 pub(crate) use lock::{
     LOCKS_MAX, Lock, LockAction, LockCommand, LockView, NAME_BYTES_MAX, TTL_MAX, TTL_MIN,

@@ -87,6 +87,10 @@ enum Operation {
     Get,
     /// A read of the node's local state; for the built-in store only.
     GetLocal,
+    /// A transaction that writes one of the keys and its neighbor; for the built-in store only.
+    TransactNear,
+    /// The same with a second key that begins with `t` instead of `k`.
+    TransactFar,
 }
 
 /// A connection of any kind.
@@ -110,7 +114,15 @@ impl Connection {
             (Connection::Store(store), Operation::Put) => store::put(store, key, value).await,
             (Connection::Store(store), Operation::Get) => store::get(store, key).await,
             (Connection::Store(store), Operation::GetLocal) => store::get_local(store, key).await,
-            (_, Operation::GetLocal) => bail!("get-local: expected --target store"),
+            (Connection::Store(store), Operation::TransactNear) => {
+                store::put_both(store, [key, &format!("{key}t")], value).await
+            }
+            (Connection::Store(store), Operation::TransactFar) => {
+                store::put_both(store, [key, &format!("t{key}")], value).await
+            }
+            (_, Operation::GetLocal | Operation::TransactNear | Operation::TransactFar) => {
+                bail!("--operation: expected put or get, or --target store")
+            }
             (Connection::EtcdJson(etcd), Operation::Put) => gateway::put(etcd, key, value).await,
             (Connection::EtcdJson(etcd), Operation::Get) => gateway::get(etcd, key).await,
             (Connection::Etcd(etcd), Operation::Put) => etcd.put(key, value).await,
@@ -139,7 +151,7 @@ async fn run(arguments: Arguments) -> Result<()> {
     if let Some(count) = count {
         return fill(target, address, clients, count, &value).await;
     }
-    if operation != Operation::Put {
+    if matches!(operation, Operation::Get | Operation::GetLocal) {
         let mut connection = Connection::open(target, address).await?;
         for number in 0..KEYS {
             connection.ask(Operation::Put, &key(number), &value).await?;
