@@ -318,7 +318,9 @@ impl<'s, S: Simulated> World<'s, S> {
         replica.step(now, input);
         let effects = replica.finish(now);
         self.model.inspect(replica);
-        let timer = (*started + replica.next_timer()).max(self.now);
+        // Events are scheduled in whole microseconds.
+        let timer = Duration::from_micros(replica.next_timer().as_nanos().div_ceil(1000) as u64);
+        let timer = (*started + timer).max(self.now);
         if tick.is_none_or(|scheduled| timer < scheduled) {
             *tick = Some(timer);
             let delay = (timer - self.now).as_micros() as u64;

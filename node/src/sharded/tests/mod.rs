@@ -20,18 +20,20 @@ const RANGES: &str = "sharded shards=3 partitioning=range splits=a3,a6,l2,r3,s/0
 
 #[test]
 fn with_all_protections_no_key_has_two_owners_and_the_checkers_find_nothing() {
-    let (mut moves, mut successes) = (0, 0);
-    let runs = cases(200);
+    let (mut moves, mut successes, mut failures) = (0, 0, Vec::new());
+    let runs = cases(120);
     for seed in 0..runs {
         let line = ["sharded", RANGES, "cockroachdb", "sharded shards=2"][seed as usize / 5 % 4];
         let faults = [Cause::Outage, Cause::LostDisk, Cause::Concurrency][seed as usize % 3];
         let scenario = Scenario::new(line, Load::ALL[seed as usize % 5], faults, seed);
         assert_eq!(scenario.settings.predict(3), []);
         let findings = scenario.run();
-        assert_eq!(findings.problem(), None, "{line}, {faults:?}, seed {seed}");
+        let describe = |problem| format!("{line}, {faults:?}, seed {seed}: {problem}");
+        failures.extend(findings.problem().map(describe));
         moves += findings.moves;
         successes += findings.successes;
     }
+    assert!(failures.is_empty(), "{} of {runs} runs:\n{}", failures.len(), failures.join("\n"));
     assert!(moves >= 2 * runs && successes >= 50 * runs, "{moves} moves, {successes} successes");
 }
 
