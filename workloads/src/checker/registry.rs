@@ -30,6 +30,7 @@ pub fn for_kind(kind: &Kind) -> &'static [Checker] {
         Kind::CounterWithoutSums => &[TOTALS, FINAL_TOTAL, AGREEMENT],
         Kind::Watch => &[WATCH],
         Kind::Log => &[LOG],
+        Kind::LogWithDuplicates => &[LOG_WITH_DUPLICATES],
         Kind::Jobs => &[JOBS, AGREEMENT],
         Kind::SolventBank => &[SOLVENT_BANK],
         Kind::InsertionOrder => &[INSERTION_ORDER],
@@ -109,6 +110,10 @@ checkers! {
     LOG: log::NAME, log::check_run, &[
         LostWrite, PollSkip, NonmonotonicPoll, Duplicate, OutOfOrder, InconsistentOffsets, FutureRead,
         Phantom, AbortedRead,
+    ];
+    LOG_WITH_DUPLICATES: log::NAME, log::check_run, &[
+        LostWrite, PollSkip, NonmonotonicPoll, OutOfOrder, InconsistentOffsets, FutureRead, Phantom,
+        AbortedRead,
     ];
     JOBS: jobs::NAME, jobs::check_run, &[LostWrite, Duplicate, FutureRead, Phantom];
     pub(crate) LOST_REGISTER_WRITES: lost_write::NAME, lost_write::check_registers, &[LostWrite];

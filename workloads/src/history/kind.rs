@@ -56,6 +56,7 @@ kinds! {
     CounterWithoutSums "counter-without-sums",
     Watch "watch",
     Log "log",
+    LogWithDuplicates "log-with-duplicates",
     Jobs "jobs",
     // Only importers produce the following kinds.
     SolventBank "solvent-bank",

@@ -176,7 +176,7 @@ impl ParsedHistory {
                 Kind::InsertionOrder => ModelName::InsertionOrder,
                 Kind::Queue => ModelName::FifoQueue,
                 Kind::Watch => ModelName::Watch,
-                Kind::Log => ModelName::Log,
+                Kind::Log | Kind::LogWithDuplicates => ModelName::Log,
                 Kind::Jobs => ModelName::Jobs,
                 Kind::RwRegister => ModelName::MultiRegister,
                 _ => ModelName::Register,

@@ -21,17 +21,20 @@ pub struct LogSpec {
     pub logs: u32,
     /// The percentage of operations that are polls.
     pub polls: u8,
+    /// Whether a message may be stored more than once, as with a producer that delivers at least once.
+    pub duplicates: bool,
 }
 
 impl Default for LogSpec {
     fn default() -> Self {
-        LogSpec { logs: 4, polls: 30 }
+        LogSpec { logs: 4, polls: 30, duplicates: false }
     }
 }
 
 impl Workload for LogSpec {
     fn describe(&self) -> String {
-        format!("log, {}", counted(self.logs.into(), "log"))
+        let duplicates = if self.duplicates { ", duplicates allowed" } else { "" };
+        format!("log, {}{duplicates}", counted(self.logs.into(), "log"))
     }
 
     fn validate(&self) -> Result<(), String> {

@@ -148,6 +148,7 @@ impl WorkloadSpec {
             WorkloadSpec::Set(set) if set.removes > 0 => Kind::Deletes,
             WorkloadSpec::Set(set) if set.by_key => Kind::Register,
             WorkloadSpec::Counter(counter) if !counter.sums => Kind::CounterWithoutSums,
+            WorkloadSpec::Log(log) if log.duplicates => Kind::LogWithDuplicates,
             other => Kind::from(other.name()),
         }
     }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | an acknowledged message stays | `lost-write`: it was skipped and never polled, or is missing at the end |
 //! | an offset has one message | `inconsistent-offsets` |
-//! | a message is stored once | `duplicate`: it has two offsets |
+//! | a message is stored once | `duplicate`: it has two offsets, unless the history allows that |
 //! | messages are stored in the order of their sends | `out-of-order` |
 //! | a consumer gets every message, once, in the order of offsets | `poll-skip`, `nonmonotonic-poll` |
 //! | a consumer gets committed messages only | `phantom`, `aborted-read`, `future-read`, `g1c` |
@@ -51,6 +51,8 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// Whether operations record the rebalances of their consumer.
     pub records_rebalances: bool,
+    /// Whether one send may store its message at several offsets.
+    pub allows_duplicates: bool,
 }
 
 /// One operation on logs.
@@ -187,7 +189,11 @@ pub fn check(history: &History) -> Judgement {
     } else {
         let logs = counted(history.logs.len() as u64, "log");
         let what = counted(polled, "message");
-        (Verdict::Pass, format!("{what} in {logs}: none lost, none twice, all in their order"))
+        let twice = match offsets.duplicated() {
+            0 => "none twice".to_string(),
+            number => format!("{number} stored more than once as allowed"),
+        };
+        (Verdict::Pass, format!("{what} in {logs}: none lost, {twice}, all in their order"))
     };
     findings
         .judge(NAME, verdict, summary, |candidate| explain::anomaly(history, &cycles, candidate))

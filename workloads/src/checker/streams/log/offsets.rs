@@ -78,14 +78,14 @@ impl OffsetIndex {
         }
         all.sort_unstable();
         for same in all.chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset)) {
-            offsets.record(same, findings);
+            offsets.record(same, history.allows_duplicates, findings);
         }
         offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
         offsets
     }
 
     /// Records all claims about one offset.
-    fn record(&mut self, claims: &[OffsetClaim], findings: &mut Findings<LogViolation>) {
+    fn record(&mut self, claims: &[OffsetClaim], allows_duplicates: bool, findings: &mut Findings<LogViolation>) {
         let message = |claim: &OffsetClaim| Message {
             log: claim.log,
             offset: claim.offset,
@@ -118,7 +118,7 @@ impl OffsetIndex {
             sends.offsets += 1;
             match sends.found {
                 None => sends.found = Some((claim.offset, claim.by)),
-                Some((also, by)) if sends.offsets > sends.possible => {
+                Some((also, by)) if sends.offsets > sends.possible && !allows_duplicates => {
                     let proof = LogViolation::StoredTwice { at: message(claim), also, by };
                     push(findings, AnomalyKind::Duplicate, claim.by, proof);
                 }
@@ -132,6 +132,11 @@ impl OffsetIndex {
     pub(super) fn is_done(&self, history: &History, id: OperationId) -> bool {
         let operation = &history.operations[id.0 as usize];
         operation.is_done() || operation.is_unknown() && self.proven[id.0 as usize]
+    }
+
+    /// Counts the messages that have more offsets than sends.
+    pub(super) fn duplicated(&self) -> usize {
+        self.sends.values().filter(|sends| sends.offsets > sends.possible).count()
     }
 
     /// Returns the slot of an offset that was polled or acknowledged.

@@ -6,7 +6,7 @@ use super::{Action, LogId, Message, NAME, Step};
 use crate::checker::observation::observe;
 use crate::checker::support::findings::restore_ids;
 use crate::checker::unjudged;
-use crate::history::History;
+use crate::history::{History, Kind};
 use crate::operation::{Key, Op, Reply, stream};
 use crate::verdict::{Judgement, Verdict};
 
@@ -56,7 +56,12 @@ pub fn check_run(history: &History) -> Judgement {
         Some(Action::Transaction { steps, rebalanced: Vec::new() })
     });
     let unfinished = has_end.iter().position(|has_end| !has_end).map(|log| logs[log].clone());
-    let judgement = super::check(&super::History { logs, operations, records_rebalances: false });
+    let judgement = super::check(&super::History {
+        logs,
+        operations,
+        records_rebalances: false,
+        allows_duplicates: history.header.kind == Kind::LogWithDuplicates,
+    });
     match unfinished {
         Some(log) if judgement.verdict == Verdict::Pass => {
             Judgement::unknown(NAME, format!("no final poll reached the end of {log}"))
