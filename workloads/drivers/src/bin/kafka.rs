@@ -1,0 +1,450 @@
+//! A driver for Kafka. Each log is a partition of one topic: `p002` is partition 2.
+//!
+//! Kafka's client libraries open their own connections and retry in the background. So the driver uses a
+//! library that only encodes requests. Like a real client, it asks its own broker for the leaders of the
+//! partitions, and sends to them until one returns an error. It reaches them through the client's proxies.
+//!
+//! With `--retries true` it repeats a send whose outcome is unknown, as Kafka's producer does. That is
+//! the behaviour under test. Nothing else is repeated.
+
+use std::collections::HashMap;
+use std::time::{Duration, SystemTime};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::error::{ParseResponseErrorCode, ResponseError};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    BrokerId, CreateTopicsRequest, FetchRequest, InitProducerIdRequest, ListOffsetsRequest,
+    MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use kafka_protocol::records::{
+    Compression, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record,
+    RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
+};
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::{OpError, Operation, Route, Store, integer, serve, usage};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const USAGE: &str = "splitbrain-kafka --brokers ID,ID,... --partitions N --acks all|1 \
+    --retries true|false --idempotence true|false [TOPIC-SETTING=VALUE]...";
+
+/// The defaults of the producer's `retry.backoff.ms` and `request.timeout.ms`.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const REQUEST_TIMEOUT_MS: i32 = 30_000;
+
+/// From version 11 on, followers answer a consumer's fetch too, and they can lag.
+const FETCH_FROM_LEADER: i16 = 10;
+
+/// Only the leader tells a consumer an offset, and the latest is the high watermark.
+const CONSUMER: BrokerId = BrokerId(-1);
+/// Every replica tells a debugging tool an offset, and the latest is the end of its log.
+const DEBUGGER: BrokerId = BrokerId(-2);
+
+struct Kafka {
+    /// The IDs of the brokers. That of the node `n2` is 2.
+    brokers: Vec<BrokerId>,
+    partitions: i32,
+    /// As in the protocol: -1 for all in-sync replicas.
+    acks: i16,
+    retries: bool,
+    idempotence: bool,
+    topic_settings: Vec<CreatableTopicConfig>,
+}
+
+/// A producer and consumer. It is replaced after an operation whose outcome is unknown.
+struct Client {
+    /// The broker that it asks for metadata.
+    bootstrap: Broker,
+    /// The connections to leaders.
+    brokers: HashMap<BrokerId, Broker>,
+    /// The leader of each partition that had one. It is cleared after every error.
+    leaders: HashMap<i32, BrokerId>,
+    producer: Option<Producer>,
+}
+
+/// What brokers need to recognise a message that is sent again (KIP-98).
+struct Producer {
+    id: i64,
+    epoch: i16,
+    /// The sequence number of the next message to each partition.
+    sequences: HashMap<i32, i32>,
+}
+
+/// A connection that is opened when it is needed, also after an error.
+struct Broker {
+    address: String,
+    stream: Option<TcpStream>,
+}
+
+impl Store for Kafka {
+    type Connection = Client;
+
+    async fn connect(&self, node: &str) -> Result<Client, OpError> {
+        let bootstrap = Broker { address: node.to_string(), stream: Some(connect(node).await?) };
+        Ok(Client { bootstrap, brokers: HashMap::new(), leaders: HashMap::new(), producer: None })
+    }
+
+    async fn execute(&self, client: &mut Client, operation: Operation) -> Result<Json, OpError> {
+        match operation {
+            Operation::Status {} => self.status(&mut client.bootstrap).await,
+            Operation::Prepare {} => self.prepare(client).await,
+            Operation::Owner { key } => Ok(json!({ "group": name(self.partition(&key)?) })),
+            _ => Err(OpError::Failed("Kafka has only logs; use the workload `log`".to_string())),
+        }
+    }
+
+    async fn execute_routed(
+        &self,
+        client: &mut Client,
+        operation: Operation,
+        route: &mut Route,
+    ) -> Result<Json, OpError> {
+        match operation {
+            Operation::Send { log, value } => {
+                self.send(client, route, self.partition(&log)?, value).await
+            }
+            Operation::Poll { log, from, is_final } => {
+                let polled = self.poll(client, route, self.partition(&log)?, from, is_final).await;
+                polled.inspect_err(|_| client.leaders.clear()).map_err(without_effect)
+            }
+            other => self.execute(client, other).await,
+        }
+    }
+}
+
+impl Kafka {
+    fn partition(&self, log: &str) -> Result<i32, OpError> {
+        let number = log.strip_prefix('p').and_then(|number| number.parse().ok());
+        number.filter(|number| (0..self.partitions).contains(number)).ok_or_else(|| {
+            OpError::Failed(format!("{log} has no partition; raise the setting `partitions`"))
+        })
+    }
+
+    /// Creates the topic, and succeeds when this broker has all its replicas and can serve producers.
+    async fn prepare(&self, client: &mut Client) -> Result<Json, OpError> {
+        // Kafka would begin at a random broker, but suites name the first leader of a partition.
+        let assignments = (0..self.partitions).map(|partition| {
+            let mut brokers = self.brokers.clone();
+            brokers.rotate_left(partition as usize % self.brokers.len());
+            CreatableReplicaAssignment::default()
+                .with_partition_index(partition)
+                .with_broker_ids(brokers)
+        });
+        let topic = CreatableTopic::default()
+            .with_name(topic())
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments(assignments.collect())
+            .with_configs(self.topic_settings.clone());
+        // A broker that is still fenced would begin outside of the in-sync replicas.
+        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+        if client.bootstrap.call(12, &request).await?.brokers.len() < self.brokers.len() {
+            return Err(OpError::Failed("not all brokers have registered".to_string()));
+        }
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
+        let created = only(client.bootstrap.call(7, &request).await?.topics)?;
+        if created.error_code.err().is_some_and(|error| error != ResponseError::TopicAlreadyExists) {
+            let why = created.error_message.unwrap_or_default();
+            return Err(OpError::Failed(format!("cannot create the topic: {why}")));
+        }
+        for replica in client.bootstrap.latest_offsets(DEBUGGER, 0..self.partitions).await? {
+            check(replica.error_code)?;
+        }
+        // A broker refuses the first request, and asks the controller for a block of IDs.
+        client.bootstrap.new_producer().await?;
+        Ok(json!({}))
+    }
+
+    /// Returns the broker's own view of each of its replicas.
+    async fn status(&self, broker: &mut Broker) -> Result<Json, OpError> {
+        let watermarks = broker.latest_offsets(CONSUMER, 0..self.partitions).await?;
+        let mut ends = broker.latest_offsets(DEBUGGER, 0..self.partitions).await?;
+        ends.retain(|end| end.error_code == 0);
+        let replicas = ends.iter().map(|end| {
+            let watermark = watermarks.iter().find(|one| one.partition_index == end.partition_index);
+            // The epoch may have changed between the two requests.
+            let (role, watermark) = match watermark.map(|one| (one.error_code.err(), one)) {
+                Some((None, one)) if one.leader_epoch == end.leader_epoch => {
+                    ("leader", Some(one.offset))
+                }
+                // A new leader hides its high watermark until that has reached its own epoch (KIP-207).
+                Some((Some(ResponseError::OffsetNotAvailable), _)) => ("leader", None),
+                _ => ("follower", None),
+            };
+            json!({
+                "name": name(end.partition_index),
+                "role": role,
+                "leader_epoch": end.leader_epoch,
+                "log_end_offset": end.offset,
+                "high_watermark": watermark,
+            })
+        });
+        Ok(json!({ "partitions": replicas.collect::<Vec<_>>() }))
+    }
+
+    async fn send(
+        &self,
+        client: &mut Client,
+        route: &mut Route,
+        partition: i32,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        if self.idempotence && client.producer.is_none() {
+            client.producer = Some(client.bootstrap.new_producer().await.map_err(without_effect)?);
+        }
+        let data = PartitionProduceData::default()
+            .with_index(partition)
+            .with_records(Some(batch(client.producer.as_ref(), partition, value)));
+        let data = TopicProduceData::default().with_name(topic()).with_partition_data(vec![data]);
+        let request = ProduceRequest::default()
+            .with_acks(self.acks)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS)
+            .with_topic_data(vec![data]);
+        let mut is_first = true;
+        // The timeout of the operation ends this loop, like the producer's `delivery.timeout.ms`.
+        let offset = loop {
+            let attempt = async {
+                let leader = client.leader(route, partition).await.map_err(without_effect)?;
+                let answer = only(leader.call(9, &request).await?.responses)?;
+                only(answer.partition_responses)
+            };
+            let (error, is_retriable) = match attempt.await {
+                Ok(answer) => match answer.error_code.err() {
+                    None => break answer.base_offset,
+                    Some(error @ ResponseError::NotEnoughReplicas) => {
+                        (OpError::Failed(error.to_string()), true)
+                    }
+                    // Even NOT_LEADER_OR_FOLLOWER can come after the message was appended.
+                    Some(error) => (OpError::Unknown(error.to_string()), error.is_retriable()),
+                },
+                Err(error) => (error, true),
+            };
+            client.leaders.clear();
+            match error {
+                OpError::Failed(_) if is_first => return Err(error),
+                _ if self.retries && is_retriable => tokio::time::sleep(RETRY_BACKOFF).await,
+                _ => return Err(error),
+            }
+            is_first = false;
+        };
+        if let Some(producer) = &mut client.producer {
+            *producer.sequences.entry(partition).or_default() += 1;
+        }
+        Ok(json!({ "offset": offset }))
+    }
+
+    async fn poll(
+        &self,
+        client: &mut Client,
+        route: &mut Route,
+        partition: i32,
+        from: u64,
+        is_final: bool,
+    ) -> Result<Json, OpError> {
+        let wanted = FetchPartition::default()
+            .with_partition(partition)
+            .with_fetch_offset(from as i64)
+            .with_partition_max_bytes(64 * 1024);
+        let wanted = FetchTopic::default().with_topic(topic()).with_partitions(vec![wanted]);
+        let request = FetchRequest::default().with_topics(vec![wanted]);
+        let leader = client.leader(route, partition).await?;
+        let answer = only(only(leader.call(FETCH_FROM_LEADER, &request).await?.responses)?.partitions)?;
+        check(answer.error_code)?;
+        let messages = messages(answer.records.unwrap_or_default())?;
+        // Consumers get nothing above the high watermark, which can lag behind acknowledged messages.
+        if is_final && messages.is_empty() {
+            let end = only(leader.latest_offsets(DEBUGGER, partition..partition + 1).await?)?;
+            check(end.error_code)?;
+            if end.offset != from as i64 {
+                return Err(OpError::Failed("the high watermark lags".to_string()));
+            }
+        }
+        Ok(json!({ "messages": messages }))
+    }
+}
+
+impl Client {
+    /// Returns the connection to the leader of a partition, as far as this client knows it.
+    async fn leader(&mut self, route: &mut Route, partition: i32) -> Result<&mut Broker, OpError> {
+        if !self.leaders.contains_key(&partition) {
+            let topic = MetadataRequestTopic::default().with_name(Some(topic()));
+            let request = MetadataRequest::default()
+                .with_topics(Some(vec![topic]))
+                .with_allow_auto_topic_creation(false);
+            let partitions = only(self.bootstrap.call(12, &request).await?.topics)?.partitions;
+            let led = partitions.iter().filter(|one| one.leader_id.0 >= 0);
+            self.leaders = led.map(|one| (one.partition_index, one.leader_id)).collect();
+        }
+        let leader = self.leaders.get(&partition).ok_or(ResponseError::LeaderNotAvailable)?;
+        let address = route.visit(&format!("n{}", leader.0)).ok_or(ResponseError::BrokerNotAvailable)?;
+        Ok(self.brokers.entry(*leader).or_insert(Broker { address, stream: None }))
+    }
+}
+
+impl Broker {
+    /// Sends a request in the given version of its API, and waits for the response.
+    async fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, OpError> {
+        let mut stream = match self.stream.take() {
+            Some(stream) => stream,
+            None => connect(&self.address).await?,
+        };
+        let header =
+            RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+        let mut frame = BytesMut::new();
+        frame.put_u32(0);
+        header.encode(&mut frame, R::header_version(version)).expect("the header is valid");
+        request.encode(&mut frame, version).expect("this version has all fields that are set");
+        let length = frame.len() as u32 - 4;
+        frame[..4].copy_from_slice(&length.to_be_bytes());
+        stream.write_all(&frame).await?;
+        let mut frame = vec![0; stream.read_u32().await? as usize];
+        stream.read_exact(&mut frame).await?;
+        self.stream = Some(stream);
+        let mut frame = Bytes::from(frame);
+        ResponseHeader::decode(&mut frame, R::Response::header_version(version))
+            .and_then(|_| R::Response::decode(&mut frame, version))
+            .map_err(|error| OpError::Unknown(format!("cannot decode the response: {error}")))
+    }
+
+    async fn latest_offsets(
+        &mut self,
+        asker: BrokerId,
+        partitions: std::ops::Range<i32>,
+    ) -> Result<Vec<ListOffsetsPartitionResponse>, OpError> {
+        const LATEST: i64 = -1;
+        let latest = |partition| {
+            ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(LATEST)
+        };
+        let partitions = partitions.map(latest).collect();
+        let topic = ListOffsetsTopic::default().with_name(topic()).with_partitions(partitions);
+        let request = ListOffsetsRequest::default().with_replica_id(asker).with_topics(vec![topic]);
+        Ok(only(self.call(7, &request).await?.topics)?.partitions)
+    }
+
+    async fn new_producer(&mut self) -> Result<Producer, OpError> {
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
+        let answer = self.call(4, &request).await?;
+        check(answer.error_code)?;
+        let (id, epoch) = (answer.producer_id.0, answer.producer_epoch);
+        Ok(Producer { id, epoch, sequences: HashMap::new() })
+    }
+}
+
+async fn connect(address: &str) -> Result<TcpStream, OpError> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+fn topic() -> TopicName {
+    TopicName(StrBytes::from_static_str("splitbrain"))
+}
+
+fn name(partition: i32) -> String {
+    format!("p{partition:03}")
+}
+
+/// Encodes a batch of one message.
+fn batch(producer: Option<&Producer>, partition: i32, value: i64) -> Bytes {
+    let sequence = |producer: &Producer| producer.sequences.get(&partition).copied().unwrap_or(0);
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970");
+    let record = Record {
+        transactional: false,
+        control: false,
+        delete_horizon: false,
+        partition_leader_epoch: NO_PARTITION_LEADER_EPOCH,
+        producer_id: producer.map_or(NO_PRODUCER_ID, |producer| producer.id),
+        producer_epoch: producer.map_or(NO_PRODUCER_EPOCH, |producer| producer.epoch),
+        sequence: producer.map_or(NO_SEQUENCE, sequence),
+        timestamp_type: TimestampType::Creation,
+        timestamp: now.as_millis() as i64,
+        offset: 0,
+        key: None,
+        value: Some(value.to_string().into()),
+        headers: Default::default(),
+    };
+    let mut bytes = BytesMut::new();
+    let options = RecordEncodeOptions { version: 2, compression: Compression::None };
+    RecordBatchEncoder::encode(&mut bytes, [&record], &options).expect("the record is valid");
+    bytes.freeze()
+}
+
+/// Decodes the batches of a fetch. The broker may cut off the last one at the size limit.
+fn messages(mut bytes: Bytes) -> Result<Vec<Json>, OpError> {
+    // A batch begins with its offset in 8 bytes, and the length of the rest in 4.
+    let is_whole = |bytes: &[u8]| match bytes {
+        [_, _, _, _, _, _, _, _, a, b, c, d, rest @ ..] => {
+            u32::from_be_bytes([*a, *b, *c, *d]) as usize <= rest.len()
+        }
+        _ => false,
+    };
+    let mut messages = Vec::new();
+    while is_whole(&bytes) {
+        let batch = RecordBatchDecoder::decode(&mut bytes);
+        for record in batch.map_err(|error| OpError::Malformed(error.to_string()))?.records {
+            let value = integer(&record.value.unwrap_or_default())?;
+            messages.push(json!({ "offset": record.offset, "value": value }));
+        }
+    }
+    Ok(messages)
+}
+
+/// Returns the response for the one topic or partition of a request.
+fn only<T>(responses: Vec<T>) -> Result<T, OpError> {
+    responses.into_iter().next().ok_or(OpError::Unknown("the response is empty".to_string()))
+}
+
+/// Fails with the error of a request that changes nothing.
+fn check(code: i16) -> Result<(), OpError> {
+    code.err().map_or(Ok(()), |error| Err(OpError::Failed(error.to_string())))
+}
+
+/// Marks the error of a request that changes no log as a definite failure.
+fn without_effect(error: OpError) -> OpError {
+    match error {
+        OpError::Unknown(why) => OpError::Failed(why),
+        other => other,
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let option = |name: &str| match arguments.windows(2).find(|pair| pair[0] == name) {
+        Some([_, value]) => value.as_str(),
+        _ => usage(USAGE),
+    };
+    let number = |text: &str| text.parse().unwrap_or_else(|_| usage(USAGE));
+    let flag = |name| option(name).parse().unwrap_or_else(|_| usage(USAGE));
+    let acks = match option("--acks") {
+        "all" => -1,
+        "1" => 1,
+        _ => usage(USAGE),
+    };
+    let setting = |(name, value): (&str, &str)| {
+        CreatableTopicConfig::default()
+            .with_name(name.to_string().into())
+            .with_value(Some(value.to_string().into()))
+    };
+    let settings = arguments.iter().filter_map(|argument| argument.split_once('='));
+    let retries: bool = flag("--retries");
+    serve(Kafka {
+        brokers: option("--brokers").split(',').map(|id| BrokerId(number(id))).collect(),
+        partitions: number(option("--partitions")),
+        acks,
+        retries,
+        // Kafka's producer also turns it off if the other settings conflict with it.
+        idempotence: flag("--idempotence") && acks == -1 && retries,
+        topic_settings: settings.map(setting).collect(),
+    })
+    .await;
+}

@@ -1,0 +1,55 @@
+# Apache Kafka 4.3 in KRaft mode: brokers, and one controller as the last node. Each log is a partition of
+# one topic, with a replica on every broker. Sources: the manual (https://kafka.apache.org/43/), and experiments.
+name: kafka
+about: Kafka; each partition has a leader and in-sync replicas, and a controller elects the leaders
+nodes: 4
+kinds:
+  - { name: broker }
+  - { name: controller, nodes: 1, clients: false, data: false, ready: { log: Kafka Server started } }
+set:
+  acks: { default: all, values: [all, "1"], about: "acks: whether the leader waits for the in-sync replicas" }
+  min-in-sync: { default: "1", about: "min.insync.replicas: with fewer in-sync replicas, `acks: all` is refused" }
+  unclean-election:
+    default: "false"
+    values: ["false", "true"]
+    about: "unclean.leader.election.enable: whether a replica that is not in sync may become the leader"
+  eligible-leaders:
+    default: "1"
+    values: ["1", "0"]
+    about: "eligible.leader.replicas.version: whether the controller remembers which other replicas have all committed messages"
+  flush-messages: { default: "", about: "flush.messages: sync the log after this many messages; by default never" }
+  retries: { default: "true", values: ["true", "false"], about: "whether a producer sends a message again after an error" }
+  idempotence:
+    default: "true"
+    values: ["true", "false"]
+    about: "enable.idempotence: whether brokers recognise a message that is sent again; needs `acks: all`"
+  partitions: { default: "4", about: "the number of partitions, at least the `logs` of the workload" }
+  session-timeout-ms: { default: "3000", about: "broker.session.timeout.ms; Kafka's default is 9000" }
+  replica-lag-ms: { default: "5000", about: "replica.lag.time.max.ms; Kafka's default is 30000" }
+run: sh {folder}/java.sh kafka.Kafka {folder}/{kind}.properties
+before: ["sh {folder}/format.sh"]
+start-timeout: 120s
+exits: [143]
+on-disk: { log: "splitbrain-*/*.log", metadata: "__cluster_metadata-0/*.log" }
+version: sh -c "basename {installed}/kafka/lib/kafka_2.13-*.jar .jar"
+check: sh -c "ls {installed}/kafka/lib/kafka_2.13-*.jar"
+install: "install it: scripts/install-targets.sh kafka"
+
+include: [java.sh, format.sh, jvm.options, broker.properties, controller.properties]
+vars: { DIR: "{folder}", DATA: "{data}", KAFKA: "{installed}/kafka", KIND: "{kind}", ID: "{id}", ELR: "{eligible-leaders}" }
+
+after: [{ driver: prepare }]
+status: { driver: status }
+replicas: /partitions
+group: /name
+role: /role
+epoch: /leader_epoch
+applied: /log_end_offset
+committed: /high_watermark
+owner: { driver: owner }
+
+driver: >-
+  splitbrain-kafka --brokers {broker.id} --partitions {partitions} --acks {acks} --retries {retries} --idempotence {idempotence}
+  min.insync.replicas={min-in-sync} unclean.leader.election.enable={unclean-election} [flush.messages={flush-messages}]
+redirect: driver
+can: [log]
