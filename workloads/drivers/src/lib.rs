@@ -283,6 +283,16 @@ pub trait Store: Send + Sync + 'static {
         operation: Operation,
     ) -> impl Future<Output = Result<Json, OpError>> + Send;
 
+    /// Like [`Store::execute`], for a client that chooses the node by itself, from metadata that it keeps.
+    fn execute_routed(
+        &self,
+        connection: &mut Self::Connection,
+        operation: Operation,
+        _route: &mut Route,
+    ) -> impl Future<Output = Result<Json, OpError>> + Send {
+        self.execute(connection, operation)
+    }
+
     /// Executes an operation at the node that an [`OpError::Redirect`] with this reason named.
     fn execute_redirected(
         &self,
@@ -316,6 +326,23 @@ struct Node {
     proxy: String,
 }
 
+/// The nodes that an operation can be sent to, and the one that it was sent to last.
+pub struct Route {
+    nodes: Vec<Node>,
+    last: Option<String>,
+}
+
+impl Route {
+    /// Returns the address of this client's proxy to a node, which is given by its name or by an address
+    /// that it announces. The history will name that node, unless the operation visits another one later.
+    pub fn visit(&mut self, node: &str) -> Option<String> {
+        let is_meant = |one: &&Node| one.name == node || one.addresses.iter().any(|own| own == node);
+        let node = self.nodes.iter().find(is_meant)?;
+        self.last = Some(node.name.clone());
+        Some(node.proxy.clone())
+    }
+}
+
 /// Serves requests from standard input until it closes.
 pub async fn serve(store: impl Store) {
     let store = Arc::new(store);
@@ -341,16 +368,17 @@ async fn answer<S: Store>(
 ) {
     let mut connections = HashMap::new();
     while let Some((Request { id, node, nodes, operation, .. }, deadline)) = requests.recv().await {
-        let mut redirects: Vec<(&Node, String)> = Vec::new();
+        let mut route = Route { nodes, last: None };
+        let mut redirects: Vec<(String, String)> = Vec::new();
         let mut answer = loop {
             let (address, reason) = match redirects.last() {
-                Some((next, reason)) => (&next.proxy, Some(reason.as_str())),
+                Some((proxy, reason)) => (proxy, Some(reason.as_str())),
                 None => (&node, None),
             };
             let connection = connections.entry(address.clone()).or_insert(None);
             let operation = operation.clone();
             break match connect_and_execute(
-                &*store, address, connection, operation, reason, deadline,
+                &*store, address, connection, operation, &mut route, reason, deadline,
             )
             .await
             {
@@ -364,10 +392,8 @@ async fn answer<S: Store>(
                     json!({ "unknown": why })
                 }
                 Err(OpError::Redirect { to, reason }) => {
-                    match nodes.iter().find(|node| node.name == to || node.addresses.contains(&to))
-                    {
-                        Some(next) if redirects.len() < REDIRECTS_MAX => {
-                            redirects.push((next, reason));
+                    match (redirects.len() < REDIRECTS_MAX).then(|| route.visit(&to)).flatten() {
+ Some(proxy) => { redirects.push((proxy, reason));
                             continue;
                         }
                         _ => json!({ "failed": reason }),
@@ -376,8 +402,7 @@ async fn answer<S: Store>(
             };
         };
         answer["id"] = id.into();
-        if let Some((last, _)) = redirects.last() {
-            answer["by"] = last.name.as_str().into();
+        if let Some(last) = route.last { answer["by"] = last.into();
         }
         println!("{answer}");
     }
@@ -390,7 +415,7 @@ async fn connect_and_execute<S: Store>(
     node: &str,
     connection: &mut Option<S::Connection>,
     operation: Operation,
-    redirect: Option<&str>,
+    route: &mut Route, redirect: Option<&str>,
     deadline: Instant,
 ) -> Result<Json, OpError> {
     if connection.is_none() {
@@ -417,7 +442,7 @@ async fn connect_and_execute<S: Store>(
         Some(reason) => {
             timeout_at(deadline, store.execute_redirected(connected, operation, reason)).await
         }
-        None => timeout_at(deadline, store.execute(connected, operation)).await,
+        None => timeout_at(deadline, store.execute_routed(connected, operation, route)).await,
     };
     let late = |_| Err(OpError::Unknown("timeout".to_string()));
     let mut answer = done.unwrap_or_else(late)?;
