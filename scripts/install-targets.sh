@@ -200,13 +200,13 @@ if [ ${#packages[@]} -gt 0 ]; then
     problem "only root can install Debian packages" "sudo apt-get install ${packages[*]}, and run this script again$instead"
   fi
 fi
-steps+=("${last_steps[@]}")
 if [ ${#drivers[@]} -gt 0 ]; then
   export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
   has cargo || problem "cargo is not on PATH; it is needed to build drivers" \
     "install Rust, which needs no root (https://rustup.rs), or use a release of splitbrain, which contains the drivers"
   step "drivers for ${drivers[*]}, built by cargo, into $CARGO_TARGET_DIR" build_drivers
 fi
+steps+=("${last_steps[@]}")
 
 if [ ${#plan[@]} = 0 ]; then
   echo "already installed: $*"

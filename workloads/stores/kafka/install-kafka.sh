@@ -4,13 +4,14 @@ need openjdk-17-jre-headless java
 need_from_maven kafka org.apache.kafka:kafka_2.13:4.3.2 org.slf4j:slf4j-simple:1.7.36
 need_driver kafka
 
-# Saves the classes that a server loads at its start in an archive (class data sharing), which halves the
-# processor time of a start. Without the archive, or with another Java, the nodes only start more slowly.
-archive_kafka_classes() (
+# Formats and runs one server, and keeps two files: the initial metadata of a cluster, and an archive of the
+# loaded classes (class data sharing), which halves the processor time of a start. Another Java ignores it.
+prepare_kafka() (
   # shellcheck disable=SC2154 # The calling script sets it.
   home=$installed/kafka
   [ ! "$home/classes.jsa" -nt "$home/lib" ] || exit 0
   java=(java "@$PWD/workloads/stores/kafka/jvm.options" -cp "$home/lib/*")
+  PATH=${CARGO_TARGET_DIR:-$PWD/target}/debug:$PWD:$PATH
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   cd "$work" || exit
@@ -26,14 +27,23 @@ log.cleaner.dedupe.buffer.size=2097152
 END
   "${java[@]}" kafka.tools.StorageTool format --cluster-id splitbrainsplitbrainsQ --config properties >log 2>&1 ||
     { cat log >&2; exit 4; }
-  timeout 120 "${java[@]}" -XX:DumpLoadedClassList=classes kafka.Kafka properties >log 2>&1 &
+  cp data/bootstrap.checkpoint "$home/"
+  timeout 300 "${java[@]}" -XX:DumpLoadedClassList=classes kafka.Kafka properties >log 2>&1 &
   until grep -q 'Kafka Server started' log; do
     kill -0 $! 2>/dev/null || { tail log >&2; exit 4; }
     sleep 0.2
   done
+  # Requests load more classes. Their answers do not matter.
+  for operation in '"prepare":{}' '"status":{}' '"send":{"log":"p000","value":1}' '"poll":{"log":"p000","from":0}'; do
+    for _ in 1 2 3 4; do
+      echo "{\"id\":1,\"node\":\"$host:19092\",\"timeout_ms\":9000,$operation," \
+        "\"nodes\":[{\"name\":\"n1\",\"addresses\":[],\"proxy\":\"$host:19092\"}]}"
+      sleep 0.5
+    done
+  done | splitbrain-kafka --brokers 1 --partitions 1 --acks all --retries true --idempotence true >answers || true
   kill $!
   wait
   "${java[@]}" -Xshare:dump -XX:SharedClassListFile=classes -XX:SharedArchiveFile=classes.jsa >log
   mv -f classes.jsa "$home/"
 )
-afterwards archive_kafka_classes
+afterwards prepare_kafka

@@ -13,10 +13,6 @@ set:
     default: "false"
     values: ["false", "true"]
     about: "unclean.leader.election.enable: whether a replica that is not in sync may become the leader"
-  eligible-leaders:
-    default: "1"
-    values: ["1", "0"]
-    about: "eligible.leader.replicas.version: whether the controller remembers which other replicas have all committed messages"
   flush-messages: { default: "", about: "flush.messages: sync the log after this many messages; by default never" }
   retries: { default: "true", values: ["true", "false"], about: "whether a producer sends a message again after an error" }
   idempotence:
@@ -26,17 +22,17 @@ set:
   partitions: { default: "4", about: "the number of partitions, at least the `logs` of the workload" }
   session-timeout-ms: { default: "3000", about: "broker.session.timeout.ms; Kafka's default is 9000" }
   replica-lag-ms: { default: "5000", about: "replica.lag.time.max.ms; Kafka's default is 30000" }
-run: sh {folder}/java.sh kafka.Kafka {folder}/{kind}.properties
+run: sh {folder}/start.sh {folder}/{kind}.properties
 before: ["sh {folder}/format.sh"]
 start-timeout: 120s
 exits: [143]
 on-disk: { log: "splitbrain-*/*.log", metadata: "__cluster_metadata-0/*.log" }
-version: sh -c "basename {installed}/kafka/lib/kafka_2.13-*.jar .jar"
-check: sh -c "ls {installed}/kafka/lib/kafka_2.13-*.jar"
+version: sh -c "basename {installed}/kafka/lib/kafka_2.13-*.jar .jar | cut -d- -f2"
+check: ls {installed}/kafka/bootstrap.checkpoint
 install: "install it: scripts/install-targets.sh kafka"
 
-include: [java.sh, format.sh, jvm.options, broker.properties, controller.properties]
-vars: { DIR: "{folder}", DATA: "{data}", KAFKA: "{installed}/kafka", KIND: "{kind}", ID: "{id}", ELR: "{eligible-leaders}" }
+include: [start.sh, format.sh, jvm.options, broker.properties, controller.properties]
+vars: { DIR: "{folder}", DATA: "{data}", KAFKA: "{installed}/kafka", ID: "{id}" }
 
 after: [{ driver: prepare }]
 status: { driver: status }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs a class of Kafka. The arguments are the class and its arguments.
+# Starts a node. The argument is its file of properties.
 set -eu
 . "${0%/*}/vars.sh"
 exec java "@$DIR/jvm.options" -XX:SharedArchiveFile="$KAFKA/classes.jsa" -Djava.io.tmpdir="$DIR" \
-    -cp "$KAFKA/lib/*" "$@"
+    -cp "$KAFKA/lib/*" kafka.Kafka "$1"
