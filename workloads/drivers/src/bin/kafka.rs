@@ -20,6 +20,7 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
     BrokerId, CreateTopicsRequest, FetchRequest, InitProducerIdRequest, ListOffsetsRequest,
     MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
@@ -129,10 +130,12 @@ impl Kafka {
         })
     }
 
-    /// Creates the topic, and succeeds when this broker has all its replicas and can serve producers.
+    /// Creates the topic, and succeeds when every broker has served a send and a poll. A JVM needs long for
+    /// its first ones. They go to additional partitions, one for each broker.
     async fn prepare(&self, client: &mut Client) -> Result<Json, OpError> {
+        let additional = self.partitions..self.partitions + self.brokers.len() as i32;
         // Kafka would begin at a random broker, but suites name the first leader of a partition.
-        let assignments = (0..self.partitions).map(|partition| {
+        let assignments = (0..additional.end).map(|partition| {
             let mut brokers = self.brokers.clone();
             brokers.rotate_left(partition as usize % self.brokers.len());
             CreatableReplicaAssignment::default()
@@ -147,7 +150,8 @@ impl Kafka {
             .with_configs(self.topic_settings.clone());
         // A broker that is still fenced would begin outside of the in-sync replicas.
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-        if client.bootstrap.call(12, &request).await?.brokers.len() < self.brokers.len() {
+        let registered = client.bootstrap.call(12, &request).await?.brokers;
+        if registered.len() < self.brokers.len() {
             return Err(OpError::Failed("not all brokers have registered".to_string()));
         }
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
@@ -156,11 +160,15 @@ impl Kafka {
             let why = created.error_message.unwrap_or_default();
             return Err(OpError::Failed(format!("cannot create the topic: {why}")));
         }
-        for replica in client.bootstrap.latest_offsets(DEBUGGER, 0..self.partitions).await? {
-            check(replica.error_code)?;
+        for partition in additional {
+            let leader = self.brokers[partition as usize % self.brokers.len()];
+            let leader = registered.iter().find(|one| one.node_id == leader);
+            let leader = leader.ok_or(ResponseError::BrokerNotAvailable)?;
+            let mut leader = Broker { address: format!("{}:{}", leader.host, leader.port), stream: None };
+            let producer = leader.new_producer().await?;
+            check(leader.produce(self.acks, partition, batch(Some(&producer), partition, 0)).await?.error_code)?;
+            leader.fetch(partition, 0).await?;
         }
-        // A broker refuses the first request, and asks the controller for a block of IDs.
-        client.bootstrap.new_producer().await?;
         Ok(json!({}))
     }
 
@@ -201,21 +209,13 @@ impl Kafka {
         if self.idempotence && client.producer.is_none() {
             client.producer = Some(client.bootstrap.new_producer().await.map_err(without_effect)?);
         }
-        let data = PartitionProduceData::default()
-            .with_index(partition)
-            .with_records(Some(batch(client.producer.as_ref(), partition, value)));
-        let data = TopicProduceData::default().with_name(topic()).with_partition_data(vec![data]);
-        let request = ProduceRequest::default()
-            .with_acks(self.acks)
-            .with_timeout_ms(REQUEST_TIMEOUT_MS)
-            .with_topic_data(vec![data]);
+        let batch = batch(client.producer.as_ref(), partition, value);
         let mut is_first = true;
         // The timeout of the operation ends this loop, like the producer's `delivery.timeout.ms`.
         let offset = loop {
             let attempt = async {
                 let leader = client.leader(route, partition).await.map_err(without_effect)?;
-                let answer = only(leader.call(9, &request).await?.responses)?;
-                only(answer.partition_responses)
+                leader.produce(self.acks, partition, batch.clone()).await
             };
             let (error, is_retriable) = match attempt.await {
                 Ok(answer) => match answer.error_code.err() {
@@ -250,16 +250,8 @@ impl Kafka {
         from: u64,
         is_final: bool,
     ) -> Result<Json, OpError> {
-        let wanted = FetchPartition::default()
-            .with_partition(partition)
-            .with_fetch_offset(from as i64)
-            .with_partition_max_bytes(64 * 1024);
-        let wanted = FetchTopic::default().with_topic(topic()).with_partitions(vec![wanted]);
-        let request = FetchRequest::default().with_topics(vec![wanted]);
         let leader = client.leader(route, partition).await?;
-        let answer = only(only(leader.call(FETCH_FROM_LEADER, &request).await?.responses)?.partitions)?;
-        check(answer.error_code)?;
-        let messages = messages(answer.records.unwrap_or_default())?;
+        let messages = leader.fetch(partition, from).await?;
         // Consumers get nothing above the high watermark, which can lag behind acknowledged messages.
         if is_final && messages.is_empty() {
             let end = only(leader.latest_offsets(DEBUGGER, partition..partition + 1).await?)?;
@@ -313,6 +305,28 @@ impl Broker {
         ResponseHeader::decode(&mut frame, R::Response::header_version(version))
             .and_then(|_| R::Response::decode(&mut frame, version))
             .map_err(|error| OpError::Unknown(format!("cannot decode the response: {error}")))
+    }
+
+    async fn produce(&mut self, acks: i16, partition: i32, batch: Bytes) -> Result<PartitionProduceResponse, OpError> {
+        let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch));
+        let data = TopicProduceData::default().with_name(topic()).with_partition_data(vec![data]);
+        let request = ProduceRequest::default()
+            .with_acks(acks)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS)
+            .with_topic_data(vec![data]);
+        only(only(self.call(9, &request).await?.responses)?.partition_responses)
+    }
+
+    async fn fetch(&mut self, partition: i32, from: u64) -> Result<Vec<Json>, OpError> {
+        let wanted = FetchPartition::default()
+            .with_partition(partition)
+            .with_fetch_offset(from as i64)
+            .with_partition_max_bytes(64 * 1024);
+        let wanted = FetchTopic::default().with_topic(topic()).with_partitions(vec![wanted]);
+        let request = FetchRequest::default().with_topics(vec![wanted]);
+        let answer = only(only(self.call(FETCH_FROM_LEADER, &request).await?.responses)?.partitions)?;
+        check(answer.error_code)?;
+        messages(answer.records.unwrap_or_default())
     }
 
     async fn latest_offsets(
