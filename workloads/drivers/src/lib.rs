@@ -336,7 +336,8 @@ impl Route {
     /// Returns the address of this client's proxy to a node, which is given by its name or by an address
     /// that it announces. The history will name that node, unless the operation visits another one later.
     pub fn visit(&mut self, node: &str) -> Option<String> {
-        let is_meant = |one: &&Node| one.name == node || one.addresses.iter().any(|own| own == node);
+        let is_meant =
+            |one: &&Node| one.name == node || one.addresses.iter().any(|own| own == node);
         let node = self.nodes.iter().find(is_meant)?;
         self.last = Some(node.name.clone());
         Some(node.proxy.clone())
@@ -393,7 +394,8 @@ async fn answer<S: Store>(
                 }
                 Err(OpError::Redirect { to, reason }) => {
                     match (redirects.len() < REDIRECTS_MAX).then(|| route.visit(&to)).flatten() {
- Some(proxy) => { redirects.push((proxy, reason));
+                        Some(proxy) => {
+                            redirects.push((proxy, reason));
                             continue;
                         }
                         _ => json!({ "failed": reason }),
@@ -402,7 +404,8 @@ async fn answer<S: Store>(
             };
         };
         answer["id"] = id.into();
-        if let Some(last) = route.last { answer["by"] = last.into();
+        if let Some(last) = route.last {
+            answer["by"] = last.into();
         }
         println!("{answer}");
     }
@@ -415,7 +418,8 @@ async fn connect_and_execute<S: Store>(
     node: &str,
     connection: &mut Option<S::Connection>,
     operation: Operation,
-    route: &mut Route, redirect: Option<&str>,
+    route: &mut Route,
+    redirect: Option<&str>,
     deadline: Instant,
 ) -> Result<Json, OpError> {
     if connection.is_none() {

@@ -88,7 +88,9 @@ fn why_not_minimal(
         (Kind::Sessions, kind) if kind != AnomalyKind::Divergence => {
             "session guarantees need no single order of all operations"
         }
-        (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind) if kind != AnomalyKind::Divergence => {
+        (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind)
+            if kind != AnomalyKind::Divergence =>
+        {
             "it does not know watches, logs and jobs"
         }
         (Kind::Queue, _) if queue::is_counted(history, anomaly) => {

@@ -42,6 +42,9 @@ const USAGE: &str = "splitbrain-kafka --brokers ID,ID,... --partitions N --acks 
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const REQUEST_TIMEOUT_MS: i32 = 30_000;
 
+/// The pause before a request for the status. Twenty per second cost a broker more than the workload.
+const STATUS_PAUSE: Duration = Duration::from_millis(75);
+
 /// From version 11 on, followers answer a consumer's fetch too, and they can lag.
 const FETCH_FROM_LEADER: i16 = 10;
 
@@ -70,6 +73,13 @@ struct Client {
     /// The leader of each partition that had one. It is cleared after every error.
     leaders: HashMap<i32, BrokerId>,
     producer: Option<Producer>,
+    /// For the status: the broker's role by partition and epoch.
+    replicas: HashMap<(i32, i32), Role>,
+}
+
+enum Role {
+    Leader { high_watermark: Option<i64> },
+    Follower,
 }
 
 /// What brokers need to recognise a message that is sent again (KIP-98).
@@ -91,12 +101,18 @@ impl Store for Kafka {
 
     async fn connect(&self, node: &str) -> Result<Client, OpError> {
         let bootstrap = Broker { address: node.to_string(), stream: Some(connect(node).await?) };
-        Ok(Client { bootstrap, brokers: HashMap::new(), leaders: HashMap::new(), producer: None })
+        Ok(Client {
+            bootstrap,
+            brokers: HashMap::new(),
+            leaders: HashMap::new(),
+            producer: None,
+            replicas: HashMap::new(),
+        })
     }
 
     async fn execute(&self, client: &mut Client, operation: Operation) -> Result<Json, OpError> {
         match operation {
-            Operation::Status {} => self.status(&mut client.bootstrap).await,
+            Operation::Status {} => self.status(client).await,
             Operation::Prepare {} => self.prepare(client).await,
             Operation::Owner { key } => Ok(json!({ "group": name(self.partition(&key)?) })),
             _ => Err(OpError::Failed("Kafka has only logs; use the workload `log`".to_string())),
@@ -156,7 +172,8 @@ impl Kafka {
         }
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
         let created = only(client.bootstrap.call(7, &request).await?.topics)?;
-        if created.error_code.err().is_some_and(|error| error != ResponseError::TopicAlreadyExists) {
+        if created.error_code.err().is_some_and(|error| error != ResponseError::TopicAlreadyExists)
+        {
             let why = created.error_message.unwrap_or_default();
             return Err(OpError::Failed(format!("cannot create the topic: {why}")));
         }
@@ -164,39 +181,68 @@ impl Kafka {
             let leader = self.brokers[partition as usize % self.brokers.len()];
             let leader = registered.iter().find(|one| one.node_id == leader);
             let leader = leader.ok_or(ResponseError::BrokerNotAvailable)?;
-            let mut leader = Broker { address: format!("{}:{}", leader.host, leader.port), stream: None };
+            let mut leader =
+                Broker { address: format!("{}:{}", leader.host, leader.port), stream: None };
             let producer = leader.new_producer().await?;
-            check(leader.produce(self.acks, partition, batch(Some(&producer), partition, 0)).await?.error_code)?;
+            check(
+                leader
+                    .produce(self.acks, partition, batch(Some(&producer), partition, 0))
+                    .await?
+                    .error_code,
+            )?;
             leader.fetch(partition, 0).await?;
         }
         Ok(json!({}))
     }
 
     /// Returns the broker's own view of each of its replicas.
-    async fn status(&self, broker: &mut Broker) -> Result<Json, OpError> {
-        let watermarks = broker.latest_offsets(CONSUMER, 0..self.partitions).await?;
+    async fn status(&self, client: &mut Client) -> Result<Json, OpError> {
+        let Client { bootstrap: broker, replicas, .. } = client;
+        tokio::time::sleep(STATUS_PAUSE).await;
         let mut ends = broker.latest_offsets(DEBUGGER, 0..self.partitions).await?;
         ends.retain(|end| end.error_code == 0);
-        let replicas = ends.iter().map(|end| {
-            let watermark = watermarks.iter().find(|one| one.partition_index == end.partition_index);
-            // The epoch may have changed between the two requests.
-            let (role, watermark) = match watermark.map(|one| (one.error_code.err(), one)) {
-                Some((None, one)) if one.leader_epoch == end.leader_epoch => {
-                    ("leader", Some(one.offset))
-                }
-                // A new leader hides its high watermark until that has reached its own epoch (KIP-207).
-                Some((Some(ResponseError::OffsetNotAvailable), _)) => ("leader", None),
-                _ => ("follower", None),
-            };
-            json!({
+        // A role changes only with the epoch, and a high watermark cannot pass the end of the log.
+        let is_known = |end: &ListOffsetsPartitionResponse| {
+            replicas.get(&(end.partition_index, end.leader_epoch)).is_some_and(|role| match role {
+                Role::Leader { high_watermark } => *high_watermark == Some(end.offset),
+                Role::Follower => true,
+            })
+        };
+        let unknown: Vec<_> = ends.iter().filter(|end| !is_known(end)).collect();
+        if !unknown.is_empty() {
+            let partitions = unknown.iter().map(|end| end.partition_index);
+            for answer in broker.latest_offsets(CONSUMER, partitions.collect::<Vec<_>>()).await? {
+                let end = unknown.iter().find(|end| end.partition_index == answer.partition_index);
+                let Some(end) = end else { continue };
+                let role = match answer.error_code.err() {
+                    None if answer.leader_epoch == end.leader_epoch => {
+                        Role::Leader { high_watermark: Some(answer.offset) }
+                    }
+                    // A new leader hides its high watermark until that has reached its own epoch (KIP-207).
+                    Some(ResponseError::OffsetNotAvailable) => {
+                        Role::Leader { high_watermark: None }
+                    }
+                    Some(ResponseError::NotLeaderOrFollower) => Role::Follower,
+                    _ => return Err(OpError::Failed("the epoch is changing".to_string())),
+                };
+                replicas.insert((end.partition_index, end.leader_epoch), role);
+            }
+        }
+        let describe = |end: &ListOffsetsPartitionResponse| {
+            let (role, high_watermark) =
+                match replicas.get(&(end.partition_index, end.leader_epoch))? {
+                    Role::Leader { high_watermark } => ("leader", *high_watermark),
+                    Role::Follower => ("follower", None),
+                };
+            Some(json!({
                 "name": name(end.partition_index),
                 "role": role,
                 "leader_epoch": end.leader_epoch,
                 "log_end_offset": end.offset,
-                "high_watermark": watermark,
-            })
-        });
-        Ok(json!({ "partitions": replicas.collect::<Vec<_>>() }))
+                "high_watermark": high_watermark,
+            }))
+        };
+        Ok(json!({ "partitions": ends.iter().filter_map(describe).collect::<Vec<_>>() }))
     }
 
     async fn send(
@@ -254,7 +300,7 @@ impl Kafka {
         let messages = leader.fetch(partition, from).await?;
         // Consumers get nothing above the high watermark, which can lag behind acknowledged messages.
         if is_final && messages.is_empty() {
-            let end = only(leader.latest_offsets(DEBUGGER, partition..partition + 1).await?)?;
+            let end = only(leader.latest_offsets(DEBUGGER, [partition]).await?)?;
             check(end.error_code)?;
             if end.offset != from as i64 {
                 return Err(OpError::Failed("the high watermark lags".to_string()));
@@ -277,14 +323,19 @@ impl Client {
             self.leaders = led.map(|one| (one.partition_index, one.leader_id)).collect();
         }
         let leader = self.leaders.get(&partition).ok_or(ResponseError::LeaderNotAvailable)?;
-        let address = route.visit(&format!("n{}", leader.0)).ok_or(ResponseError::BrokerNotAvailable)?;
+        let address =
+            route.visit(&format!("n{}", leader.0)).ok_or(ResponseError::BrokerNotAvailable)?;
         Ok(self.brokers.entry(*leader).or_insert(Broker { address, stream: None }))
     }
 }
 
 impl Broker {
     /// Sends a request in the given version of its API, and waits for the response.
-    async fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, OpError> {
+    async fn call<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, OpError> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => connect(&self.address).await?,
@@ -307,7 +358,12 @@ impl Broker {
             .map_err(|error| OpError::Unknown(format!("cannot decode the response: {error}")))
     }
 
-    async fn produce(&mut self, acks: i16, partition: i32, batch: Bytes) -> Result<PartitionProduceResponse, OpError> {
+    async fn produce(
+        &mut self,
+        acks: i16,
+        partition: i32,
+        batch: Bytes,
+    ) -> Result<PartitionProduceResponse, OpError> {
         let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch));
         let data = TopicProduceData::default().with_name(topic()).with_partition_data(vec![data]);
         let request = ProduceRequest::default()
@@ -324,7 +380,8 @@ impl Broker {
             .with_partition_max_bytes(64 * 1024);
         let wanted = FetchTopic::default().with_topic(topic()).with_partitions(vec![wanted]);
         let request = FetchRequest::default().with_topics(vec![wanted]);
-        let answer = only(only(self.call(FETCH_FROM_LEADER, &request).await?.responses)?.partitions)?;
+        let answer =
+            only(only(self.call(FETCH_FROM_LEADER, &request).await?.responses)?.partitions)?;
         check(answer.error_code)?;
         messages(answer.records.unwrap_or_default())
     }
@@ -332,13 +389,13 @@ impl Broker {
     async fn latest_offsets(
         &mut self,
         asker: BrokerId,
-        partitions: std::ops::Range<i32>,
+        partitions: impl IntoIterator<Item = i32>,
     ) -> Result<Vec<ListOffsetsPartitionResponse>, OpError> {
         const LATEST: i64 = -1;
         let latest = |partition| {
             ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(LATEST)
         };
-        let partitions = partitions.map(latest).collect();
+        let partitions = partitions.into_iter().map(latest).collect();
         let topic = ListOffsetsTopic::default().with_name(topic()).with_partitions(partitions);
         let request = ListOffsetsRequest::default().with_replica_id(asker).with_topics(vec![topic]);
         Ok(only(self.call(7, &request).await?.topics)?.partitions)

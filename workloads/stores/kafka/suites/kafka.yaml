@@ -7,17 +7,17 @@ defaults: { clients: 15, rate: 15, duration: 11s, timeout: 2s }
 runs:
   - name: leader-killed
     workload: log
-    faults: [{ kill: { node: leader of p000, at: 2s, for: 5s } }]
+    faults: [{ kill: { node: leader of p000, otherwise: n1, at: 2s, for: 5s } }]
 
   - name: leader-paused
     workload: log
-    faults: [{ pause: { node: leader of p000, at: 2s, for: 6s } }]
+    faults: [{ pause: { node: n1, at: 2s, for: 6s } }]
 
   # The old leader acknowledges until it hears of its successor, and then truncates its log.
   - name: canary-leader-cut-off
     target: { set: { acks: 1 } }
     workload: log
-    faults: [{ partition: { isolate: leader of p000, scope: peers, at: 2s, for: 6s } }]
+    faults: [{ partition: { isolate: n1, scope: peers, at: 2s, for: 6s } }]
     expect: { fail: lost-write }
     control: { set: { acks: all } }
 

@@ -85,7 +85,12 @@ impl OffsetIndex {
     }
 
     /// Records all claims about one offset.
-    fn record(&mut self, claims: &[OffsetClaim], allows_duplicates: bool, findings: &mut Findings<LogViolation>) {
+    fn record(
+        &mut self,
+        claims: &[OffsetClaim],
+        allows_duplicates: bool,
+        findings: &mut Findings<LogViolation>,
+    ) {
         let message = |claim: &OffsetClaim| Message {
             log: claim.log,
             offset: claim.offset,
