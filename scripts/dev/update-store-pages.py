@@ -19,6 +19,7 @@ PROGRAM = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
 # The arguments of `splitbrain run` that test a store's defaults. Any other store gets its main suite.
 RUNS = {
     "cassandra": ["cassandra --set reads=one --set writes=one --set timestamps=server --only node-cut-off"],
+    "consul": ["consul --set reads=default --only leader-*", "consul --set reads=default --only power-cut"],
     "couchdb-cluster": ["couchdb-cluster --set accepted=ok --only node-cut-off-and-wiped"],
     "etcd": ["etcd --set options= --only leader-[kc]*"],
     "galera": ["galera --set sync-wait=0 --only node-cut-off"],

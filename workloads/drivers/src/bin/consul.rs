@@ -1,0 +1,281 @@
+//! A driver for Consul's key-value store and its locks.
+//!
+//! A lock is a key that a session holds. Its value names the holder, and its `LockIndex` is the
+//! fencing token. A resource keeps the greatest token that has written to it in its `Flags`.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Bytes;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::{Method, Request};
+use hyper_util::rt::TokioIo;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
+use tokio::net::TcpStream;
+
+const CONSISTENT: &str = "consistent";
+
+struct Consul {
+    /// The query parameter of ordinary reads; empty for the default mode.
+    read_mode: &'static str,
+    /// The health checks to which a session is tied.
+    session_checks: &'static [&'static str],
+    lock_delay: String,
+    /// Whether a resource refuses a write with an old token.
+    checks_tokens: bool,
+}
+
+/// An entry of the key-value store.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry {
+    /// In Base64; `None` if it is empty.
+    value: Option<String>,
+    flags: u64,
+    modify_index: u64,
+    lock_index: u64,
+    /// The session that holds the key as a lock.
+    session: Option<String>,
+}
+
+impl Entry {
+    fn number(&self) -> Result<i64, OpError> {
+        let text = self.value.as_deref().unwrap_or_default();
+        integer(&BASE64_STANDARD.decode(text).map_err(|_| OpError::Malformed(text.to_string()))?)
+    }
+}
+
+impl Store for Consul {
+    type Connection = Agent;
+
+    async fn connect(&self, node: &str) -> Result<Agent, OpError> {
+        let stream = TcpStream::connect(node).await?;
+        stream.set_nodelay(true)?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        Ok(Agent { sender, address: node.to_string() })
+    }
+
+    async fn execute(&self, agent: &mut Agent, operation: Operation) -> Result<Json, OpError> {
+        let is_final = operation.is_final();
+        let mode = |consistency| match consistency {
+            Consistency::Local => "stale",
+            _ if is_final => CONSISTENT,
+            _ => self.read_mode,
+        };
+        match operation {
+            Operation::Read { key, consistency, .. }
+            | Operation::ReadGuarded { resource: key, consistency, .. } => {
+                let entry = agent.get(&key, mode(consistency)).await?.pop();
+                Ok(json!({ "value": entry.as_ref().map(Entry::number).transpose()? }))
+            }
+            Operation::List { prefix, consistency, .. } => {
+                let entries = agent.get(&prefix, &format!("recurse&{}", mode(consistency))).await?;
+                let values = entries.iter().map(Entry::number).collect::<Result<Vec<_>, _>>()?;
+                Ok(json!({ "values": values }))
+            }
+            Operation::Write { key, value } => {
+                acknowledged(agent.put(&key, "", value.to_string()).await?)
+            }
+            Operation::Delete { key } => {
+                let path = format!("kv/{key}");
+                acknowledged(agent.request(Method::DELETE, &path, String::new()).await?.parse()?)
+            }
+            Operation::CompareAndSet { key, expect, value } => {
+                // Consul compares the index of the last change, and not the value.
+                let entry = agent.get(&key, CONSISTENT).await?.pop();
+                let found = entry.as_ref().map(Entry::number).transpose()?;
+                if found != expect {
+                    return Ok(json!({ "done": false, "value": found }));
+                }
+                agent.replace(&key, entry, value, 0).await
+            }
+            Operation::WriteGuarded { resource, value, token } if self.checks_tokens => {
+                match agent.get(&resource, CONSISTENT).await?.pop() {
+                    Some(entry) if entry.flags > token => Ok(json!({ "done": false })),
+                    entry => agent.replace(&resource, entry, value, token).await,
+                }
+            }
+            Operation::WriteGuarded { resource, value, .. } => {
+                acknowledged(agent.put(&resource, "", value.to_string()).await?)
+            }
+            Operation::Acquire { lock, holder, ttl_ms } => {
+                self.acquire(agent, &lock, holder, ttl_ms).await
+            }
+            Operation::Renew { lock, token, .. } => {
+                let Some(session) = agent.session_of(&lock, token).await? else {
+                    return Ok(json!({ "done": false }));
+                };
+                let path = format!("session/renew/{session}");
+                match agent.request(Method::PUT, &path, String::new()).await? {
+                    Answer { status: 404, .. } => Ok(json!({ "done": false })),
+                    answer => answer.parse::<Json>().map(|_| json!({ "done": true })),
+                }
+            }
+            Operation::Release { lock, token, .. } => {
+                let Some(session) = agent.session_of(&lock, token).await? else {
+                    return Ok(json!({ "done": false }));
+                };
+                let query = format!("release={session}");
+                Ok(json!({ "done": agent.put(&lock, &query, String::new()).await? }))
+            }
+            _ => Err(OpError::Failed("unsupported".to_string())),
+        }
+    }
+}
+
+impl Consul {
+    /// Tries to acquire a lock with a new session, which later expires by itself.
+    async fn acquire(
+        &self,
+        agent: &mut Agent,
+        lock: &str,
+        holder: u32,
+        ttl_ms: u64,
+    ) -> Result<Json, OpError> {
+        let entry = agent.get(lock, CONSISTENT).await?.pop();
+        if let Some(held) = entry.filter(|entry| entry.session.is_some()) {
+            return Ok(
+                json!({ "done": false, "holder": held.number()?, "token": held.lock_index }),
+            );
+        }
+        let session = json!({
+            "TTL": format!("{ttl_ms}ms"),
+            "LockDelay": self.lock_delay,
+            "Checks": self.session_checks,
+        });
+        let session: Json =
+            match agent.request(Method::PUT, "session/create", session.to_string()).await? {
+                created @ Answer { status: 200, .. } => created.parse()?,
+                refused => return Err(OpError::Failed(refused.reason())),
+            };
+        // Unlike `?acquire`, a transaction answers with the new `LockIndex`.
+        let value = BASE64_STANDARD.encode(holder.to_string());
+        let step = json!({ "Verb": "lock", "Key": lock, "Value": value, "Session": session["ID"] });
+        match agent.request(Method::PUT, "txn", json!([{ "KV": step }]).to_string()).await? {
+            // The transaction was rolled back.
+            Answer { status: 409, text } => {
+                let why = if text.contains("lock delay") { "lock-delay" } else { "conflict" };
+                Err(OpError::Failed(why.to_string()))
+            }
+            answer => {
+                let results: Json = answer.parse()?;
+                Ok(json!({ "done": true, "token": results["Results"][0]["KV"]["LockIndex"] }))
+            }
+        }
+    }
+}
+
+/// Converts the answer to an unconditional change, which is always `true`.
+fn acknowledged(is_done: bool) -> Result<Json, OpError> {
+    is_done.then(|| json!({ "done": true })).ok_or(OpError::Malformed("false".to_string()))
+}
+
+/// A connection to one agent. A connection pool would repeat some requests.
+struct Agent {
+    sender: SendRequest<Full<Bytes>>,
+    address: String,
+}
+
+impl Agent {
+    async fn request(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<Answer, OpError> {
+        let request = Request::builder().method(method).uri(format!("/v1/{path}"));
+        let request = request.header("Host", &self.address).body(body.into())?;
+        self.sender.ready().await?;
+        let (head, body) = self.sender.send_request(request).await?.into_parts();
+        let text = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
+        Ok(Answer { status: head.status.as_u16(), text })
+    }
+
+    /// Reads a key or a prefix. Every operation reads before it changes anything, so an error answer
+    /// is a definite failure.
+    async fn get(&mut self, key: &str, query: &str) -> Result<Vec<Entry>, OpError> {
+        match self.request(Method::GET, &format!("kv/{key}?{query}"), String::new()).await? {
+            Answer { status: 404, .. } => Ok(Vec::new()),
+            found @ Answer { status: 200, .. } => found.parse(),
+            refused => Err(OpError::Failed(refused.reason())),
+        }
+    }
+
+    /// Writes a key, and returns whether the condition in `query` held.
+    async fn put(&mut self, key: &str, query: &str, value: String) -> Result<bool, OpError> {
+        self.request(Method::PUT, &format!("kv/{key}?{query}"), value).await?.parse()
+    }
+
+    /// Writes a key, unless it has changed since it was read as `old`.
+    async fn replace(
+        &mut self,
+        key: &str,
+        old: Option<Entry>,
+        value: i64,
+        flags: u64,
+    ) -> Result<Json, OpError> {
+        let query = format!("cas={}&flags={flags}", old.map_or(0, |old| old.modify_index));
+        match self.put(key, &query, value.to_string()).await? {
+            true => Ok(json!({ "done": true })),
+            // The key may have the expected value again, so this is not a mismatch.
+            false => Err(OpError::Failed("conflict".to_string())),
+        }
+    }
+
+    /// Returns the session that holds a lock under this token.
+    async fn session_of(&mut self, lock: &str, token: u64) -> Result<Option<String>, OpError> {
+        let entry = self.get(lock, CONSISTENT).await?.pop();
+        Ok(entry.filter(|entry| entry.lock_index == token).and_then(|entry| entry.session))
+    }
+}
+
+struct Answer {
+    status: u16,
+    text: String,
+}
+
+impl Answer {
+    /// Parses a successful answer. After any other, the outcome is unknown.
+    fn parse<T: DeserializeOwned>(self) -> Result<T, OpError> {
+        if self.status != 200 {
+            return Err(OpError::Unknown(self.reason()));
+        }
+        serde_json::from_str(&self.text).map_err(|_| OpError::Malformed(self.text))
+    }
+
+    /// Returns the innermost cause of an error, such as `500 No cluster leader`.
+    fn reason(&self) -> String {
+        format!("{} {}", self.status, self.text.rsplit(": ").next().unwrap_or_default().trim())
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let mut store = Consul {
+        read_mode: "",
+        session_checks: &["serfHealth"],
+        lock_delay: "15s".to_string(),
+        checks_tokens: true,
+    };
+    for option in args.chunks(2) {
+        match option {
+            ["--reads", "default"] => store.read_mode = "",
+            ["--reads", "consistent"] => store.read_mode = CONSISTENT,
+            ["--reads", "stale"] => store.read_mode = "stale",
+            ["--session-checks", "serfHealth"] => store.session_checks = &["serfHealth"],
+            ["--session-checks", "none"] => store.session_checks = &[],
+            ["--lock-delay", delay] => store.lock_delay = delay.to_string(),
+            ["--tokens", how @ ("checked" | "ignored")] => store.checks_tokens = *how == "checked",
+            _ => usage(
+                "splitbrain-consul [--reads default|consistent|stale] \
+                 [--session-checks serfHealth|none] [--lock-delay 15s] [--tokens checked|ignored]",
+            ),
+        }
+    }
+    serve(store).await;
+}

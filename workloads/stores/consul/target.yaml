@@ -1,0 +1,46 @@
+# Consul 1.7: three servers, without client agents. Sources: the manual (https://developer.hashicorp.com/consul,
+# "Consistency Modes" and "Sessions") and experiments. A server advertises its listen ports and gossips over
+# UDP, so each needs its own network namespace.
+name: consul
+about: Consul's key-value store and locks, replicated by Raft
+set:
+  program: { default: conda-forge, about: "the agent, such as `/usr/bin/consul`; `conda-forge` is the one from scripts/install-targets.sh" }
+  reads:
+    default: default
+    values: [default, consistent, stale]
+    about: the consistency mode of reads
+  session-checks:
+    default: serfHealth
+    values: [serfHealth, none]
+    about: "whether a session, and with it a lock, ends when gossip declares its node failed"
+  lock-delay: { default: 15s, about: "how long a lock cannot be acquired after its session has ended" }
+  tokens:
+    default: checked
+    values: [checked, ignored]
+    about: "whether the resource behind a lock refuses a write with an old fencing token"
+run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
+when:
+  program:
+    conda-forge:
+      run: "{installed}/consul/bin/consul agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
+      version: "{installed}/consul/bin/consul version"
+ports: [gossip]
+links: namespaces
+include: [consul.hcl, probes.sh]
+start-timeout: 60s
+crash: ["panic:", "fatal error:"]
+on-disk: { log: raft/raft.db, snapshot: "raft/snapshots/*/state.bin" }
+version: "{program} version"
+console: curl http://{client}/v1/kv/?recurse
+install: "install it: scripts/install-targets.sh consul; or name your own with --set program=/usr/bin/consul"
+
+status: { GET: /v1/agent/self }
+role: /Stats/raft/state
+leader: /Stats/consul/leader_addr
+epoch: /Stats/raft/term
+applied: /Stats/raft/applied_index
+committed: /Stats/raft/commit_index
+
+driver: >-
+  splitbrain-consul --reads {reads} --session-checks {session-checks} --lock-delay {lock-delay} --tokens {tokens}
+can: [compare-and-set, delete, atomic-list, local-read, lock, fencing-token]
