@@ -26,7 +26,7 @@ runs:
   # A resource that ignores tokens lets a late holder overwrite the value of the next one.
   - name: canary-late-holders
     target: { set: { tokens: ignored } }
-    workload: { lock: { locks: 6, ttl-ms: 2000, late: 50 } }
-    clients: 18
+    workload: { lock: { locks: 12, ttl-ms: 2000, late: 50 } }
+    clients: 24
     expect: { fail-without-faults: stale-token }
     control: { set: { tokens: checked } }
