@@ -129,11 +129,8 @@ async fn work(
         generator.lock().expect("a generator does not panic").completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
         has_failed = matches!(outcome, Outcome::Fail(_)) && !outcome.is_unmet_condition();
-        if has_failed && let Some(backoff) = router.backoff(slot, worker.node()) {
-            tokio::select! {
-                () = tokio::time::sleep(backoff) => {}
-                _ = turns.recv() => return,
-            }
+        if has_failed {
+            router.back_off(slot, worker.node()).await;
         }
     }
 }

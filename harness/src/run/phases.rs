@@ -155,8 +155,7 @@ impl Run<'_> {
             workers.push(self.clients.worker(*node).await?);
         }
         let routing = self.target.description().routing;
-        let router =
-            Router::new(routing, nodes.len(), plan.rate.per_second(), self.cluster.status());
+        let router = Router::new(routing, nodes.len(), self.cluster.status());
         let load = Load {
             workers,
             router: Arc::new(router),

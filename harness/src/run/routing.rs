@@ -19,8 +19,8 @@ use crate::testbed::status::ClusterStatus;
 /// that only the leader serves. One refusal may be a conflict.
 const REFUSALS: u8 = 3;
 
-/// The pause of a refused client in a closed loop, in which it would otherwise send the most requests.
-const CLOSED_LOOP_BACKOFF: Duration = Duration::from_millis(50);
+/// The longest pause of a refused client. It must still meet short faults while the store serves no one.
+const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
 /// When a client moves to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,8 @@ pub(super) struct Router {
     routing: Routing,
     /// The number of nodes that clients use.
     nodes: usize,
-    backoff: Duration,
+    /// The number of operations that have succeeded.
+    successes: watch::Sender<usize>,
     status: watch::Receiver<ClusterStatus>,
     followers: Mutex<Followers>,
     /// When each node was first seen as the leader, since it was last seen in another role.
@@ -58,19 +59,15 @@ pub(super) struct Router {
 }
 
 impl Router {
-    /// Creates the router for clients that begin at `nodes` nodes in turn. `rate` is that of the load, in
-    /// operations per second.
+    /// Creates the router for clients that begin at `nodes` nodes in turn.
     pub(super) fn new(
         routing: Routing,
         nodes: usize,
-        rate: Option<u32>,
         status: watch::Receiver<ClusterStatus>,
     ) -> Router {
-        // One client stays at each follower. With this pause they take less than half of the arrivals.
-        let backoff =
-            rate.map_or(CLOSED_LOOP_BACKOFF, |rate| Duration::from_secs(2 * nodes as u64) / rate);
+        let successes = watch::Sender::new(0);
         let followers = Mutex::new(Followers::Unknown(0));
-        Router { routing, nodes, backoff, status, followers, leading_since: Mutex::default() }
+        Router { routing, nodes, successes, status, followers, leading_since: Mutex::default() }
     }
 
     /// Returns the node at which the client in `slot` must continue, if it follows the leader now.
@@ -83,14 +80,29 @@ impl Router {
         }
     }
 
-    /// Returns how long the client in `slot` must pause after a failure at `node`, if at all.
-    pub(super) fn backoff(&self, slot: usize, node: NodeId) -> Option<Duration> {
-        let stays = self.is_mixed() && self.policy(slot) == Policy::Stay;
-        (stays && self.leader() != Some(node)).then_some(self.backoff)
+    /// Pauses the client in `slot` after a failure at `node`, if it stays at a follower that refuses.
+    ///
+    /// It waits for one success per node. So all such clients together send fewer operations than
+    /// succeed, even if the leader is slow and they are the only free clients.
+    pub(super) async fn back_off(&self, slot: usize, node: NodeId) {
+        if self.must_back_off(slot, node) {
+            let mut successes = self.successes.subscribe();
+            let goal = *successes.borrow() + self.nodes;
+            tokio::time::timeout(BACKOFF_MAX, successes.wait_for(|count| *count >= goal))
+                .await
+                .ok();
+        }
     }
 
-    /// Learns from an operation that was sent to `node` whether followers serve.
+    fn must_back_off(&self, slot: usize, node: NodeId) -> bool {
+        self.is_mixed() && self.policy(slot) == Policy::Stay && self.leader() != Some(node)
+    }
+
+    /// Counts an operation that was sent to `node`, and learns from it whether followers serve.
     pub(super) fn observe(&self, node: NodeId, op: &Op, outcome: &Outcome) {
+        if matches!(outcome, Outcome::Ok(_)) {
+            self.successes.send_modify(|count| *count += 1);
+        }
         let mut followers = self.followers.lock().expect("no holder of this lock panics");
         let Followers::Unknown(refusals) = *followers else { return };
         if op.is_read() || outcome.is_unmet_condition() {
@@ -156,7 +168,7 @@ mod tests {
     /// Returns a router that has seen these outcomes of writes at a follower.
     fn after(routing: Routing, outcomes: &[Outcome]) -> (Router, watch::Sender<ClusterStatus>) {
         let (sender, status) = watch::channel(cluster([Follower, Leader, Follower]));
-        let router = Router::new(routing, 3, Some(100), status);
+        let router = Router::new(routing, 3, status);
         let write = Op::Write { key: Key::new("k"), value: Value(1) };
         outcomes.iter().for_each(|outcome| router.observe(NodeId(1), &write, outcome));
         (router, sender)
@@ -175,8 +187,8 @@ mod tests {
         let (router, _status) = after(Routing::Mixed, &refusals());
         assert_eq!(moving(&router, false), [4, 6]);
         assert_eq!(moving(&router, true), [3, 4, 5, 6]);
-        assert_eq!(router.backoff(0, NodeId(1)), Some(Duration::from_millis(60)));
-        assert_eq!(router.backoff(1, NodeId(2)), None);
+        assert!(router.must_back_off(0, NodeId(1)));
+        assert!(!router.must_back_off(1, NodeId(2)));
     }
 
     #[test]
@@ -184,7 +196,7 @@ mod tests {
         let outcomes = [vec![Outcome::Ok(Reply::Written)], refusals()].concat();
         let (router, _status) = after(Routing::Mixed, &outcomes);
         assert!(moving(&router, true).is_empty());
-        assert_eq!(router.backoff(0, NodeId(1)), None);
+        assert!(!router.must_back_off(0, NodeId(1)));
     }
 
     #[test]

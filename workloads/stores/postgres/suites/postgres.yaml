@@ -47,10 +47,11 @@ runs:
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }
 
-  # The same with serializable transactions over several lists.
+  # The same with serializable transactions over several lists. More clients would mostly deadlock.
   - name: primary-killed-in-transactions
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { append: { steps: 4 } }
+    clients: 5
     faults:
       - kill: { node: n1, at: 2s, for: 2s }
       - promote: { node: follower, at: 2500ms, for: 2s }
@@ -60,6 +61,7 @@ runs:
   - name: canary-transactions
     target: { set: { isolation: read-committed } }
     workload: { append: { steps: 4 } }
+    clients: 5
     rate: 400
     duration: 4s
     expect: { fail-without-faults: g-single }
