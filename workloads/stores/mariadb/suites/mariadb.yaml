@@ -1,5 +1,5 @@
 # MariaDB with a primary, two replicas, and an operator who promotes a replica when the primary fails.
-# Clients of the old primary are not redirected. ../README.md explains the results.
+# Some clients stay at the old primary. ../README.md explains the results.
 suite: mariadb
 target: mariadb
 defaults: { clients: 9, rate: 200, duration: 7s, timeout: 1s }
@@ -46,6 +46,7 @@ runs:
   # seeing a concurrent update.
   - name: canary-transactions
     workload: { append: { steps: 4 } }
+    clients: 5
     rate: 400
     duration: 5s
     expect: { fail-without-faults: g-single }

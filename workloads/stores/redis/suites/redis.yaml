@@ -1,4 +1,4 @@
-# Redis with Sentinel, and clients that each use one node instead of asking a Sentinel for the master. A
+# Redis with Sentinel, and clients of which some stay at one node and some follow the master. A
 # master acknowledges writes that no replica has. In both canaries the old master returns after a failover
 # and accepts writes for about ten seconds. They are lost when the Sentinels make it a replica. The controls
 # wait for a replica (WAIT 1), and lose nothing. There are no reads, because an old master would serve stale

@@ -1,0 +1,57 @@
+# Redis Cluster. Sources: the cluster specification (https://redis.io/docs) and experiments. Nodes announce the
+# addresses at which they listen, so each has a namespace, and a partition cuts gossip and replication alike.
+name: redis-cluster
+about: Redis Cluster, three shards with a master and a replica each; acknowledged writes can be lost
+nodes: 6
+set:
+  program: { default: redis, about: "what stands before `-server` and `-cli`, such as `/opt/bin/redis`" }
+  wait: { default: "0", values: ["0", "1"], about: "how many replicas must have a write before it counts (the command WAIT)" }
+  options: { about: "more options for the servers, such as `--cluster-require-full-coverage no`" }
+  appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
+  sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
+run: "{program}-server {folder}/redis.conf [{options}...]"
+links: namespaces
+before: ["mkdir -p {data}"]
+after-each:
+  - sh {folder}/cluster.sh meet
+  - sh {folder}/cluster.sh replicate {all.client}...
+  - sh {folder}/cluster.sh check
+  - { driver: prepare }
+ready: { command: "sh {folder}/cluster.sh ping" }
+on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: nodes.conf }
+version: "{program}-server --version"
+console: "env REDISCLI_AUTH={cluster.password} {program}-cli -c -h {client.host} -p {client.port}"
+install: "install it: scripts/install-targets.sh redis-cluster"
+
+include: [cluster.sh, redis.conf]
+vars:
+  ID: "{id}"
+  NODES: "{nodes}"
+  PROGRAM: "{program}"
+  PASSWORD: "{cluster.password}"
+  ADDRESS: "{client}"
+  FIRST: "{n1.client.host} {n1.client.port} {n1.peer.port}"
+
+status: { driver: status }
+group: /shard
+role: /role
+leader: /master
+# The configuration epoch of the shard's master, and `master_repl_offset` in bytes.
+epoch: /epoch
+applied: /position
+committed: /position
+owner: { driver: owner, group: /shard }
+
+tasks:
+  # Moves the slot of each register to another shard.
+  reshard:
+    steps:
+      - sh {folder}/cluster.sh move r0 r1
+      - sh {folder}/cluster.sh move r2 r3
+      - sh {folder}/cluster.sh move r4 r5
+      - sh {folder}/cluster.sh move r6 r7
+    observe: { driver: owner, body: { key: r7 }, value: /shard }
+
+driver: splitbrain-redis --wait {wait} --cluster
+redirect: driver
+can: [compare-and-set, delete, local-read, increment, list-append, log]
