@@ -6,6 +6,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::NodeId;
 
 use super::cluster::ClusterHistory;
+use super::recovery::PAUSE_MAX;
 use super::timeline::Timeline;
 use crate::record::GroupId;
 
@@ -69,7 +70,7 @@ pub(super) fn rows(
 }
 
 /// Returns for each column whether the writes that were sent in it all failed. A column without writes
-/// counts if the previous one with writes does, and the next one too, if there is one.
+/// counts if a recent one does, unless the next write succeeded.
 fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
     let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];
     for write in operations.iter().filter(|operation| !operation.op.is_read()) {
@@ -77,8 +78,9 @@ fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
             *failed[column].get_or_insert(true) &= write.reply().is_none();
         }
     }
+    let recent = (PAUSE_MAX.0 / timeline.column.0) as usize;
     let is_failing = |column: usize| {
-        let before = failed[..=column].iter().rev().flatten().next();
+        let before = failed[..=column].iter().rev().take(recent + 1).flatten().next();
         before == Some(&true) && failed[column..].iter().flatten().next() != Some(&false)
     };
     (0..failed.len()).map(is_failing).collect()

@@ -15,7 +15,8 @@
 //! later fault takes out is counted only until that fault began.
 //!
 //! In a sharded store the outage is that of the group with the longest one, and recovery also lasts until
-//! every group that failed a write after the heal has accepted one.
+//! every group that failed a write after the heal has accepted one. A group may get few writes: if
+//! it got none for [`PAUSE_MAX`] within an outage, only bounds of that outage are known.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +34,9 @@ pub const STRETCH_MIN: Micros = Micros(100_000);
 /// An outage that begins this soon after a heal still belongs to the fault: a node that rejoins
 /// with a higher term makes the leader step down.
 pub const HEALING: Micros = Micros(500_000);
+
+/// The longest time without a write to a group for which its last failure is taken to persist.
+pub const PAUSE_MAX: Micros = Micros(1_000_000);
 
 /// Whether writes continued during a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +58,13 @@ pub enum Service {
         from: Micros,
         /// The time from then until the last write was sent.
         at_least: Micros,
+    },
+    /// Writes to a group stopped, but it got too few to show for how long.
+    Sparse {
+        /// The longest time in which its writes kept failing.
+        at_least: Micros,
+        /// The time between its successful writes.
+        at_most: Micros,
     },
     /// Unknown, because clients sent no write that could have shown it.
     NotObserved {
@@ -79,6 +90,9 @@ impl Service {
                     format!("no write was sent after {}", units::moment(last)),
                 )
             }
+            Service::Sparse { at_least, .. } => {
+                LongestDuration::AtLeast(at_least, "a group got too few writes".to_string())
+            }
             Service::NoFault | Service::NotObserved { .. } => LongestDuration::Unknown,
         }
     }
@@ -90,6 +104,7 @@ impl Service {
             Service::NoFault
             | Service::Uninterrupted
             | Service::NotRestored { .. }
+            | Service::Sparse { .. }
             | Service::NotObserved { .. } => None,
         }
     }
@@ -181,10 +196,58 @@ pub fn worst_service(
     groups: &Groups,
     fault: &FaultRecord,
 ) -> (Service, GroupId) {
-    let by_group = groups.operations(history).into_iter();
-    let services = by_group.map(|(group, operations)| (service_of(&operations, fault), group));
-    let whole = || (service_of(&Vec::from_iter(&history.operations), fault), GroupId::DEFAULT);
-    services.max_by_key(|(service, _)| service.outage()).unwrap_or_else(whole)
+    let services = groups.operations(history).into_iter().map(|(group, operations)| {
+        (bounded(service_of(&operations, fault), &operations, last_write(history)), group)
+    });
+    let services: Vec<(Service, GroupId)> = services.collect();
+    let possible = |service: Service| match service {
+        Service::Sparse { at_most, .. } => LongestDuration::Exactly(at_most),
+        other => other.outage(),
+    };
+    let certain = |service: Service| match service {
+        Service::Sparse { at_least, .. } => Some(at_least),
+        other => other.lost_for(),
+    };
+    match services.iter().copied().max_by_key(|(service, _)| possible(*service)) {
+        None => (service_of(&Vec::from_iter(&history.operations), fault), GroupId::DEFAULT),
+        Some((Service::Sparse { at_least, at_most }, group)) => {
+            let known =
+                services.iter().filter_map(|(service, group)| Some((certain(*service)?, *group)));
+            let (at_least, group) = known.max().unwrap_or((at_least, group));
+            (Service::Sparse { at_least, at_most }, group)
+        }
+        Some(worst) => worst,
+    }
+}
+
+/// Returns when the last write of the load was sent.
+fn last_write(history: &History) -> Micros {
+    let last = history.operations.iter().rfind(|op| !op.is_final && !op.op.is_read());
+    last.map_or(Micros(0), |write| write.invoked.at)
+}
+
+/// Replaces the outage of a group by its bounds if it includes a pause of the group's writes.
+fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> Service {
+    let (from, until) = match service {
+        Service::Lost { from, until } => (from, until),
+        Service::NotRestored { from, .. } => (from, last_write),
+        other => return other,
+    };
+    let writes = operations.iter().filter(|op| !op.op.is_read() && ended_at(op) > from);
+    let pending = writes.map(|write| (write.invoked.at, ended_at(write).min(until)));
+    let (mut since, mut last, mut at_least) = (from, from, Micros(0));
+    for (invoked, ended) in pending.filter(|(invoked, _)| *invoked < until).chain([(until, until)])
+    {
+        if invoked.0 > last.0 + PAUSE_MAX.0 {
+            since = invoked;
+        }
+        last = last.max(ended);
+        at_least = at_least.max(Window { from: since, to: last }.length());
+    }
+    match since == from {
+        true => service,
+        false => Service::Sparse { at_least, at_most: Window { from, to: until }.length() },
+    }
 }
 
 fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
@@ -281,7 +344,7 @@ pub fn recovery(
     let next = others.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
     let groups = Groups::of(events);
     for (group, operations) in groups.operations(history) {
-        match group_recovery(&operations, Window { from: healed, to: next }) {
+        match group_recovery(&operations, Window { from: healed, to: next }, last_write(history)) {
             Some(NodeRecovery::Recovered(at)) => slowest = slowest.max(since_heal(at)),
             Some(NodeRecovery::Missing(until)) => {
                 missing.extend(groups.members(until).remove(&group).unwrap_or_default());
@@ -351,14 +414,21 @@ fn node_recovery(
 
 /// Returns when a group accepted a write again, at most the end of `window`; `None` if no write that it
 /// was sent in `window` failed before that.
-fn group_recovery(operations: &[&Operation], window: Window) -> Option<NodeRecovery> {
+fn group_recovery(
+    operations: &[&Operation],
+    window: Window,
+    last_write: Micros,
+) -> Option<NodeRecovery> {
     let writes = operations.iter().filter(|op| !op.op.is_read() && op.invoked.at >= window.from);
     let served = writes.clone().filter_map(|write| succeeded_at(write)).min();
     let until = served.map_or(window.to, |at| at.min(window.to));
     let failed = writes.filter(|write| write.invoked.at < until && succeeded_at(write).is_none());
-    let last_failed = failed.map(|write| write.invoked.at).max()?;
+    let last_failed = *failed.max_by_key(|write| write.invoked.at)?;
+    // A group that got no more writes is not known to have failed any longer.
+    let is_idle = until.min(last_write).0.saturating_sub(ended_at(last_failed).0) > PAUSE_MAX.0;
     Some(match until {
-        Micros(u64::MAX) => NodeRecovery::Missing(last_failed),
+        _ if is_idle => NodeRecovery::Recovered(ended_at(last_failed)),
+        Micros(u64::MAX) => NodeRecovery::Missing(last_failed.invoked.at),
         until => NodeRecovery::Recovered(until),
     })
 }
@@ -475,6 +545,18 @@ mod tests {
         };
         assert_eq!(from, Micros(2_000_000));
         assert_eq!(until, Micros(2_902_100));
+    }
+
+    #[test]
+    fn the_outage_of_a_group_with_few_writes_is_only_bounded() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write_unknown(0, 1, "r0", 1, 2_100_000, 2_400_000, "timeout");
+        builder.write(1, 1, "r0", 2, 8_000_000, 8_001_000);
+        let history = builder.history();
+        let operations = Vec::from_iter(&history.operations);
+        let whole = service(&history, &fault(1, "kill", &[1], 2_000_000, 3_000_000));
+        let expected = Service::Sparse { at_least: Micros(400_000), at_most: Micros(6_001_000) };
+        assert_eq!(bounded(whole, &operations, last_write(&history)), expected);
     }
 
     #[test]

@@ -200,7 +200,9 @@ fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDeta
         let service = |fault| recovery::worst_service(&detail.history, &groups, fault).0;
         let services = run.faults.iter().map(service);
         let times = services.filter_map(|service| match service {
-            Service::NotRestored { at_least, .. } => Some(at_least),
+            Service::NotRestored { at_least, .. } | Service::Sparse { at_least, .. } => {
+                Some(at_least)
+            }
             _ => None,
         });
         times.max().map(|time| format!("{} or more", units::duration(time)))

@@ -121,6 +121,9 @@ fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
     match (fault.unavailable, service) {
         (Some(time), _) => format!("{}{group}", units::duration(time)),
         (None, Some(Service::NotRestored { .. })) => format!("until the end{group}"),
+        (None, Some(Service::Sparse { at_least, .. })) => {
+            format!(">= {}{group}", units::duration(at_least))
+        }
         (None, Some(Service::Uninterrupted)) => "no".to_string(),
         (None, Some(Service::NotObserved { .. })) => NOT_KNOWN.to_string(),
         (None, _) => "-".to_string(),

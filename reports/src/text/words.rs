@@ -236,8 +236,9 @@ const MISSED_MAX: usize = 3;
 /// Formats the victims of a fault: `n1 (leader), n3`.
 pub(super) fn victims(fault: &FaultRecord) -> String {
     let named = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
-        true => match crate::judge::wording::groups_led(fault, *node) {
-            Some(groups) => format!("{node} (leads {groups})"),
+        true => match fault.led.get(node).filter(|_| fault.victims.len() == 1).map(Vec::as_slice) {
+            Some([group]) => format!("{node} (leads {group})"),
+            Some(groups) => format!("{node} ({} groups)", groups.len()),
             None => format!("{node} (leader)"),
         },
         false => process_name(&fault.sidecars, *node),
