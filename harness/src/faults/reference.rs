@@ -62,7 +62,9 @@ mod tests {
             let section = kind.markdown();
             let examples = section.split("```").nth(1).unwrap().strip_prefix("yaml").unwrap();
             let target = match kind.name {
-                "task" => "{ like: store, tasks: { reshard: { steps: [a], observe: b } } }",
+                "task" => {
+                    "{ like: store, check: 'true', tasks: { reshard: { steps: [a], observe: b } } }"
+                }
                 _ => "{ store: { spares: 1 } }",
             };
             let text = format!(

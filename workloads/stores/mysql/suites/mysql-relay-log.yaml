@@ -1,6 +1,6 @@
 # A semi-synchronous MySQL replica confirms commits that it has not synced. ../README.md explains the results.
 suite: mysql-relay-log
-target: { mysql: { nodes: 2, set: { semi-sync: 1, semi-sync-timeout: 3600000, replica-delay: 2 } } }
+target: { mysql: { nodes: 2, semi-sync: 1, semi-sync-timeout: 3600000, replica-delay: 2 } }
 runs:
   # The replica's disk stalls, the source is killed, and the replica loses power. It is promoted when it has
   # had the time to start again. It applies commits late, so that the newest are only in its relay log.

@@ -1,7 +1,7 @@
 # Semi-synchronous MySQL with AFTER_COMMIT shows clients a commit that a failover loses. ../README.md
 # explains the results.
 suite: mysql-wait-point
-target: { mysql: { nodes: 2, set: { semi-sync: 1, semi-sync-timeout: 3600000 } } }
+target: { mysql: { nodes: 2, semi-sync: 1, semi-sync-timeout: 3600000 } }
 runs:
   # The source is killed while its replica is cut off, and before that replica is promoted. So there are
   # never two sources, and the wait point is the only reason for a stale read. Writers wait until their
