@@ -22,8 +22,8 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, FetchRequest, InitProducerIdRequest, ListOffsetsRequest,
-    MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
+    BrokerId, CreateTopicsRequest, ElectLeadersRequest, FetchRequest, InitProducerIdRequest,
+    ListOffsetsRequest, MetadataRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use kafka_protocol::records::{
@@ -177,6 +177,9 @@ impl Kafka {
             let why = created.error_message.unwrap_or_default();
             return Err(OpError::Failed(format!("cannot create the topic: {why}")));
         }
+        // On a busy machine a broker can be fenced during the start, and lose its partitions.
+        let request = ElectLeadersRequest::default().with_topic_partitions(None);
+        client.bootstrap.call(2, &request).await?;
         for partition in additional {
             let leader = self.brokers[partition as usize % self.brokers.len()];
             let leader = registered.iter().find(|one| one.node_id == leader);
