@@ -3,13 +3,13 @@
 # some that were not acknowledged yet.
 suite: kafka-retries
 target: { kafka: { nodes: 3, idempotence: false } }
-defaults: { clients: 24, rate: 24, duration: 9s, timeout: 5s }
+defaults: { clients: 48, rate: 40, duration: 10s, timeout: 5s }
 runs:
   - name: canary-leader-stopped
     workload: log
     faults: &leader-stopped
-      - delay: { node: n2, by: 700ms, direction: outbound, at: 1s, for: 6s }
-      - stop: { node: n1, at: 4s, for: 1s }
+      - delay: { node: n2, by: 1s, direction: outbound, at: 1s, for: 6s }
+      - stop: { node: n1, at: 4s, for: 2s }
     expect: { fail: duplicate }
     control: { set: { idempotence: true } }
 
