@@ -147,8 +147,10 @@ pub enum Operation {
         members: String,
         election_timeout_ms: i64,
     },
-    /// Makes the node the leader.
-    Promote {},
+    /// Makes one of `candidates` the leader. They are addresses separated by commas.
+    Promote {
+        candidates: String,
+    },
     /// Lists the members: `{"voters": ["127.0.0.1:7001"], "learners": []}`.
     Members {},
     AddMember {

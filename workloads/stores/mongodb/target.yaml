@@ -50,7 +50,7 @@ role: /role
 epoch: /term
 applied: /applied
 committed: /committed
-promote: { driver: promote }
+promote: { driver: promote, body: { candidates: "{client},{others.client}" } }
 
 members: { driver: members }
 voters: /voters
@@ -72,3 +72,5 @@ when:
     conda-forge-4.2:
       vars: { PROGRAM: "{installed}/mongodb-4.2/bin/mongod" }
       version: "{installed}/mongodb-4.2/bin/mongod --version"
+  read-preference:
+    nearest: { routing: stay, redirect: driver }

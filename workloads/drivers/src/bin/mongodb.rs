@@ -4,6 +4,9 @@
 //! It sends OP_MSG itself ("MongoDB Wire Protocol" in the manual), because a client library connects to
 //! the addresses that the members announce, and retries reads and writes.
 
+use std::cmp::Reverse;
+use std::time::Duration;
+
 use bson::spec::BinarySubtype;
 use bson::{Binary, Bson, Document, Timestamp, Uuid, doc};
 use serde_json::{Value as Json, json};
@@ -12,6 +15,7 @@ use splitbrain_drivers::{
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 const USAGE: &str = "splitbrain-mongodb --write-concern default|majority|NUMBER \
     --journal default|true|false --read-concern local|majority|snapshot|linearizable \
@@ -29,8 +33,10 @@ const MESSAGE_MAX: usize = 48_000_000;
 /// Ends reads that wait for other members, long after their client has given up.
 const READ_TIME_MAX_MS: i32 = 10_000;
 
+/// How long a promotion waits for the status of each node.
+const CANDIDATE_TIMEOUT: Duration = Duration::from_secs(1);
+
 // Error codes.
-const ILLEGAL_OPERATION: i64 = 20;
 const ALREADY_INITIALIZED: i64 = 23;
 const NAMESPACE_EXISTS: i64 = 48;
 const NOT_WRITABLE_PRIMARY: i64 = 10107;
@@ -259,6 +265,18 @@ impl Connection {
         Ok(json!({ "done": done }))
     }
 
+    /// Returns a redirect to the member that this node regards as the primary.
+    async fn redirect(&mut self) -> OpError {
+        let reason = "NotWritablePrimary".to_string();
+        match self.admin(doc! { "isMaster": 1 }).await {
+            Ok(answer) => match answer.get_str("primary") {
+                Ok(primary) => OpError::Redirect { to: primary.to_string(), reason },
+                Err(_) => OpError::Failed(reason),
+            },
+            Err(error) => error,
+        }
+    }
+
     async fn status(&mut self) -> Result<Json, OpError> {
         let status = self.admin(doc! { "replSetGetStatus": 1 }).await?;
         let own = documents(status.get("members")).find(|member| member.contains_key("self"));
@@ -309,17 +327,6 @@ impl Connection {
         let concern = doc! { "writeConcern": { "w": all } };
         let write = self.step(Step::Increment("prepared".to_string(), 1), concern).await;
         write.map(drop).map_err(CommandError::explained)
-    }
-
-    /// Starts an election. The winner would then wait for a heartbeat of every member before it accepts
-    /// writes, so that wait is ended too.
-    async fn promote(&mut self) -> Result<(), OpError> {
-        self.admin(doc! { "replSetStepUp": 1 }).await?;
-        match self.command("admin", doc! { "replSetAbortPrimaryCatchUp": 1 }).await {
-            Err(error) if !error.has_code(ILLEGAL_OPERATION) => Err(error.explained()),
-            // The node may have caught up already.
-            _ => Ok(()),
-        }
     }
 
     /// Returns the configuration of the replica set, and its members.
@@ -419,6 +426,26 @@ impl MongoDb {
         options
     }
 
+    /// Starts an election at the first of the secondaries with the most recent data. Another one
+    /// would not get their votes.
+    async fn promote(&self, candidates: &str) -> Result<(), OpError> {
+        let mut secondaries = Vec::new();
+        for address in candidates.split(',') {
+            let ask = async {
+                let mut node = self.connect(address).await?;
+                Ok::<_, OpError>((node.status().await?, node))
+            };
+            if let Ok(Ok((status, node))) = timeout(CANDIDATE_TIMEOUT, ask).await
+                && status["role"] == "SECONDARY"
+            {
+                secondaries.push((status["applied"].as_u64(), node));
+            }
+        }
+        let latest = secondaries.into_iter().min_by_key(|(applied, _)| Reverse(*applied));
+        let (_, mut node) = latest.ok_or(OpError::Failed("no secondary answers".to_string()))?;
+        node.admin(doc! { "replSetStepUp": 1 }).await.map(drop)
+    }
+
     async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
         // A higher number also aborts an earlier transaction that is still open.
         node.transaction += 1;
@@ -492,7 +519,7 @@ impl Store for MongoDb {
             Operation::Initiate { members, election_timeout_ms } => {
                 return node.initiate(&members, election_timeout_ms).await.map(done);
             }
-            Operation::Promote {} => return node.promote().await.map(done),
+            Operation::Promote { candidates } => return self.promote(&candidates).await.map(done),
             Operation::Members {} => return node.members().await,
             Operation::AddMember { member } => return node.add_member(&member).await.map(done),
             Operation::PromoteLearner { member } => {
@@ -503,7 +530,13 @@ impl Store for MongoDb {
             }
             other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         };
-        let mut answer = answer.map_err(CommandError::outcome)?;
+        let mut answer = match answer {
+            // A client that reads at a secondary sends its writes to the primary.
+            Err(error) if self.reads_nearest && error.is_not_primary() => {
+                return Err(node.redirect().await);
+            }
+            answer => answer.map_err(CommandError::outcome)?,
+        };
         if let Some(Timestamp { time, increment }) = node.operation_time {
             answer["seen"] = (u64::from(time) << 32 | u64::from(increment)).into();
         }

@@ -10,7 +10,9 @@ runs:
     workload: { append: { steps: 4, elements: 2000 } }
     consistency: snapshot-isolation
     faults:
-      - partition: { isolate: leader, scope: peers, at: 2s, for: 6s }
-      - promote: { node: follower, at: 3s, for: 2s }
+      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
+      - reset: { node: n2, at: 1800ms, for: 100ms }
+      - reset: { node: n3, at: 1800ms, for: 100ms }
+      - promote: { node: follower, at: 2500ms, for: 2s }
     expect: { fail: lost-write }
     control: { set: { write-concern: majority } }

@@ -26,15 +26,18 @@ runs:
     faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
 
   # An isolated primary steps down after the election timeout. Here a secondary is told to take over earlier,
-  # so that there are two primaries. The old one answers reads with old values.
+  # so that there are two primaries. The resets make the secondaries give up their connections to the old one,
+  # for which they would otherwise wait. The old primary answers reads with old values.
   - name: canary-two-primaries-read
-    workload: { register: { keys: 8, reads: 80, compare-and-sets: 5 } }
+    workload: { register: { keys: 8, reads: 75, compare-and-sets: 0 } }
     clients: 24
     rate: 80
     duration: 9s
     faults:
-      - partition: { isolate: leader, at: 1500ms, for: 6s }
-      - promote: { node: follower, at: 2s, for: 2s }
+      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
+      - reset: { node: n2, at: 1800ms, for: 100ms }
+      - reset: { node: n3, at: 1800ms, for: 100ms }
+      - promote: { node: follower, at: 2500ms, for: 2s }
     expect: { fail: stale-read }
     control: { set: { read-concern: linearizable } }
 
@@ -44,7 +47,9 @@ runs:
     workload: { set: { lists: 0 } }
     duration: 7s
     faults:
-      - partition: { isolate: leader, at: 1500ms, for: 4s }
-      - promote: { node: follower, at: 2s, for: 2s }
+      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 4s }
+      - reset: { node: n2, at: 1800ms, for: 100ms }
+      - reset: { node: n3, at: 1800ms, for: 100ms }
+      - promote: { node: follower, at: 2500ms, for: 2s }
     expect: { fail: lost-write }
     control: { set: { write-concern: majority } }
