@@ -8,8 +8,8 @@ runs:
     workload: { set: { lists: 0 } }
     faults:
       - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
-      - reset: { node: n2, at: 1800ms, for: 100ms }
-      - reset: { node: n3, at: 1800ms, for: 100ms }
+      - reset: { node: n2, at: 1700ms, for: 700ms }
+      - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }
     expect: { fail: lost-write }
     control: { set: { write-concern: majority } }

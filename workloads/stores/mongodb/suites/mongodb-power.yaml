@@ -3,7 +3,7 @@
 # The journal is synced every 100 ms by default. The longest interval, 500 ms, makes a loss more certain.
 suite: mongodb-power
 target: { mongodb: { write-concern: 1, election-timeout: 3000, options: --journalCommitInterval=500 } }
-defaults: { clients: 12, rate: 150, duration: 16s, timeout: 2s }
+defaults: { clients: 12, rate: 80, duration: 26s, timeout: 2s }
 runs:
   - name: canary-power-lost
     workload: { set: { lists: 0 } }

@@ -21,8 +21,10 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 24s }
 
+  # After the restart, the members wait for the election timeout again.
   - name: power-lost
     workload: { set: { lists: 0 } }
+    duration: 32s
     faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
 
   # An isolated primary steps down after the election timeout. Here a secondary is told to take over earlier,
@@ -35,8 +37,8 @@ runs:
     duration: 9s
     faults:
       - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
-      - reset: { node: n2, at: 1800ms, for: 100ms }
-      - reset: { node: n3, at: 1800ms, for: 100ms }
+      - reset: { node: n2, at: 1700ms, for: 700ms }
+      - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }
     expect: { fail: stale-read }
     control: { set: { read-concern: linearizable } }
@@ -48,8 +50,8 @@ runs:
     duration: 7s
     faults:
       - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 4s }
-      - reset: { node: n2, at: 1800ms, for: 100ms }
-      - reset: { node: n3, at: 1800ms, for: 100ms }
+      - reset: { node: n2, at: 1700ms, for: 700ms }
+      - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }
     expect: { fail: lost-write }
     control: { set: { write-concern: majority } }
