@@ -1,9 +1,9 @@
 # The built-in store with shards: one canary for each danger of routing, moving ranges and committing
 # across shards.
 #
-# Each shard is a group with its own leader, and any node routes. The tasks `reshard` and `reshard-again`
-# each move most keys to another group. A canary turns one protection off, and its control has the same
-# plan with the protection on. docs/sharded-store.md explains the results.
+# Each shard is a group with its own leader, and any node routes. The task `reshard` moves about half of
+# the keys to other groups. A canary turns one protection off, and its control has the same plan with the
+# protection on. docs/sharded-store.md explains the results.
 suite: shards
 target: { store: { profile: sharded } }
 defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }
@@ -17,7 +17,7 @@ runs:
     faults:
       - kill: { node: leader of a0, at: 1s, for: 1s }
       - task: { name: reshard, at: 3s, for: 7s }
-      - kill: { node: leader of a5, at: 3300ms, for: 1s }
+      - kill: { node: leader of a0, at: 3300ms, for: 1s }
       - partition: { isolate: leader of a1, at: 7s, for: 2s }
 
   - name: strictly-serializable
@@ -71,20 +71,26 @@ runs:
 
   # Coordinators die between two participants. The second one finds no decision, and aborts.
   - name: decision-in-memory
-    target: { store: { profile: sharded, set: { commit-decision: memory } } }
-    workload: &many-transfers { bank: { accounts: 64, reads: 1 } }
-    clients: 18
-    rate: 100
-    duration: 9s
+    target:
+      store: { profile: sharded, set: { shards: 2, in-doubt-timeout: 1s, commit-delay: 200ms, commit-decision: memory } }
+    workload: { bank: { accounts: 32, reads: 25 } }
+    clients: 9
+    rate: 30
+    duration: 13s
     faults:
-      - kill: { node: all, every: 2s, for: 100ms }
+      - kill: { node: all, at: 2s, for: 500ms }
+      - kill: { node: all, at: 6500ms, for: 500ms }
+      - kill: { node: all, at: 11s, for: 500ms }
     expect: { fail: wrong-total }
-    control: { store: { profile: sharded, set: { commit-decision: replicated } } }
+    control:
+      store: { profile: sharded, set: { shards: 2, in-doubt-timeout: 1s, commit-delay: 200ms, commit-decision: replicated } }
 
   # A read sees one shard before a transfer, and another one after it.
   - name: reads-without-locks
     target: { store: { profile: sharded, set: { in-doubt-timeout: never, cross-shard-reads: unlocked } } }
     workload: { bank: { accounts: 16, reads: 50 } }
+    rate: 30
+    duration: 5s
     expect: { fail-without-faults: wrong-total }
     control: { store: { profile: sharded, set: { in-doubt-timeout: never, cross-shard-reads: locked } } }
 

@@ -1,5 +1,6 @@
 //! Operations on several shards: two-phase commit with strict two-phase locking. Switches:
-//! `cross-shard-transactions`, `commit-decision`, `cross-shard-reads`, `in-doubt-timeout`.
+//! `cross-shard-transactions`, `commit-decision`, `commit-delay`, `cross-shard-reads`,
+//! `in-doubt-timeout`.
 //!
 //! The node that received the request is the coordinator. The first participant is the *home*.
 //!
@@ -24,6 +25,10 @@ use crate::state::{
     ShardCommand, Transaction, TransactionId, Writes,
 };
 use crate::types::Now;
+
+/// How often a participant is asked for locks before the attempt is aborted. The home releases its
+/// locks first, so the next transaction often finds the other participants still locked.
+const PREPARE_ROUNDS: usize = 4;
 
 type Scopes = BTreeMap<GroupId, Scope>;
 type Entries = BTreeMap<Arc<str>, Arc<str>>;
@@ -110,6 +115,10 @@ async fn gather(task: &Task, calls: Vec<Reply>, entries: &mut Entries) -> Result
     result
 }
 
+fn is_busy(outcome: &Outcome) -> bool {
+    outcome.answer() == BUSY.answer()
+}
+
 async fn coordinate(
     task: &Task,
     scopes: Scopes,
@@ -135,9 +144,22 @@ async fn coordinate(
         Err(failed @ Outcome::Failed(_)) => return abort(1, failed),
         Err(refused) => return refused,
     }
-    let others = scopes.iter().skip(1).map(prepare).collect();
-    if let Err(outcome) = gather(task, others, &mut entries).await {
-        return abort(scopes.len(), outcome);
+    let mut others: Vec<_> = scopes.iter().skip(1).collect();
+    for _ in 0..PREPARE_ROUNDS {
+        let calls: Vec<_> = others.drain(..).map(|other| (other, prepare(other))).collect();
+        let mut result = Ok(());
+        for (other, call) in calls {
+            match gather(task, vec![call], &mut entries).await {
+                Err(outcome) if is_busy(&outcome) => others.push(other),
+                own => result = result.and(own),
+            }
+        }
+        if let Err(outcome) = result {
+            return abort(scopes.len(), outcome);
+        }
+    }
+    if !others.is_empty() {
+        return abort(scopes.len(), BUSY);
     }
     let (answer, writes) = evaluate(entries);
     let part = |scope: &Scope| -> Writes {
@@ -192,12 +214,23 @@ async fn commit_from_memory(
     writes: BTreeMap<GroupId, Writes>,
 ) -> Committed {
     let mut all = Committed::Yes;
-    for (group, writes) in writes {
-        if insist(task, group, ShardCommand::Commit { id, writes }).await != Committed::Yes {
-            all = Committed::Unknown;
+    for (at, (group, writes)) in writes.into_iter().enumerate() {
+        if at > 0 && !writes.is_empty() {
+            delay_commit(task).await;
+        }
+        match insist(task, group, ShardCommand::Commit { id, writes }).await {
+            Committed::Yes => {}
+            Committed::No if at == 0 => return Committed::No,
+            _ => all = Committed::Unknown,
         }
     }
     all
+}
+
+async fn delay_commit(task: &Task) {
+    if !task.settings.commit_delay.is_zero() {
+        task.sleep(task.settings.commit_delay).await;
+    }
 }
 
 /// At the home's leader: delivers a decision to the other participants, and then forgets it. The
@@ -205,6 +238,9 @@ async fn commit_from_memory(
 pub(super) async fn deliver(task: Task, home: GroupId, id: TransactionId) {
     let decision = task.host().groups.shard(home).and_then(|one| one.decisions().get(&id).cloned());
     let Some(decision) = decision else { return };
+    if decision.values().any(|writes| !writes.is_empty()) {
+        delay_commit(&task).await;
+    }
     let commit = |(group, writes)| task.propose(group, ShardCommand::Commit { id, writes });
     let mut is_delivered = true;
     for call in decision.into_iter().map(commit).collect::<Vec<_>>() {

@@ -207,18 +207,13 @@ when:
       replicas: /replicas
       group: /group
       owner: { GET: "/shards/owner/{key}", group: /group }
-      # `a400` is both a hash slot and a key among the accounts of the bank.
+      # The bounds are hash slots, and also keys. Each of four groups keeps some slots.
       tasks:
         reshard:
           steps:
-            - { POST: /shards/move, body: { start: "", end: a400, to: g2 } }
-            - { POST: /shards/move, body: { start: a400, to: g1 } }
-          observe: { GET: /shards/owner/r0 }
-        reshard-again:
-          steps:
-            - { POST: /shards/move, body: { start: a400, to: g2 } }
-            - { POST: /shards/move, body: { start: "", end: a400, to: g1 } }
-          observe: { GET: /shards/owner/r0 }
+            - { POST: /shards/move, body: { start: "", end: a000, to: g2 } }
+            - { POST: /shards/move, body: { start: e000, to: g1 } }
+          observe: { GET: /shards/owner/r4 }
       voters: null
       learners: null
       promote: null

@@ -34,6 +34,7 @@ pub struct ShardedSettings {
     pub cross_shard_transactions: bool,
     /// `commit-decision=replicated`
     pub replicates_decision: bool,
+    pub commit_delay: Duration,
     /// `None` is `in-doubt-timeout=never`.
     pub in_doubt_timeout: Option<Duration>,
     /// `cross-shard-reads=locked`
@@ -52,6 +53,7 @@ impl ShardedSettings {
             freezes_first: true,
             cross_shard_transactions: true,
             replicates_decision: true,
+            commit_delay: Duration::ZERO,
             in_doubt_timeout: Some(Duration::from_millis(500)),
             locks_reads: true,
         }
@@ -85,7 +87,13 @@ impl ShardedSettings {
             (1..=KEY_BYTES_MAX).contains(&split.len()) && self.partitioning.is_bound(split)
         };
         let day = Duration::from_secs(24 * 3600);
-        let rules: [(bool, &[&str], _, _); 4] = [
+        let rules: [(bool, &[&str], _, _); 5] = [
+            (
+                self.commit_delay >= self.in_doubt_timeout.unwrap_or(day),
+                &["commit-delay", "in-doubt-timeout"],
+                "every transaction would be in doubt",
+                "set commit-delay to a fraction of in-doubt-timeout",
+            ),
             (
                 !self.splits.iter().all(is_split) || !self.splits.is_sorted_by(|a, b| a < b),
                 &["partitioning", "splits"],

@@ -1,7 +1,7 @@
 //! The table of the switches that exist only with shards.
 
 use super::{Partitioning, SHARDS_MAX, ShardedSettings};
-use crate::settings::switch::{duration, duration_text, on_off, set, values, words};
+use crate::settings::switch::{duration, duration_text, on_off, set, span, values, words};
 use crate::settings::{ConfigError, SWITCHES, Switch};
 
 /// The switch that turns a single leader into several groups.
@@ -66,6 +66,12 @@ pub(in crate::settings) static SHARDED: &[Switch<ShardedSettings>] = &[
          the coordinator's memory (memory)",
         "replicated, memory",
         "replicated" => true, "memory" => false
+    ),
+    span!(
+        "commit-delay",
+        commit_delay,
+        "how long the other participants of a transaction wait for their writes, after the first \
+         one has committed"
     ),
     Switch {
         name: "in-doubt-timeout",

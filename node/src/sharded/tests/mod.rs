@@ -43,7 +43,13 @@ fn every_protection_that_is_off_causes_its_predicted_anomaly() {
     for (switch, load, faults, predicted, kind) in [
         ("ownership-check=router", Load::Set, Cause::Concurrency, Anomaly::LostWrite, LostWrite),
         ("move-order=flip-first", Load::Set, Cause::Concurrency, Anomaly::LostWrite, LostWrite),
-        ("commit-decision=memory", Load::Bank, Cause::Outage, Anomaly::WrongTotal, WrongTotal),
+        (
+            "commit-decision=memory commit-delay=50ms",
+            Load::Bank,
+            Cause::Outage,
+            Anomaly::WrongTotal,
+            WrongTotal,
+        ),
         (
             "cross-shard-reads=unlocked",
             Load::Bank,
