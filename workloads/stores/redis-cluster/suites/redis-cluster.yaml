@@ -18,8 +18,9 @@ runs:
   - name: canary-master-restarts
     target: { set: { sync: always, wait: 1 } }
     workload: { set: { lists: 0 } }
+    rate: 80
     duration: 7s
-    faults: [{ kill: { node: leader, at: 2s, for: 100ms } }]
+    faults: [{ kill: { node: leader, at: 2s, for: 500ms } }]
     expect: { fail: lost-write }
     control: { set: { appendonly: "yes" } }
 
