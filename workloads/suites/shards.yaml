@@ -12,24 +12,24 @@ runs:
 
   - name: bank-across-shards
     workload: { bank: { accounts: 16, reads: 20 } }
-    rate: 30
-    duration: 11s
+    rate: 20
+    duration: 13s
     faults:
-      - kill: { node: leader of a0, at: 1s, for: 1s }
-      - task: { name: reshard, at: 3s, for: 7s }
-      - kill: { node: leader of a0, at: 3300ms, for: 1s }
-      - partition: { isolate: leader of a1, at: 7s, for: 2s }
+      - kill: { node: leader of a0, at: 3s, for: 1s }
+      - task: { name: reshard, at: 5500ms, for: 7s }
+      - kill: { node: leader of a0, at: 5800ms, for: 1s }
+      - partition: { isolate: leader of a1, at: 9500ms, for: 2s }
 
   - name: strictly-serializable
     target: { store: { profile: cockroachdb } }
     workload: { append: { keys: 12, steps: 4 } }
     rate: 30
-    duration: 11s
+    duration: 12s
     faults:
-      - kill: { node: leader of l0, at: 1s, for: 1s }
-      - pause: { node: leader of l3, at: 3500ms, for: 1s }
-      - task: { name: reshard, at: 6s, for: 4s }
-      - kill: { node: leader of l3, at: 6300ms, for: 1s }
+      - kill: { node: leader of l0, at: 1500ms, for: 1s }
+      - pause: { node: leader of l3, at: 4s, for: 1s }
+      - task: { name: reshard, at: 6500ms, for: 5s }
+      - kill: { node: leader of l3, at: 6800ms, for: 1s }
 
   # Each read of the set lists all shards. Snapshots are frequent, so the wiped node gets one per group.
   - name: lists-across-shards
@@ -58,12 +58,12 @@ runs:
   - name: flip-before-freeze
     target: { store: { profile: sharded, set: { move-order: flip-first } } }
     workload: *unique-keys
-    clients: 24
-    rate: 100
-    duration: 6s
+    clients: 36
+    rate: 150
+    duration: 7s
     faults:
-      - delay: { node: all, by: 15ms, at: 500ms, for: 4500ms }
-      - task: { name: reshard, at: 1s, for: 4s }
+      - delay: { node: all, by: 30ms, at: 500ms, for: 4500ms }
+      - task: { name: reshard, at: 1s, for: 5500ms }
     expect: { fail: lost-write }
     control: { store: { profile: sharded, set: { move-order: freeze-first } } }
 
