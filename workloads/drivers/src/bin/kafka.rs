@@ -235,7 +235,8 @@ impl Kafka {
             let (role, high_watermark) =
                 match replicas.get(&(end.partition_index, end.leader_epoch))? {
                     Role::Leader { high_watermark } => ("leader", *high_watermark),
-                    Role::Follower => ("follower", None),
+                    // A lower bound. Without one, the end of a log that is not truncated yet would count as committed.
+                    Role::Follower => ("follower", Some(0)),
                 };
             Some(json!({
                 "name": name(end.partition_index),

@@ -1,18 +1,19 @@
-# Kafka's producers send messages again when a leader stops, with and without idempotence.
-# n1 and n2 are brokers, and n3 is the controller. n2 confirms messages late, so when it takes over it has
-# some that were not acknowledged yet.
+# Kafka's producers send messages again after a lost answer, with and without idempotence.
+# n1 and n2 are brokers, and n3 is the controller. n2 confirms messages late, so n1 has many that are stored
+# but not acknowledged when its clients' connections are reset, and when it hands its partitions to n2.
 suite: kafka-retries
 target: { kafka: { nodes: 3, idempotence: false } }
-defaults: { clients: 48, rate: 40, duration: 10s, timeout: 5s }
+defaults: { clients: 48, rate: 40, duration: 11s, timeout: 5s }
 runs:
-  - name: canary-leader-stopped
+  - name: canary-answers-lost
     workload: log
-    faults: &leader-stopped
-      - delay: { node: n2, by: 1s, direction: outbound, at: 1s, for: 6s }
-      - stop: { node: n1, at: 4s, for: 2s }
+    faults: &answers-lost
+      - delay: { node: n2, by: 1s, direction: outbound, at: 1s, for: 7s }
+      - reset: { node: n1, scope: clients, at: 3s, for: 100ms }
+      - stop: { node: n1, at: 5s, for: 2s }
     expect: { fail: duplicate }
     control: { set: { idempotence: true } }
 
-  - name: leader-stopped-at-least-once
+  - name: answers-lost-at-least-once
     workload: { log: { duplicates: true } }
-    faults: *leader-stopped
+    faults: *answers-lost

@@ -3,7 +3,7 @@
 suite: kafka
 target: kafka
 # A send to a partition without a leader blocks its client, so there are many clients.
-defaults: { clients: 15, rate: 15, duration: 11s, timeout: 2s }
+defaults: { clients: 24, rate: 30, duration: 11s, timeout: 2s }
 runs:
   - name: leader-killed
     workload: log
