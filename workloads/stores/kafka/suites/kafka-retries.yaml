@@ -8,7 +8,7 @@ runs:
   - name: canary-answers-lost
     workload: log
     faults: &answers-lost
-      - delay: { node: n2, by: 1s, direction: outbound, at: 1s, for: 7s }
+      - delay: { node: n2, by: 700ms, direction: outbound, at: 1s, for: 7s }
       - reset: { node: n1, scope: clients, at: 3s, for: 100ms }
       - stop: { node: n1, at: 5s, for: 2s }
     expect: { fail: duplicate }
