@@ -25,6 +25,10 @@ const WRITES_PER_GROUP: usize = 20;
 /// The number of reads in a row after which a workload is taken to have no write left.
 const READS_MAX: usize = 30;
 
+/// The number of plain writes that a sharded store must accept besides. If one key in eight is frozen,
+/// they miss that once in 200 runs.
+const SAMPLED_WRITES: usize = 40;
+
 impl Run<'_> {
     /// Tries a write: at every node if each promises to accept writes on its own, and else at any.
     pub(super) async fn final_write(&self) -> FinalWrite {
@@ -41,7 +45,42 @@ impl Run<'_> {
             }
         }
         let (after, node) = slowest.expect("a cluster has a node");
-        FinalWrite::Accepted { node, after }
+        self.refused_in_sample(&nodes).await.unwrap_or(FinalWrite::Accepted { node, after })
+    }
+
+    /// Sends the workload's next plain writes to a sharded store, each until it is accepted. A group
+    /// can accept writes although one of its ranges has stayed frozen after a move.
+    async fn refused_in_sample(&self, nodes: &[NodeId]) -> Option<FinalWrite> {
+        let status = self.cluster.status();
+        status.borrow().owners()?;
+        let generator = || self.generator.lock().expect("a generator does not panic");
+        let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());
+        // Each has its own client, so the workload expects no outcome of the others.
+        let generated =
+            (0..10 * SAMPLED_WRITES).filter_map(|_| generator().next(self.clients.next_id()));
+        let writes: Vec<Op> =
+            generated.filter(|op| op.kind() == OpKind::Write).take(SAMPLED_WRITES).collect();
+        for op in writes {
+            let began = Instant::now();
+            let leader = status.borrow().leader_of(op.key());
+            let first = nodes.iter().position(|node| Some(*node) == leader).unwrap_or(0);
+            for (attempt, node) in nodes.iter().cycle().skip(first).enumerate() {
+                let (Outcome::Fail(reason) | Outcome::Info(reason)) =
+                    self.clients.direct(*node).call(&op).await
+                else {
+                    break;
+                };
+                if began.elapsed() >= bound && attempt >= nodes.len() {
+                    let last = format!("`{op}` at {node}: {reason}");
+                    return Some(FinalWrite::Refused { tried_for: micros(began.elapsed()), last });
+                }
+                // Until every node was asked, a refusal may only mean that another one is in charge.
+                if attempt >= nodes.len() {
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        }
+        None
     }
 
     /// Returns a write for a workload that has no operation left, such as a full set.
@@ -53,8 +92,8 @@ impl Run<'_> {
     }
 
     /// Sends the next operations of the workload, to one node after the other, until a write takes
-    /// effect in every group that owns a key. It gives up after the run's `liveness`, or [`SETTLE_BOUND`], but not before every node
-    /// was tried.
+    /// effect in every group that owns a key. It gives up after the run's `liveness`, or
+    /// [`SETTLE_BOUND`], but not before every node was tried.
     async fn write_at_any(&self, nodes: &[NodeId]) -> FinalWrite {
         let generator = || self.generator.lock().expect("a generator does not panic");
         let bound = self.plan.liveness.map_or(SETTLE_BOUND, |bound| bound.duration());

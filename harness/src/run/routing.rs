@@ -126,7 +126,6 @@ impl Router {
 
     fn policy(&self, slot: usize) -> Policy {
         match slot.checked_sub(self.nodes) {
-            _ if self.routing == Routing::Leader => Policy::Always,
             Some(extra) if self.is_mixed() => [Policy::AfterFailure, Policy::Always][extra % 2],
             _ => Policy::Stay,
         }
@@ -200,16 +199,15 @@ mod tests {
     }
 
     #[test]
-    fn a_description_can_make_all_clients_stay_or_follow() {
+    fn a_description_can_make_all_clients_stay() {
         assert!(moving(&after(Routing::Stay, &refusals()).0, true).is_empty());
-        assert_eq!(moving(&after(Routing::Leader, &[]).0, false).len(), 7);
     }
 
     #[test]
     fn of_two_leaders_without_epochs_clients_follow_the_newer() {
-        let (router, status) = after(Routing::Leader, &[]);
-        assert_eq!(router.destination(0, false), Some(NodeId(2)));
+        let (router, status) = after(Routing::Mixed, &refusals());
+        assert_eq!(router.destination(4, false), Some(NodeId(2)));
         status.send_replace(cluster([Leader, Leader, Follower]));
-        assert_eq!(router.destination(0, false), Some(NodeId(1)));
+        assert_eq!(router.destination(4, false), Some(NodeId(1)));
     }
 }

@@ -263,8 +263,6 @@ pub enum Routing {
     Mixed,
     /// None: every client stays at one node.
     Stay,
-    /// All, before every operation.
-    Leader,
 }
 
 /// A parameter of a description. In YAML it is a map, or only the default value.

@@ -7,7 +7,7 @@ use std::path::Path;
 use splitbrain_workloads::operation::{NodeId, OpKind};
 
 use super::description::{
-    Description, Links, REDIRECT_BY_DRIVER, REDIRECT_BY_LOCATION, Routing, VARS_FILE, to_json,
+    Description, Links, REDIRECT_BY_DRIVER, REDIRECT_BY_LOCATION, VARS_FILE, to_json,
 };
 use super::keys::{self, Scope};
 use super::request::Request;
@@ -158,9 +158,6 @@ impl NameChecker<'_> {
                 &["redirect"],
                 format!("expected `driver` for a target with a driver, got `{other}`"),
             ),
-        }
-        if self.description.routing == Routing::Leader && !self.description.reports_leader() {
-            add(&["routing"], "clients cannot follow the leader without `leader` or `role`".into());
         }
         for (name, _) in self.description.tasks.iter().filter(|(_, task)| task.steps.is_empty()) {
             add(&["tasks", name], format!("the task `{name}` has no step"));

@@ -91,7 +91,7 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
         checks.push(branches(&coverage).with_load_help(history));
     }
     checks.push(nodes(&coverage, history).with_load_help(history));
-    checks.extend(groups(history, &Groups::of(run.events)));
+    checks.extend(groups(history, &Groups::of(run.events), faults));
     if !faults.is_empty() {
         checks.extend([effects(faults), traffic(history, faults)]);
         checks.extend(served(run));
@@ -154,7 +154,7 @@ fn nodes(coverage: &Coverage, history: &History) -> Check {
 
 /// Requires of a sharded store that every group which got requests served one, and that no replica
 /// evaded the comparison of the final local reads.
-fn groups(history: &History, groups: &Groups) -> Option<Check> {
+fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<Check> {
     let all = Some(groups.all().len() as u64).filter(|_| groups.is_sharded())?;
     let operations = groups.operations(history);
     let serves = |operations: &[&Operation]| operations.iter().any(|op| op.reply().is_some());
@@ -175,6 +175,13 @@ fn groups(history: &History, groups: &Groups) -> Option<Check> {
             .then(|| format!("{node} is in {owner}, but denied having {key}"))
     });
     missing.extend(denials.next());
+    // Such a node is neither awaited nor compared. Only an operator has a reason to drain it.
+    if !faults.iter().any(|fault| fault.kind == "task") {
+        let began = history.operations.iter().next().map_or(Micros(0), |first| first.invoked.at);
+        let is_member = |node: &NodeId| members.values().any(|nodes| nodes.contains(node));
+        let gone = groups.members(began).into_values().flatten().find(|node| !is_member(node));
+        missing.extend(gone.map(|node| format!("{node} has no replica any more")));
+    }
     let is_met = serving > 0 && missing.is_empty();
     missing.insert(0, format!("{serving} of {} served", units::counted(all, "group")));
     Some(Check::new("groups", "each served, if it got requests", missing.join("; "), is_met))

@@ -24,7 +24,7 @@ runs:
   # After the restart, the members wait for the election timeout again.
   - name: power-lost
     workload: { set: { lists: 0 } }
-    duration: 32s
+    duration: 38s
     faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
 
   # An isolated primary steps down after the election timeout. Here a secondary is told to take over earlier,
