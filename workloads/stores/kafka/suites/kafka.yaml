@@ -23,7 +23,9 @@ runs:
 
   - name: canary-power-lost
     workload: log
-    duration: 6s
-    faults: [{ disk-loss: { node: all, at: 4s, for: 300ms } }]
+    # The first syncs on the file layer are slow.
+    timeout: 5s
+    duration: 12s
+    faults: [{ disk-loss: { node: all, at: 10s, for: 300ms } }]
     expect: { fail: lost-write }
     control: { set: { flush-messages: 1 } }
