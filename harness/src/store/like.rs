@@ -44,10 +44,6 @@ impl Source<'_> {
         let whole = match &self.own.like {
             Some(like) => {
                 let mut whole = to_json(&self.base(like, directory, kinds, including)?);
-                // A driver cannot use the HTTP redirects of the description that it replaces.
-                if self.own.driver.is_some() && whole.get("driver").is_none_or(Json::is_null) {
-                    whole.as_object_mut().expect("a description is a map").remove("redirect");
-                }
                 let own = serde_json::to_value(Description { like: None, ..self.own.clone() });
                 let written = self.document.root.follow(&self.at);
                 merge(&mut whole, &anchored(written.written_in(&own.expect("plain data")))?);

@@ -150,7 +150,8 @@ impl NameChecker<'_> {
             (None, _)
             | (Some(REDIRECT_BY_DRIVER), Some(_))
             | (Some(REDIRECT_BY_LOCATION), None) => {}
-            (Some(pointer), None) if pointer.is_empty() || pointer.starts_with(['/', '{']) => {}
+            // With a driver, a pointer that `like` has inherited counts as `driver`.
+            (Some(pointer), _) if pointer.is_empty() || pointer.starts_with(['/', '{']) => {}
             (Some(other), None) => {
                 add(&["redirect"], format!("expected a JSON pointer or `location`, got `{other}`"))
             }
