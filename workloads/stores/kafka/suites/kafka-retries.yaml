@@ -2,7 +2,7 @@
 # n1 and n2 are brokers, and n3 is the controller. n2 confirms messages late, so n1 has many that are stored
 # but not acknowledged when its clients' connections are reset, and when it hands its partitions to n2.
 suite: kafka-retries
-target: { kafka: { nodes: 3, idempotence: false } }
+target: { kafka: { nodes: 3, idempotence: "false" } }
 defaults: { clients: 48, rate: 40, duration: 11s, timeout: 5s }
 runs:
   - name: canary-answers-lost
