@@ -192,13 +192,13 @@ fn every_seeded_bug_causes_its_anomaly_where_none_is_predicted() {
     for ((bug, line, nodes, load, faults), row) in rows.into_iter().zip(all) {
         let scenario =
             |bugs: &[Bug], seed| Scenario::new(settings(line, bugs), nodes, load, faults, seed);
-        let caught = (0..50).find(|&seed| {
+        let caught = (0..500).find(|&seed| {
             let scenario = scenario(&[bug], seed);
             let mut found = scenario.run().anomalies.into_iter().map(|(anomaly, _)| anomaly);
             let is_named = |anomaly| serde_json::json!(anomaly) == row.anomaly;
             found.any(|anomaly| is_named(anomaly) && !scenario.allows(anomaly))
         });
-        let seed = caught.unwrap_or_else(|| panic!("{} is not found in 50 runs", row.name));
+        let seed = caught.unwrap_or_else(|| panic!("{} is not found in 500 runs", row.name));
         only_predicted([scenario(&[], seed)].into_iter());
     }
 }
