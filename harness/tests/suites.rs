@@ -138,7 +138,8 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
         for value in values.split(", ") {
             let value = value.strip_prefix("or ").unwrap_or(value);
             // `after <duration>` is any duration; `a number such as 3` any number.
-            let free = ["a ", "nodes such", "n2", "keys "].iter().any(|word| value.starts_with(word));
+            let free =
+                ["a ", "nodes such", "n2", "keys "].iter().any(|word| value.starts_with(word));
             let value = if free { "" } else { value.split(" <").next().unwrap() };
             let set = suites.contains(&format!(" {name}: {value}"));
             let by_profile = used

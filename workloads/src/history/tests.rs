@@ -181,7 +181,7 @@ fn inconsistencies_are_reported_with_their_line() {
       = help: continue with a new client number
     line 3, column 2: expected a "seq" greater than 5, that of the event before, got 5
     line 3, column 28: this reply does not fit the operation "read r"
-    line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `final`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
+    line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `via`, `final`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
     line 2, column 43: unknown name `reed`, expected one of `read`, `write`, `compare-and-set`, `delete`, `list`, `increment`, `add`, `read-siblings`, `write-siblings`, `append`, `read-list`, `enqueue`, `dequeue`, `read-queue`, `acquire`, `renew`, `release`, `write-guarded`, `read-guarded`, `watch`, `send`, `poll`, `transaction`, `once`
     line 2, column 38: expected a node such as "n1", got "x1"
     line 2, column 1: expected exactly one of "invoke", "ok", "fail" and "info"
@@ -190,7 +190,7 @@ fn inconsistencies_are_reported_with_their_line() {
     line 2, column 2: this line is not JSON
     line 1, column 1: expected a history of version 1, got version 9
       = help: use the release of splitbrain that wrote the history
-    line 1, column 43: unknown field `x`, expected one of `history`, `workload`, `nodes`, `consistency`
+    line 1, column 43: unknown field `x`, expected one of `history`, `workload`, `nodes`, `without_clients`, `consistency`
     line 2, column 6: expected UTF-8
     line 1, column 1: expected an event with :f, got {:process 1, :type :invoke}
     line 1, column 1: not a history: expected a header such as {"history":1,"workload":"register","nodes":3}, a line of jepsen.util, or EDN, got "<html>"
