@@ -63,7 +63,7 @@ pub enum Service {
     Sparse {
         /// The longest time in which its writes kept failing.
         at_least: Micros,
-        /// The time between its successful writes.
+        /// The upper bound: the gap between two successful writes.
         at_most: Micros,
     },
     /// Unknown, because clients sent no write that could have shown it.

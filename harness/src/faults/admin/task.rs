@@ -41,7 +41,7 @@ fn first_node() -> Selector {
 
 impl Fault for RunTask {
     fn examples() -> Vec<Self> {
-        // The names depend on the description.
+        // No example fits every target, because each description names its own tasks.
         Vec::new()
     }
 
