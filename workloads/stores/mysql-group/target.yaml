@@ -11,8 +11,8 @@ set:
     about: group_replication_consistency
   reads: { default: primary, values: [primary, any], about: at which members clients read }
   expel-timeout:
-    default: "5"
-    about: "group_replication_member_expel_timeout: how many more seconds the group waits for a member that has been silent for 5 s"
+    default: "0"
+    about: "group_replication_member_expel_timeout: how many more seconds the group waits for a member that has been silent for 5 s (MySQL's own default is 5)"
   semi-sync: null
   semi-sync-timeout: null
   wait-point: null

@@ -2,7 +2,7 @@
 # the results.
 suite: mysql-group-secondaries
 # With the default exit action, a member that was expelled during a commit refuses clients until an operator acts.
-target: { mysql-group: { reads: any, expel-timeout: 0, options: --group-replication-exit-state-action=READ_ONLY } }
+target: { mysql-group: { reads: any, options: --group-replication-exit-state-action=READ_ONLY } }
 defaults: { clients: 12, rate: 60, duration: 7s, timeout: 500ms }
 runs:
   # The partition is too short for the group to expel the secondary.

@@ -1,7 +1,6 @@
 # MySQL with Group Replication: three members that elect a primary. ../README.md explains the results.
 suite: mysql-group
-# The group expels a member after 5 s of silence, and not after 10 s.
-target: { mysql-group: { expel-timeout: 0 } }
+target: mysql-group
 defaults: { clients: 12, rate: 60, duration: 13s, timeout: 500ms }
 runs:
   - name: primary-killed
