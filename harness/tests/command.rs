@@ -383,6 +383,7 @@ fn the_report_on_own_settings_begins_with_their_losses_and_the_setting_that_prev
     assert_eq!(code, 1, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.starts_with("ANSWER") && words.contains("1 of 1 run failed"), "{stdout}");
+    assert!(words.contains("stale reads also found writes stopped"), "{stdout}");
     assert!(words.contains("none without resource-tokens"), "{stdout}");
 }
 
@@ -393,7 +394,8 @@ fn cluster_show_prints_the_expanded_commands_and_files_and_starts_nothing() {
 suite: s
 target:
   run: touch started-{node}
-  files: { kv.conf: "id = {id}" }
+  set: { sync: always }
+  files: { kv.conf: "id = {id}", sync.conf: "sync = {sync}" }
   after-each: [{ command: "echo join {node}" }]
   driver: cat
 runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
@@ -405,6 +407,9 @@ runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
     for line in ["touch started-n2\n", "n3: kv.conf\nid = 3\n", "for n3: echo join n3\n"] {
         assert!(stdout.contains(line), "{stdout}");
     }
+    let arguments = ["cluster", "show", "s.yaml", "--set", "sync=never"];
+    let (_, changed, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
+    assert!(stdout.contains("sync = always") && changed.contains("sync = never"), "{changed}{stderr}");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 

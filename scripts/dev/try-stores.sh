@@ -6,6 +6,8 @@
 # TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
 # SPLITBRAIN=FILE uses that binary instead of building one. scripts/install-targets.sh installs the stores.
 # The runs stay in DIRECTORY, for update-store-pages.py. Exit 1 when a suite did not pass.
+# It also names each passing run in DIRECTORY, of a store with one leader, in which less than half of the
+# operations outside faults succeeded. That is no failure, because a busy machine lowers this share.
 set -eu -o pipefail
 [ $# -ge 2 ] || { echo "usage: scripts/dev/try-stores.sh DIRECTORY SUITE..." >&2; exit 2; }
 root=$(dirname "$0")/../..
@@ -27,6 +29,17 @@ export -f run
 # shellcheck disable=SC2016 # The inner shell expands this.
 for _ in $(seq "${TIMES:-1}"); do printf '%s\n' "$@"; done |
   xargs -d '\n' -n 1 -P "${JOBS:-3}" bash -c 'run "$1"' - >"$results"
+
+python3 - "$out" <<'END' || echo "warning: cannot count the successes outside faults" >&2
+import json, pathlib, sys
+
+for file in sorted(pathlib.Path(sys.argv[1]).glob("[0-9]*/summary.json")):
+    for run in json.loads(file.read_text())["runs"]:
+        percent = run.get("ok_outside_faults", 100)
+        # `leaders` is absent for a store with one leader.
+        if run["result"] == "pass" and "leaders" not in run and percent < 50:
+            print(f"note     only {percent} % ok outside faults in {file.parent / run['directory']}")
+END
 
 LC_ALL=C sort "$results" | awk -F '\t' '
   $1 != suite { tell(); suite = $1; runs = passed = longest = 0 }

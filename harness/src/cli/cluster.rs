@@ -10,11 +10,12 @@ use super::output::Output;
 use super::style::StyleArgs;
 use super::{CommandResult, Failure, eprint, print, sources, with_pool};
 use crate::results::directory::SuiteDirectory;
-use crate::run::batch::Targets;
+use crate::run::batch::{Targets, selection};
 use crate::run::interactive::Endpoint;
 use crate::store;
 use crate::store::description::Description;
 use crate::suite::plan::PlannedRun;
+use crate::suite::settings::{self, Assignment};
 use crate::testbed::cluster::preview;
 
 #[derive(clap::Subcommand)]
@@ -32,6 +33,9 @@ pub(super) struct ShowArgs {
     /// Name of the run; by default the first run of the suite
     #[arg(long, value_name = "NAME")]
     only: Option<String>,
+    /// Override a setting of the store, as `splitbrain run --set` does
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<Assignment>,
 }
 
 #[derive(clap::Args)]
@@ -79,6 +83,16 @@ pub(super) fn main(args: &Args) -> CommandResult {
 pub(super) fn show(args: &ShowArgs) -> CommandResult {
     with_pool(1, &|pool| {
         let (suite, seed) = sources::load_one(args.suite.as_deref(), None)?;
+        let kinds = store::kinds()?;
+        let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
+        if !args.set.is_empty() {
+            // The settings need not suit the other runs.
+            match &args.only {
+                Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
+                None => suite.runs.truncate(1),
+            }
+            settings::check(&suite, &kinds).map_err(Failure::usage)?;
+        }
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
         let target = store::open(&plan.target)?;
         let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);

@@ -166,6 +166,7 @@ fn run(
     (batch.origin.suite_sha256, batch.origin.part) = (Some(sha256), part);
     batch.origin.repeat = (args.repeat > 1).then_some(args.repeat);
     batch.origin.has_answer = alternatives.is_some();
+    batch.origin.given_settings = args.set.iter().map(|given| given.name().to_string()).collect();
     // Otherwise `splitbrain report runs/latest` would show other results than these.
     if let Err(error) = batch.directory.be_latest() {
         batch.directory.remove()?;

@@ -26,6 +26,16 @@ pub enum Assignment {
     Setting(String, String),
 }
 
+impl Assignment {
+    /// Returns the part before `=`.
+    pub fn name(&self) -> &str {
+        match self {
+            Assignment::Nodes(_) => "nodes",
+            Assignment::Setting(name, _) => name,
+        }
+    }
+}
+
 impl FromStr for Assignment {
     type Err = String;
 
@@ -58,13 +68,12 @@ pub fn apply(
     }
     let mut change = TargetSpec { nodes: 0, ..TargetSpec::of_kind("") };
     for assignment in assignments {
-        let (name, is_new) = match assignment {
-            Assignment::Nodes(nodes) => ("nodes", mem::replace(&mut change.nodes, *nodes) == 0),
-            Assignment::Setting(name, value) => {
-                (name.as_str(), change.set.insert(name.clone(), value.clone()).is_none())
-            }
+        let is_new = match assignment {
+            Assignment::Nodes(nodes) => mem::replace(&mut change.nodes, *nodes) == 0,
+            Assignment::Setting(name, value) => change.set.insert(name.clone(), value.clone()).is_none(),
         };
         if !is_new {
+            let name = assignment.name();
             return Err(format!(
                 "--set: `{name}` is given twice\n  = help: give it once; put a value of several words \
                  in quotes"

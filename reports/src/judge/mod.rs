@@ -35,7 +35,7 @@ use splitbrain_workloads::verdict::Verdict;
 use thiserror::Error;
 
 use crate::measure::main_anomaly::main_anomaly;
-use crate::measure::{MeasureInput, RunMeasures, fault_coverage};
+use crate::measure::{MeasureInput, RunMeasures, availability, fault_coverage};
 use crate::record::{EventRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
 pub use baseline::against_baseline;
 pub use controls::with_controls;
@@ -109,6 +109,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let levels = (result == RunResult::Fail && verdict == Verdict::Fail && is_valid)
         .then(|| consistency::summarize_levels(history, &judgements))
         .flatten();
+    let ok_outside_faults = availability::percent_outside_faults(history, run.load(), &run.faults);
     let record = RunRecord {
         load: run.load().length(),
         load_began: run.load().from,
@@ -124,6 +125,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         operations: measures.operations,
         latency: measures.latency,
         shed: run.shed,
+        ok_outside_faults,
         background_cpu: run.background_cpu,
         coverage: fault_coverage::matrix(&run.faults, &hits),
         faults: run.faults,

@@ -11,6 +11,7 @@ use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
 use super::Window;
+use crate::record::FaultRecord;
 
 /// The counts from which availability is computed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +42,22 @@ pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
     availability
 }
 
+/// Returns the percentage of successes, rounded down, among the operations of the load that were invoked
+/// while no fault was active; `None` if there are none. The recovery after a heal counts. Shed arrivals
+/// have no time, and are left out.
+pub fn percent_outside_faults(history: &History, load: Window, faults: &[FaultRecord]) -> Option<u8> {
+    let faults: Vec<Window> = faults.iter().filter_map(Window::of_fault).collect();
+    let is_outside = |at| load.contains(at) && !faults.iter().any(|fault| fault.contains(at));
+    let (mut ok, mut asked) = (0_u64, 0);
+    for operation in &history.operations {
+        if !operation.is_final && is_outside(operation.invoked.at) {
+            asked += 1;
+            ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
+        }
+    }
+    (100 * ok).checked_div(asked).map(|percent| percent as u8)
+}
+
 /// Measures the availability of each node. Shed arrivals belong to no node, and are left out.
 pub fn by_node(history: &History) -> BTreeMap<NodeId, Availability> {
     let mut nodes = BTreeMap::<NodeId, Availability>::new();
@@ -58,7 +75,7 @@ mod tests {
     use splitbrain_workloads::history::Micros;
 
     use super::*;
-    use crate::samples::HistoryBuilder;
+    use crate::samples::{HistoryBuilder, fault};
 
     const LOAD: Window = Window { from: Micros(0), to: Micros(10_000_000) };
 
@@ -72,6 +89,20 @@ mod tests {
         let availability = over_load(&builder.history(), LOAD, 1);
         assert_eq!(availability, Availability { ok: 2, asked: 4 });
         assert_eq!(availability.share(), Some(0.5));
+    }
+
+    #[test]
+    fn a_failure_during_a_fault_does_not_count_outside_faults_and_one_after_the_heal_does() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write(0, 1, "r0", 1, 1_000_000, 1_001_000);
+        builder.read_failed(1, 2, "r0", 2_500_000, 2_501_000, "no-leader");
+        builder.read_failed(1, 2, "r0", 3_500_000, 3_501_000, "no-leader");
+        builder.write(0, 1, "r0", 2, 4_000_000, 4_001_000);
+        let percent = |from, to| {
+            percent_outside_faults(&builder.history(), LOAD, &[fault(1, "kill", &[1], from, to)])
+        };
+        assert_eq!(percent(2_000_000, 3_000_000), Some(66));
+        assert_eq!(percent(500_000, 9_000_000), None);
     }
 
     #[test]

@@ -67,6 +67,9 @@ pub struct RunRecord {
     pub latency: LatencyRecord,
     /// The number of arrivals that timed out waiting for a free client.
     pub shed: u64,
+    /// The percentage of successes among the operations that were sent while no fault was active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ok_outside_faults: Option<u8>,
     /// The share of CPU time that other programs used during the load, from 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub background_cpu: Option<f64>,
@@ -123,6 +126,7 @@ impl RunRecord {
             operations: Vec::new(),
             latency: LatencyRecord::default(),
             shed: 0,
+            ok_outside_faults: None,
             background_cpu: None,
             faults: Vec::new(),
             coverage: Vec::new(),

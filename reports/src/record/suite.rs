@@ -46,6 +46,9 @@ pub struct SuiteRecord {
     /// with what these lose. Each control then repeats a failed run with other settings.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_answer: bool,
+    /// The names of the settings that `--set` gave, including `nodes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_settings: Vec<String>,
     /// The worst result of all runs.
     pub result: RunResult,
     /// The exit code of the command.

@@ -272,6 +272,7 @@ fn run(
         operations: measures.operations,
         latency: measures.latency,
         shed,
+        ok_outside_faults: None,
         background_cpu: Some(0.02),
         faults,
         coverage,
@@ -409,6 +410,7 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         part: None,
         repeat: None,
         has_answer: false,
+        given_settings: Vec::new(),
         exit_code: code,
         exit_reason: reason.into(),
     };

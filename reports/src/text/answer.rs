@@ -15,10 +15,13 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 use super::{RunDetail, table, words};
 use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Service};
-use crate::record::{FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
+use crate::record::{FaultRecord, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
 use crate::units;
 
 const NOT_MEASURED: &str = "not measured";
+
+/// The index of the column `also found`. It is left out if it is empty, because the table is wide.
+const ALSO_FOUND: usize = 3;
 
 /// The faults that every operator must expect. One that no run injects still gets a row.
 const COMMON_FAULTS: [&str; 4] = ["kill", "pause", "partition", "disk-loss"];
@@ -57,6 +60,7 @@ pub(super) fn section(
                 format!("{}{}", faults(run), own_settings(&run.target, &common)),
                 lost_writes(run),
                 stale_reads(run),
+                also_found(run),
                 writes_stopped(run, detail),
                 run.name.clone(),
             ]
@@ -65,16 +69,19 @@ pub(super) fn section(
     let planned: BTreeSet<&str> =
         runs.iter().flat_map(|run| &run.faults).map(|fault| fault.kind.as_str()).collect();
     for kind in COMMON_FAULTS.into_iter().filter(|kind| !planned.contains(kind)) {
-        let cells = [fault_name(kind), NOT_MEASURED, NOT_MEASURED, NOT_MEASURED, "-"];
+        let cells = [fault_name(kind), NOT_MEASURED, NOT_MEASURED, "-", NOT_MEASURED, "-"];
         rows.push(cells.map(str::to_string).into());
     }
-    let store = match words::target_in_full(&common) {
-        store if store == common.name => format!("{store} with its default settings"),
-        store => store,
-    };
+    let mut header = vec!["fault", "lost writes", "stale reads", "also found", "writes stopped", "run"];
+    if rows.iter().all(|row| row[ALSO_FOUND] == "-") {
+        header.remove(ALSO_FOUND);
+        for row in &mut rows {
+            row.remove(ALSO_FOUND);
+        }
+    }
+    let store = store_with_settings(&common, &suite.given_settings);
     let mut lines = vec![String::new()];
     lines.extend(table::wrapped("ANSWER  ", &format!("what {store} lost under each fault")));
-    let header = ["fault", "lost writes", "stale reads", "writes stopped", "run"];
     lines.extend(table::folded(&header, &rows));
     if rows.iter().flatten().any(|cell| cell == NOT_MEASURED) {
         let why = "no run has this fault, its workload cannot show this, or it has too little \
@@ -95,6 +102,31 @@ fn common_target(runs: &[&RunRecord]) -> TargetRecord {
         }
     }
     common
+}
+
+/// Names the store with its changed settings, and with the `given` ones even if they change nothing:
+/// `redis with appendonly no (the default)`.
+fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
+    let is_given = |name: &str| given.iter().any(|given| given == name);
+    let mut settings = Vec::new();
+    if target.unusual_nodes().is_some() || is_given("nodes") {
+        settings.push(units::counted(target.nodes.into(), "node"));
+    }
+    for (name, value) in target.settings.iter().filter(|(name, _)| *name != "profile") {
+        if !target.defaults.contains(name) {
+            settings.push(format!("{name} {value}"));
+        } else if is_given(name) {
+            settings.push(format!("{name} {value} (the default)"));
+        }
+    }
+    // The record has no settings whose value is empty.
+    let empty = given.iter().filter(|name| *name != "nodes" && !target.settings.contains_key(*name));
+    settings.extend(empty.map(|name| format!("no {name}")));
+    match words::target(target) {
+        store if !settings.is_empty() => format!("{store} with {}", words::row(&settings)),
+        store if store == target.name => format!("{store} with its default settings"),
+        store => store,
+    }
 }
 
 /// Formats what the title does not say about a run's target: ` (with lwt true)`.
@@ -191,6 +223,21 @@ fn stale_reads(run: &RunRecord) -> String {
         0 => NOT_MEASURED.to_string(),
         stale => units::count(stale),
     }
+}
+
+/// Formats the anomalies that have no column of their own. For a run that failed without any anomaly it
+/// names the broken gates, so that no failed run looks clean.
+fn also_found(run: &RunRecord) -> String {
+    let mut found = words::found(&run.judgements);
+    if found.is_empty() && run.result == RunResult::Fail {
+        let broken = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::Broken);
+        return match &broken.map(|gate| format!("gate {}", gate.name)).collect::<Vec<_>>()[..] {
+            [] => run.why.clone(),
+            gates => format!("{} broken", words::row(gates)),
+        };
+    }
+    found.retain(|kind, _| !matches!(kind, AnomalyKind::LostWrite | AnomalyKind::StaleRead));
+    if found.is_empty() { "-".to_string() } else { words::all(&found) }
 }
 
 /// Formats the longest time in which no node accepted a write.
@@ -340,6 +387,27 @@ mod tests {
             suite.runs[1].background_cpu = share;
             assert_eq!(text(&suite).contains(" instead of "), is_compared, "{}", text(&suite));
         }
+    }
+
+    #[test]
+    fn the_title_names_a_given_setting_that_has_its_default_value() {
+        let mut suite = failed();
+        suite.runs[0].target.defaults.insert("wait".to_string());
+        assert!(text(&suite).contains("store with its default settings lost"), "{}", text(&suite));
+        suite.given_settings = vec!["wait".to_string(), "nodes".to_string()];
+        let title = "store with 3 nodes and wait 0 (the default) lost";
+        assert!(text(&suite).contains(title), "{}", text(&suite));
+    }
+
+    #[test]
+    fn a_run_that_failed_only_a_gate_does_not_look_clean() {
+        let mut suite = SuiteRecord { has_answer: true, ..release_gate().0 };
+        suite.runs.truncate(1);
+        assert!(!text(&suite).contains("also found"), "{}", text(&suite));
+        suite.runs[0].result = RunResult::Fail;
+        suite.runs[0].gates[0].outcome = GateOutcome::Broken;
+        assert!(text(&suite).contains("also found"), "{}", text(&suite));
+        assert_eq!(also_found(&suite.runs[0]), format!("gate {} broken", suite.runs[0].gates[0].name));
     }
 
     #[test]

@@ -36,6 +36,7 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     let header = ["kind", "ok", "failed", "unknown", "ok rate", "p50", "p99", "max"];
     lines.extend(table::blank(&header, &rows, &[1, 2, 3, 4, 5, 6, 7], 0));
     lines.extend(reasons(run));
+    lines.extend(run.ok_outside_faults.map(|percent| format!("  ok outside faults: {percent} %")));
     lines
 }
 

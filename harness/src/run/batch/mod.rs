@@ -59,6 +59,8 @@ pub struct Origin {
     pub repeat: Option<u32>,
     /// Whether the runs test the user's own settings, as in `run SUITE --set`.
     pub has_answer: bool,
+    /// The names of the settings that `--set` gave.
+    pub given_settings: Vec<String>,
 }
 
 /// The context that the runs of one command share.
@@ -190,7 +192,7 @@ impl Batch<'_> {
 
     /// Returns the summary of the finished `runs` out of `planned`.
     pub fn summarize(&self, runs: Vec<RunRecord>, planned: usize) -> SuiteRecord {
-        let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer } =
+        let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer, .. } =
             self.origin.clone();
         let runs = judge::with_controls(runs);
         let mut result = judge::worst(runs.iter().map(|run| run.result));
@@ -219,6 +221,7 @@ impl Batch<'_> {
             part,
             repeat,
             has_answer,
+            given_settings: self.origin.given_settings.clone(),
             result,
             exit_code: code as u8,
             exit_reason,
