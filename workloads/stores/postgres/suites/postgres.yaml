@@ -47,11 +47,11 @@ runs:
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }
 
-  # The same with serializable transactions over several lists. More clients would mostly deadlock.
+  # The same with serializable transactions over several lists. Most steps are reads: with more
+  # appends, a third of the transactions at the primary end in a serialization failure or a deadlock.
   - name: primary-killed-in-transactions
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
-    workload: { append: { steps: 4 } }
-    clients: 5
+    workload: { append: { steps: 4, reads: 85 } }
     faults:
       - kill: { node: n1, at: 2s, for: 2s }
       - promote: { node: follower, at: 2500ms, for: 2s }
@@ -60,8 +60,7 @@ runs:
   # seeing a concurrent update.
   - name: canary-transactions
     target: { set: { isolation: read-committed } }
-    workload: { append: { steps: 4 } }
-    clients: 5
+    workload: { append: { steps: 4, reads: 85 } }
     rate: 400
     duration: 4s
     expect: { fail-without-faults: g-single }
