@@ -24,10 +24,12 @@ runs:
     faults:
       - partition: { isolate: leader, at: 1500ms, until: { other_leader: true, acknowledged: 10 }, at_most: 24s }
 
-  # After the restart, the members wait for the election timeout again.
+  # After the restart, the members wait for the election timeout again. The load continues for longer than
+  # that, and has more clients at the primary, so that most operations succeed.
   - name: power-lost
     workload: { set: { lists: 0 } }
-    duration: 38s
+    clients: 24
+    duration: 31s
     faults: [{ disk-loss: { node: all, at: 2s, for: 500ms } }]
 
   # An isolated primary steps down after the election timeout. Here a secondary is told to take over earlier,
