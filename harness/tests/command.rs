@@ -409,7 +409,10 @@ runs: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
     }
     let arguments = ["cluster", "show", "s.yaml", "--set", "sync=never"];
     let (_, changed, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
-    assert!(stdout.contains("sync = always") && changed.contains("sync = never"), "{changed}{stderr}");
+    assert!(
+        stdout.contains("sync = always") && changed.contains("sync = never"),
+        "{changed}{stderr}"
+    );
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 

@@ -51,8 +51,17 @@ impl Output {
         let arguments = std::iter::once("splitbrain").chain(arguments.iter().map(String::as_str));
         let command = shlex::try_join(arguments).context("an argument has a zero byte")?;
         let (suite_sha256, part, repeat) = (None, None, None);
-        let origin =
-            Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer: false, given_settings: Vec::new() };
+        let origin = Origin {
+            name,
+            suite_sha256,
+            seed,
+            command,
+            started,
+            part,
+            repeat,
+            has_answer: false,
+            given_settings: Vec::new(),
+        };
         Ok(Batch { pool, targets, directory, origin, keep_data: false, began: Instant::now() })
     }
 

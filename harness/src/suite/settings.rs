@@ -70,7 +70,9 @@ pub fn apply(
     for assignment in assignments {
         let is_new = match assignment {
             Assignment::Nodes(nodes) => mem::replace(&mut change.nodes, *nodes) == 0,
-            Assignment::Setting(name, value) => change.set.insert(name.clone(), value.clone()).is_none(),
+            Assignment::Setting(name, value) => {
+                change.set.insert(name.clone(), value.clone()).is_none()
+            }
         };
         if !is_new {
             let name = assignment.name();

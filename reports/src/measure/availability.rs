@@ -45,7 +45,11 @@ pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
 /// Returns the percentage of successes, rounded down, among the operations of the load that were invoked
 /// while no fault was active; `None` if there are none. The recovery after a heal counts. Shed arrivals
 /// have no time, and are left out.
-pub fn percent_outside_faults(history: &History, load: Window, faults: &[FaultRecord]) -> Option<u8> {
+pub fn percent_outside_faults(
+    history: &History,
+    load: Window,
+    faults: &[FaultRecord],
+) -> Option<u8> {
     let faults: Vec<Window> = faults.iter().filter_map(Window::of_fault).collect();
     let is_outside = |at| load.contains(at) && !faults.iter().any(|fault| fault.contains(at));
     let (mut ok, mut asked) = (0_u64, 0);

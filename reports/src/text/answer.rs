@@ -15,7 +15,9 @@ use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 use super::{RunDetail, table, words};
 use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Service};
-use crate::record::{FaultRecord, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord};
+use crate::record::{
+    FaultRecord, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
+};
 use crate::units;
 
 const NOT_MEASURED: &str = "not measured";
@@ -72,7 +74,8 @@ pub(super) fn section(
         let cells = [fault_name(kind), NOT_MEASURED, NOT_MEASURED, "-", NOT_MEASURED, "-"];
         rows.push(cells.map(str::to_string).into());
     }
-    let mut header = vec!["fault", "lost writes", "stale reads", "also found", "writes stopped", "run"];
+    let mut header =
+        vec!["fault", "lost writes", "stale reads", "also found", "writes stopped", "run"];
     if rows.iter().all(|row| row[ALSO_FOUND] == "-") {
         header.remove(ALSO_FOUND);
         for row in &mut rows {
@@ -120,7 +123,8 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
         }
     }
     // The record has no settings whose value is empty.
-    let empty = given.iter().filter(|name| *name != "nodes" && !target.settings.contains_key(*name));
+    let empty =
+        given.iter().filter(|name| *name != "nodes" && !target.settings.contains_key(*name));
     settings.extend(empty.map(|name| format!("no {name}")));
     match words::target(target) {
         store if !settings.is_empty() => format!("{store} with {}", words::row(&settings)),
@@ -407,7 +411,10 @@ mod tests {
         suite.runs[0].result = RunResult::Fail;
         suite.runs[0].gates[0].outcome = GateOutcome::Broken;
         assert!(text(&suite).contains("also found"), "{}", text(&suite));
-        assert_eq!(also_found(&suite.runs[0]), format!("gate {} broken", suite.runs[0].gates[0].name));
+        assert_eq!(
+            also_found(&suite.runs[0]),
+            format!("gate {} broken", suite.runs[0].gates[0].name)
+        );
     }
 
     #[test]

@@ -3,15 +3,16 @@ suite: mysql-relay-log
 target: { mysql: { nodes: 2, semi-sync: 1, semi-sync-timeout: 3600000, replica-delay: 2 } }
 runs:
   # The replica's disk stalls, the source is killed, and the replica loses power. It is promoted when it has
-  # had the time to start again. It applies commits late, so that the newest are only in its relay log.
+  # started again. It applies commits late, so that the newest are only in its relay log.
   - name: replica-loses-power
     workload: { set: { lists: 0 } }
     clients: 4
     rate: 60
-    duration: 20s
+    duration: 40s
+    stop: after-faults
     faults:
       - disk-loss: { node: n2, at: 3s, for: 1s }
-      - kill: { node: n1, at: 3500ms, until: { other_leader: true }, at_most: 16s }
-      - promote: { node: n2, at: 14s, for: 1s }
+      - kill: { node: n1, at: 3500ms, until: { other_leader: true }, at_most: 36s }
+      - promote: { node: n2, trigger: { event: fault-healed, match: disk-loss, delay: 1s }, at_most: 32s, for: 1s }
     expect: { fail: lost-write }
     control: { set: { options: --sync-relay-log=1 } }
