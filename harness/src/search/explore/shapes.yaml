@@ -153,29 +153,34 @@ shapes:
       - partition: { isolate: leader, until: { trigger: { event: became-leader, delay: $reign + 50ms } } }
       - kill: { node: source, trigger: { event: became-leader, delay: $reign }, for: 3E }
 
-  # A leader C dies. A is elected with the vote of B, and is cut off before any of its entries reach B.
-  # B and C restart, and C asks B for its vote in the same epoch.
+  # All nodes die. A and B return, and A is elected with the vote of B. It is cut off before any of its
+  # entries reach B. Then the old leader C returns, B restarts, and C asks B for its vote in the same epoch.
+  # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
+  # the request for its vote until it is back. This does not depend on how long a start takes.
   - name: forgotten-vote
     weight: 5
     choose:
       nodes: [3]
       rate: [80]
       workload: [$lasting]
-      # B has voted when it reports the new epoch, a round trip before the first entry of A reaches it.
+      latency: [40ms + 0.05E]
+      later: [0.7E..0.9E, 0.5E..0.7E]
       voter:
-        - kill: { node: source, trigger: { event: new-epoch, node: follower }, for: 0.6E..1E }
-        - kill: { node: source, trigger: { event: new-epoch, node: follower }, for: 0.6E..1E }
-        - disk-loss: { node: follower, trigger: { event: became-leader }, for: 1ms, down: 0.2E..0.45E }
-    duration: 12E + 6s
+        - kill: { node: follower, trigger: { event: became-leader }, for: $later }
+        - kill: { node: follower, trigger: { event: became-leader }, for: $later }
+        - disk-loss: { node: follower, trigger: { event: became-leader }, for: 1ms, down: $later }
+    duration: 12E + 10s
     faults:
-      - &slow-election
-        delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 100ms } } }
-      # The cut hides the closed connections, on which both followers might campaign at once.
-      - &silent-death { partition: { isolate: leader, until: { trigger: { event: became-leader } } } }
-      - kill: { node: source, trigger: { event: fault-active, match: partition }, until: { trigger: { event: became-leader } } }
+      - partition: { isolate: all, until: { trigger: { event: fault-healed, nth: 2 } } }
+      - delay: { node: follower, by: $latency, until: { trigger: { event: became-leader, delay: 100ms } } }
+      - kill: { node: leader, until: { trigger: { event: became-leader } } }
+      - kill: { node: follower, for: 1ms }
+      - kill: { node: follower, for: $later + 50ms }
       - &cut-off-successor
-        partition: { isolate: source, trigger: { event: became-leader }, until: { trigger: { event: became-leader, delay: 1E } }, at_most: 5E + 3s }
+        partition: { isolate: source, trigger: { event: became-leader }, until: { trigger: { event: became-leader, delay: 0.5E } } }
       - $voter
+      # The three heals are those of the delay, of C and of B.
+      - partition: { isolate: all, trigger: { event: became-leader }, until: { trigger: { event: fault-healed, nth: 3 } } }
 
   # The same in a store with pre-votes, which an operator's request to lead skips. C has the longer log,
   # so B cannot pass a pre-vote of its own.
@@ -184,8 +189,10 @@ shapes:
     choose: { nodes: [3], workload: [$lasting] }
     duration: 12E + 6s
     faults:
-      - *slow-election
-      - *silent-death
+      - &slow-election
+        delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 100ms } } }
+      # The cut hides the closed connections, on which both followers might campaign at once.
+      - partition: { isolate: leader, until: { trigger: { event: became-leader } } }
       - kill: { node: source, trigger: { event: fault-active, match: partition, delay: 0.2E }, until: { trigger: { event: became-leader, delay: 1E } } }
       - promote: { node: follower, trigger: { event: fault-active, match: partition, delay: 0.4E }, for: 0.3E }
       - *cut-off-successor
@@ -231,28 +238,44 @@ shapes:
       nodes: [3]
       snapshots: [true]
       clients: [30]
-      rate: [100]
-      workload: [{ watch: { watchers: 15, wait-ms: 8000 } }]
+      rate: [200]
+      # The first watches must outlast the snapshot, because only they have seen events before the cut.
+      workload: [{ watch: { watchers: 15, wait-ms: 12000 } }]
     duration: 12E + 8s
     faults:
-      - partition: { isolate: follower, at: 1s, for: 3E + 3s }
-      - kill: { node: follower, at: 3s, for: 100ms }
-      - kill: { node: leader, at: 3s, for: 100ms }
-      - delay: { node: all, by: 1ms, trigger: { event: fault-healed, match: partition }, for: 2E + 1s }
+      - partition: { isolate: follower, until: { trigger: { event: fault-healed, match: kill, nth: 2 } } }
+      - kill: { node: follower, at: 2s, for: 100ms }
+      - kill: { node: leader, at: 2s, for: 100ms }
 
-  # A follower that is cut off and behind is asked to lead, twice. The leader is deposed meanwhile, and
-  # leads again later.
+  # Short watches resume at old revisions while the store discards them. Many changes are deletions,
+  # which leave nothing behind.
+  - name: watch-after-compaction
+    weight: 1
+    choose:
+      nodes: [3]
+      snapshots: [true]
+      clients: [30]
+      # A key is deleted only after its write was acknowledged, so a higher rate gives fewer deletions.
+      rate: [60]
+      workload: [{ watch: { watchers: 8, wait-ms: 150, deletes: 50 } }]
+    duration: 6E + 10s
+    faults:
+      - kill: { node: follower, at: 1s, for: 500ms }
+      - kill: { node: follower, at: 6s, for: 500ms }
+
+  # A follower that is cut off and behind is asked to lead, and again when the first request has timed
+  # out. The leader is deposed meanwhile, and then asked to lead again.
   - name: interrupted-transfer
     weight: 3
-    choose: { nodes: [3], rate: [80], workload: [$lasting, $registers] }
-    duration: 14E + 4s
+    choose: { nodes: [3], rate: [80], timeout: [1E], workload: [$lasting, $registers] }
+    duration: 6E + 3s
     faults:
-      - partition: { isolate: follower, scope: peers, until: { trigger: { event: fault-healed, match: partition, delay: 0.5E } } }
-      - reset: { node: source, scope: peers, trigger: { event: fault-active, match: partition, delay: 50ms }, for: 50ms }
-      - promote: { node: source, trigger: { event: fault-active, match: partition, delay: 0.7E }, for: 1.1E }
-      - promote: { node: source, trigger: { event: fault-healed, match: promote }, for: 0.2E }
-      - partition: { isolate: leader, scope: peers, trigger: { event: fault-healed, match: promote, nth: 2 }, for: 1E }
-      - promote: { node: source, trigger: { event: fault-healed, match: partition, delay: 3E }, for: 1E }
+      - partition: { isolate: follower, until: { trigger: { event: fault-active, match: partition, node: leader } } }
+      - reset: { node: source, trigger: { event: fault-active, match: partition, delay: 50ms }, for: 50ms }
+      - promote: { node: source, trigger: { event: fault-healed, match: reset, delay: 0.2E + 200ms }, for: 1E }
+      - promote: { node: source, trigger: { event: fault-healed, match: promote }, for: 100ms }
+      - partition: { isolate: leader, trigger: { event: fault-healed, match: promote, nth: 2 }, until: { trigger: { event: became-leader, delay: 0.2E } } }
+      - promote: { node: source, trigger: { event: fault-healed, match: partition, nth: 2, delay: 0.5E }, for: 0.5E }
 
   # One digit in the files of a follower changes.
   - name: damaged-file

@@ -1,17 +1,26 @@
-# A published bug of hashicorp/raft, not a gate: version 1.8.0 can fail it. docs/bugs.md explains it.
+# A published bug of hashicorp/raft, not a gate: version 1.8.0 fails it. docs/bugs.md explains it.
 suite: hashicorp-raft-bugs
 target: hashicorp-raft
-defaults: { clients: 12, rate: 80, timeout: 2s }
+defaults: { clients: 12, rate: 80, timeout: 1s }
 runs:
-  # The leader is told twice to hand over to a follower that is cut off and behind. Then it steps down.
+  # The leader is told twice to hand over to a follower that is cut off and behind. Then it is deposed.
   # When it leads again, it still believes that the second transfer is in progress (issue 696).
+  # The first two transfers cannot succeed, so without the bug the run is undecided.
   - name: transfer-interrupted
     workload: register
-    duration: 14s
+    duration: 12s
     faults:
-      - partition: { isolate: follower, scope: peers, at: 600ms, for: 5500ms }
-      - reset: { node: source, scope: peers, trigger: { event: fault-active, match: partition, delay: 50ms }, for: 50ms }
-      - promote: { node: source, trigger: { event: fault-active, match: partition, delay: 850ms }, for: 1300ms }
-      - promote: { node: source, trigger: { event: fault-healed, match: promote }, for: 250ms }
-      - partition: { isolate: leader, scope: peers, trigger: { event: fault-healed, match: promote, nth: 2 }, for: 1200ms }
-      - promote: { node: source, trigger: { event: fault-healed, match: partition, delay: 3600ms }, for: 1200ms }
+      - partition:
+          isolate: follower
+          at: 1500ms
+          until: { trigger: { event: fault-active, match: partition, node: leader } }
+          at_most: 8s
+      - reset: { node: source, trigger: { event: fault-active, match: partition, delay: 50ms }, for: 50ms }
+      - promote: { node: source, trigger: { event: fault-healed, match: reset, delay: 500ms }, for: 1s }
+      - promote: { node: source, trigger: { event: fault-healed, match: promote }, for: 100ms }
+      - partition:
+          isolate: leader
+          trigger: { event: fault-healed, match: promote, nth: 2 }
+          until: { trigger: { event: became-leader, delay: 200ms } }
+          at_most: 8s
+      - promote: { node: source, trigger: { event: fault-healed, match: partition, nth: 2, delay: 600ms }, for: 1s }
