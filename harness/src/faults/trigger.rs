@@ -15,6 +15,7 @@ use crate::testbed::FileCall;
 const DELAY_MAX: Time = Time::from_secs(10);
 
 /// The event on which a fault begins. The selector `source` names the node at which it happened.
+// It repeats the fields of `Awaited`, because `flatten` cannot be combined with `deny_unknown_fields`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {

@@ -79,12 +79,7 @@ as_text!(BytesPerSecond, { "type": "string", "pattern": "B$", "examples": ["64kB
 
 impl Bandwidth {
     fn links(&self) -> LinkSelection<'_> {
-        LinkSelection {
-            node: self.node.as_ref(),
-            links: &self.links,
-            direction: self.direction,
-            scope: self.scope,
-        }
+        LinkSelection::new(&self.node, &self.links, self.direction, self.scope)
     }
 }
 

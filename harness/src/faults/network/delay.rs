@@ -42,12 +42,7 @@ pub struct Delay {
 
 impl Delay {
     fn links(&self) -> LinkSelection<'_> {
-        LinkSelection {
-            node: self.node.as_ref(),
-            links: &self.links,
-            direction: self.direction,
-            scope: self.scope,
-        }
+        LinkSelection::new(&self.node, &self.links, self.direction, self.scope)
     }
 }
 

@@ -37,12 +37,7 @@ pub struct HalfOpen {
 
 impl HalfOpen {
     fn links(&self) -> LinkSelection<'_> {
-        LinkSelection {
-            node: self.node.as_ref(),
-            links: &self.links,
-            direction: None,
-            scope: self.scope,
-        }
+        LinkSelection::new(&self.node, &self.links, None, self.scope)
     }
 }
 

@@ -39,12 +39,7 @@ pub struct Reset {
 
 impl Reset {
     fn links(&self) -> LinkSelection<'_> {
-        LinkSelection {
-            node: self.node.as_ref(),
-            links: &self.links,
-            direction: None,
-            scope: self.scope,
-        }
+        LinkSelection::new(&self.node, &self.links, None, self.scope)
     }
 }
 

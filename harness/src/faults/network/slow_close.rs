@@ -38,12 +38,7 @@ pub struct SlowClose {
 
 impl SlowClose {
     fn links(&self) -> LinkSelection<'_> {
-        LinkSelection {
-            node: self.node.as_ref(),
-            links: &self.links,
-            direction: self.direction,
-            scope: self.scope,
-        }
+        LinkSelection::new(&self.node, &self.links, self.direction, self.scope)
     }
 }
 

@@ -70,7 +70,16 @@ pub(crate) struct LinkSelection<'a> {
     pub(crate) scope: Scope,
 }
 
-impl LinkSelection<'_> {
+impl<'a> LinkSelection<'a> {
+    pub(crate) fn new(
+        node: &'a Option<Selector>,
+        links: &'a [Link],
+        direction: Option<Direction>,
+        scope: Scope,
+    ) -> Self {
+        LinkSelection { node: node.as_ref(), links, direction, scope }
+    }
+
     pub(crate) fn needs(&self, effect: OnLinks) -> Needs {
         let victims = if self.node.is_some() { VictimKinds::Nodes } else { VictimKinds::LinkEnds };
         let has_peers = match self.node {

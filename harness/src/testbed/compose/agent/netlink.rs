@@ -2,21 +2,15 @@
 //! affect only the agent's own network namespace.
 
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::AsRawFd as _;
 
-use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendto, socket,
-};
+use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 use crate::testbed::compose::message::Mac;
+use crate::testbed::host::local::netlink;
 
 /// From linux/sock_diag.h.
 const SOCK_DESTROY: u16 = 21;
-
-/// The size of `struct nlmsghdr`.
-const HEADER: usize = 16;
 
 /// Makes the kernel send all frames for `ip` on an interface to `mac`, as `ip neighbour replace` does.
 pub(super) fn set_neighbour(interface: u32, ip: IpAddr, mac: Mac) -> nix::Result<()> {
@@ -26,14 +20,9 @@ pub(super) fn set_neighbour(interface: u32, ip: IpAddr, mac: Mac) -> nix::Result
     body.extend(interface.to_ne_bytes());
     body.extend(libc::NUD_PERMANENT.to_ne_bytes());
     body.extend([0, 0]);
-    for (kind, value) in [(libc::NDA_DST, &octets[..]), (libc::NDA_LLADDR, &mac[..])] {
-        body.extend((4 + value.len() as u16).to_ne_bytes());
-        body.extend(kind.to_ne_bytes());
-        body.extend(value);
-        body.resize(body.len().next_multiple_of(4), 0);
-    }
-    let flags = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
-    request(SockProtocol::NetlinkRoute, libc::RTM_NEWNEIGH, flags, &body)
+    body.extend(netlink::attribute(libc::NDA_DST, &octets));
+    body.extend(netlink::attribute(libc::NDA_LLADDR, &mac));
+    request(SockProtocol::NetlinkRoute, libc::RTM_NEWNEIGH, netlink::REPLACE, &body)
 }
 
 /// Aborts a TCP connection, as `ss --kill` does. The other end gets a reset.
@@ -62,19 +51,7 @@ fn encoded(ip: IpAddr) -> (u8, Vec<u8>) {
     }
 }
 
-/// Sends one request, and waits for its acknowledgement.
 fn request(protocol: SockProtocol, kind: u16, flags: i32, body: &[u8]) -> nix::Result<()> {
-    let netlink = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-    let length = ((HEADER + body.len()) as u32).to_ne_bytes();
-    let flags = ((flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16).to_ne_bytes();
-    let message = [&length[..], &kind.to_ne_bytes(), &flags, &[0; 8], body].concat();
-    sendto(netlink.as_raw_fd(), &message, &NetlinkAddr::new(0, 0), MsgFlags::empty())?;
-    // The reply is a `struct nlmsgerr`, which begins with the negated error number.
-    let mut reply = [0; HEADER + 4];
-    recv(netlink.as_raw_fd(), &mut reply, MsgFlags::empty())?;
-    let [.., a, b, c, d] = reply;
-    match i32::from_ne_bytes([a, b, c, d]) {
-        0 => Ok(()),
-        code => Err(Errno::from_raw(-code)),
-    }
+    let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
+    netlink::request(&socket, kind, flags, body)
 }

@@ -1,18 +1,16 @@
 //! Configures the loopback device of a network namespace and its routes, by rtnetlink(7).
 
 use std::net::Ipv4Addr;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 
-use anyhow::{Context as _, Result, ensure};
-use nix::sys::socket::{MsgFlags, NetlinkAddr, recv, sendto};
+use anyhow::{Context as _, Result};
 
-// linux/netlink.h, linux/rtnetlink.h, linux/if_addr.h, linux/if.h
+use super::netlink::{REPLACE, attribute, request};
+
+// linux/rtnetlink.h, linux/if_addr.h, linux/if.h
 const RTM_NEWLINK: u16 = 16;
 const RTM_NEWADDR: u16 = 20;
 const RTM_NEWROUTE: u16 = 24;
-const NLM_F_REQUEST_ACK: u16 = 1 | 4;
-const NLM_F_REPLACE_CREATE: u16 = 0x100 | 0x400;
-const NLMSG_ERROR: u16 = 2;
 const IFF_UP: u32 = 1;
 const IFA_LOCAL: u16 = 2;
 const RTA_DST: u16 = 1;
@@ -46,7 +44,7 @@ pub(super) fn configure(netlink: &OwnedFd, own: Ipv4Addr) -> Result<()> {
     // `struct ifaddrmsg`
     let address = [[AF_INET, 32, 0, RT_SCOPE_HOST], DEVICE].concat();
     let address = [address, attribute(IFA_LOCAL, &own.octets())].concat();
-    request(netlink, RTM_NEWADDR, NLM_F_REPLACE_CREATE, &address)
+    request(netlink, RTM_NEWADDR, REPLACE, &address)
         .with_context(|| format!("cannot add the address {own}"))?;
     route(netlink, (Ipv4Addr::new(127, 0, 0, 0), 8), own, None)
         .with_context(|| format!("cannot make {own} the source address"))
@@ -62,7 +60,7 @@ pub(super) fn route(
     (to, prefix): (Ipv4Addr, u8),
     source: Ipv4Addr,
     ttl: Option<u8>,
-) -> Result<()> {
+) -> nix::Result<()> {
     // `struct rtmsg`
     let header =
         [AF_INET, prefix, 0, 0, RT_TABLE_LOCAL, RTPROT_BOOT, RT_SCOPE_HOST, RTN_LOCAL, 0, 0, 0, 0];
@@ -74,31 +72,5 @@ pub(super) fn route(
         attribute(RTA_PREFSRC, &source.octets()),
         metrics.map_or_else(Vec::new, |metrics| attribute(RTA_METRICS, &metrics)),
     ];
-    request(netlink, RTM_NEWROUTE, NLM_F_REPLACE_CREATE, &body.concat())
-}
-
-/// Encodes a `struct rtattr`. The length of `value` must be a multiple of four.
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    [&(4 + value.len() as u16).to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat()
-}
-
-/// Sends one message, and waits for the kernel's acknowledgement.
-fn request(netlink: &OwnedFd, kind: u16, flags: u16, body: &[u8]) -> Result<()> {
-    // `struct nlmsghdr`
-    let mut message = Vec::new();
-    message.extend(((16 + body.len()) as u32).to_ne_bytes());
-    message.extend(kind.to_ne_bytes());
-    message.extend((NLM_F_REQUEST_ACK | flags).to_ne_bytes());
-    message.extend([0; 8]); // sequence and port id
-    message.extend(body);
-    sendto(netlink.as_raw_fd(), &message, &NetlinkAddr::new(0, 0), MsgFlags::empty())?;
-    let mut reply = [0; 512];
-    let length = recv(netlink.as_raw_fd(), &mut reply, MsgFlags::empty())?;
-    // `struct nlmsghdr` and `struct nlmsgerr`
-    let kind = u16::from_ne_bytes([reply[4], reply[5]]);
-    ensure!(length >= 20 && kind == NLMSG_ERROR, "an answer of {length} bytes and type {kind}");
-    match i32::from_ne_bytes([reply[16], reply[17], reply[18], reply[19]]) {
-        0 => Ok(()),
-        error => Err(std::io::Error::from_raw_os_error(-error).into()),
-    }
+    request(netlink, RTM_NEWROUTE, REPLACE, &body.concat())
 }

@@ -17,6 +17,7 @@ pub mod limits;
 mod loopback;
 mod message;
 pub mod namespace;
+pub(crate) mod netlink;
 mod preloaded;
 pub mod process;
 pub mod process_table;
