@@ -75,7 +75,7 @@ struct DiskFullAction {
     counters: DiskCounters,
     /// Whether the victims have a file layer. Without one, RLIMIT_FSIZE is set to 0 instead.
     layered: bool,
-    /// The victims for which the kernel reported that limit.
+    /// The victims for which the kernel reported that limit, or which exited as soon as it was set.
     limited: Vec<NodeId>,
 }
 
@@ -99,9 +99,12 @@ impl Action for DiskFullAction {
         self.layered = reports.iter().all(Option::is_some);
         self.counters = DiskCounters::read(ctx).await;
         ctx.change_victims(NodeChange::ExpectExit).await?;
+        let before = join_all(ctx.victims.iter().map(|node| ctx.process(*node))).await;
         self.order(ctx, Some(self.refuses)).await?;
-        for &node in ctx.victims {
-            if ctx.process(node).await.is_some_and(|process| !process.may_write_files) {
+        for (&node, before) in ctx.victims.iter().zip(before) {
+            // A busy node can fail a write and exit before its limit is read.
+            let now = ctx.process(node).await;
+            if now.map_or(before.is_some(), |process| !process.may_write_files) {
                 self.limited.push(node);
             }
         }
