@@ -116,7 +116,7 @@ pub async fn execute(
     let why = format!("the cluster did not start in network namespaces: {failure}");
     let without = Isolation::Unavailable(why.clone());
     if attempt(plan, setup, &without, None, context()).await?.is_none() {
-        isolation::give_up(why);
+        isolation::give_up(&plan.target, why);
     }
     Ok(())
 }
