@@ -62,6 +62,22 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
 }
 
 #[test]
+fn a_daemon_that_a_command_leaves_behind_is_a_bypass() {
+    // The first connects while its command still runs. Only a proxy can see the connections of the second.
+    let mut cases = vec![(pair(), "lasting")];
+    if crate::namespaces::are_possible("net") {
+        cases.push((Toy::new().nodes(2).run("duration: 3s"), "short"));
+    }
+    for (toy, way) in cases {
+        let daemon = format!("python3 \"{SCRIPT}\" {way} - {{n1.client}} &");
+        toy.target(&format!("files: {{ daemon.sh: '{daemon} sleep 0.3' }}"))
+            .target("after: ['sh {folder}/daemon.sh']")
+            .run(CUT)
+            .ends(UNDECIDED, &["NO EFFECT: process ", "which belongs to no node, talked to n1"]);
+    }
+}
+
+#[test]
 fn a_bypass_is_irrelevant_without_network_faults() {
     with_side_channel("lasting", "{n1.peer}")
         .run("faults: [{ pause: { node: n2, at: 1s, for: 300ms } }]")

@@ -1,7 +1,7 @@
 """Sends data from n2 to a port of n1 that no description knows, and checks what happened to it.
 
     data_channel.py run NODE DIRECTORY_OF_N1 HOST
-    data_channel.py silent|retransmitted DIRECTORY_OF_N1
+    data_channel.py arrived|silent|retransmitted DIRECTORY_OF_N1
 """
 
 import contextlib
@@ -55,4 +55,5 @@ numbers, retransmissions, sent, arrived = zip(*(map(float, line.split()) for lin
 slowest = max(end - start for start, end in zip(sent, arrived))
 print(f"{len(numbers)} arrived, slowest {slowest:.3f} s, {retransmissions[-1]:.0f} retransmissions")
 assert numbers == tuple(range(len(numbers))), "the stream has a gap"
-sys.exit(0 if {"silent": slowest >= 1, "retransmitted": retransmissions[-1] >= 5}[mode] else 1)
+holds = {"arrived": True, "silent": slowest >= 1, "retransmitted": retransmissions[-1] >= 5}
+sys.exit(0 if holds[mode] else 1)

@@ -62,12 +62,25 @@ grep -q "3 nodes on a, b, c" runs/latest/report.txt || fail "the report does not
 find runs/latest/lossy/nodes/n2/data -type f | grep -q . || fail "the data of n2 was not copied"
 if ! nothing_runs || ! no_files; then fail "a finished run left something behind"; fi
 
+# A daemon on a could carry data between the nodes, past every partition.
+cat >daemon.yaml <<'END'
+suite: daemon
+hosts: [a, b, c]
+target:
+  like: store
+  files: { daemon.sh: 'while sleep 0.1; do bash -c "exec 3<>/dev/tcp/$1/$2; sleep 0.3"; done &' }
+  after: ["sh {folder}/daemon.sh {n2.client.host} {n2.client.port}"]
+runs:
+  - { name: cut, workload: set, clients: 3, rate: 50, duration: 2s, faults: [{ partition: { isolate: n2, at: 500ms, for: 500ms } }] }
+END
+run 3 "which belongs to no node, talked to n2" daemon.yaml
+
 disturb() { # what happens, command...
   rm -rf runs
   "$splitbrain" run long.yaml >output 2>&1 &
   harness=$! code=0
   await grep -qs '"ok"' runs/latest/long/history.jsonl
-  local began
+  local began # A command that first checks something sets it again.
   began=$(date +%s%3N)
   "${@:2}"
   await nothing_runs
@@ -75,7 +88,27 @@ disturb() { # what happens, command...
   wait $harness || code=$?
 }
 
-kill_harness() { kill -KILL "$harness"; }
+answers() { # user, address
+  # shellcheck disable=SC2016 # The inner shell expands this.
+  setpriv --reuid "$1" bash -c 'exec 3<>"/dev/tcp/${1/://}" && printf "GET /status HTTP/1.1\r\n\r\n" >&3 &&
+    read -r -t 5 line <&3 && [[ $line = HTTP* ]]' - "$2" 2>/dev/null
+}
+
+only_we_reach_nodes() {
+  for address in $(ss -Hltn | awk '{ print $4 }'); do
+    if answers 0 "$address"; then
+      ! answers 65534 "$address"
+      return
+    fi
+  done
+  return 1
+}
+
+kill_harness() {
+  only_we_reach_nodes || fail "expected that a node answers the harness's user, and no other"
+  began=$(date +%s%3N)
+  kill -KILL "$harness"
+}
 disturb "the harness is killed" kill_harness
 no_files || fail "the hosts kept files of a killed harness"
 

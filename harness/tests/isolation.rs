@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use crate::broken_stores::{PASS, Toy, UNDECIDED};
+use crate::broken_stores::{ENVIRONMENT, PASS, Toy, UNDECIDED};
 use crate::namespaces::are_possible;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data_channel.py");
@@ -69,5 +69,43 @@ fn a_packet_fault_without_packets_has_no_effect() {
             .nodes(3)
             .run("faults: [{ packet: { links: [n2->n3], loss: 50%, at: 500ms, for: 500ms } }]")
             .ends(UNDECIDED, &["NO EFFECT: of 0 packets, none was dropped"]);
+    }
+}
+
+#[test]
+fn a_start_that_fails_only_once_is_not_blamed_on_the_namespaces() {
+    if are_possible("net") {
+        Toy::new()
+            .nodes(2)
+            .target("before: [\"sh -c '! mkdir tried'\"]")
+            .run("faults: [{ partition: { isolate: n2, at: 500ms, for: 500ms } }]")
+            .ends(ENVIRONMENT, &["one of two starts failed: `before` of n1 failed"]);
+    }
+}
+
+#[test]
+fn a_packet_fault_that_misses_a_port_at_localhost_has_no_effect() {
+    if are_possible("net") {
+        let loss = "packet: { node: n2, loss: 20%, at: 500ms, for: 1s }";
+        with_data_channel("127.0.0.1", loss, "arrived")
+            .ends(UNDECIDED, &["NO EFFECT: n2->n1 used a port at 127.0.0.1"]);
+    }
+}
+
+#[test]
+fn datagrams_are_lost_duplicated_and_reordered() {
+    if are_possible("net") {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/datagrams.py");
+        let fault = "links: [n2->n1], loss: 15%, duplicate: 15%, reorder: 15%, hold: 50ms";
+        Toy::new()
+            .nodes(2)
+            .target(&format!(
+                "sidecars: {{ udp: 'python3 \"{script}\" {{node}} {{n1.folder}} {{n1.peer}}' }}"
+            ))
+            .target("after: ['test -s {n1.folder}/arrived']")
+            .run("duration: 3s")
+            .run(&format!("faults: [{{ packet: {{ {fault}, at: 500ms, for: 1s }} }}]"))
+            .run(&format!("checks: {{ udp: 'python3 \"{script}\" check {{n1.folder}} -' }}"))
+            .ends(PASS, &["UDP packets: "]);
     }
 }

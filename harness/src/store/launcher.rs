@@ -18,9 +18,6 @@ pub trait Launcher: Send + Sync {
     /// caller has dropped the future.
     async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)>;
 
-    /// Returns the number of commands that [`Launcher::run`] has started.
-    fn started(&self) -> u64;
-
     /// Starts a background process in `directory`, with its output appended to `log`.
     async fn spawn(
         &self,

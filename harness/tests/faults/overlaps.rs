@@ -62,6 +62,14 @@ async fn killed_nodes_start_in_the_given_order() {
     assert!(evidence(&records[0]).ends_with("before the heal: n3, then n2"), "{records:?}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rolling_restart_begins_with_the_given_nodes() {
+    let fault = "rolling-restart: { order: [n3, leader], down: 10ms, at: 10ms, for: 3s }";
+    let records = inject_in_order(fault).await;
+    let places = ["n3", "n1", "n2"].map(|node| evidence(&records[0]).find(node).unwrap());
+    assert!(places.is_sorted(), "{records:?}");
+}
+
 /// The second start of the node never becomes ready, so only the second kill can end the first.
 #[test]
 fn a_kill_hits_a_node_that_is_starting() {

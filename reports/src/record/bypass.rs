@@ -28,6 +28,14 @@ pub enum Bypass {
         /// Its peer address.
         address: SocketAddr,
     },
+    /// Connections from a process that belongs to no node, client or running command, such as a daemon
+    /// that a command has left behind. It may carry data between nodes.
+    Process {
+        /// The node that accepted.
+        to: NodeId,
+        /// A description, such as `process 71 (rsync) of user 1000`.
+        process: String,
+    },
     /// Datagrams that were delivered to a node. The kernel does not record their senders.
     Datagrams {
         /// The receiving node.
@@ -47,7 +55,9 @@ impl Bypass {
     pub fn parties(&self) -> (Option<Party>, NodeId) {
         match *self {
             Bypass::Connection { from, to, .. } => (Some(Party::Node(from)), to),
-            Bypass::Unidentified { to, .. } | Bypass::Datagrams { to, .. } => (None, to),
+            Bypass::Unidentified { to, .. }
+            | Bypass::Process { to, .. }
+            | Bypass::Datagrams { to, .. } => (None, to),
             Bypass::Driver { to } => (Some(Party::Clients), to),
         }
     }
@@ -66,6 +76,10 @@ impl Bypass {
             Bypass::Connection { .. } | Bypass::Unidentified { .. } => {
                 "let nodes reach each other only at `{NODE.dial}` or `{NODE.advertised}`, or set \
                  `links: namespaces` in the target"
+            }
+            Bypass::Process { .. } => {
+                "if that process is part of the store, start it in `sidecars` or `services`, so that \
+                 faults affect it; otherwise keep it away from the nodes during a run"
             }
             Bypass::Datagrams { .. } => {
                 "the proxies carry and cut only TCP: switch UDP off in the store, or set `links: \
@@ -90,6 +104,9 @@ impl fmt::Display for Bypass {
                 "{to} accepted connections at its peer address {address} past the proxies, too \
                  short to see from which node"
             ),
+            Bypass::Process { to, process } => {
+                write!(f, "{process}, which belongs to no node, talked to {to} past the faults")
+            }
             Bypass::Datagrams { to, address } => {
                 write!(f, "{to} takes UDP at {address}, past the proxies")
             }

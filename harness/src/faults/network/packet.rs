@@ -54,8 +54,7 @@ pub struct Packet {
 
 impl Packet {
     fn links(&self) -> LinkSelection<'_> {
-        let (node, direction) = (self.node.as_ref(), self.direction);
-        LinkSelection { node, links: &self.links, direction, scope: Scope::Peers }
+        LinkSelection::new(&self.node, &self.links, self.direction, Scope::Peers)
     }
 
     /// Returns the shares that are given, each with its key.
@@ -152,6 +151,12 @@ impl Action for PacketAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let seen: BTreeMap<Link, LinkEvidence> = self.before.since(ctx)?;
+        if let Some((link, _)) = seen.iter().find(|(_, counters)| counters.to_localhost > 0) {
+            return Err(format!(
+                "{link} used a port at 127.0.0.1, whose packets cannot be disturbed; let the nodes \
+                 listen at `{{client.host}}`"
+            ));
+        }
         let add = |one: PacketStats, other: PacketStats| one.zip(other, u64::saturating_add);
         let tcp = seen.values().map(|link| link.tcp_packets).fold(PacketStats::default(), add);
         let udp = seen.values().map(|link| link.udp_packets).fold(PacketStats::default(), add);

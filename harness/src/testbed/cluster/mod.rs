@@ -35,7 +35,7 @@ use super::host::local::{LocalHost, RunAddress};
 use super::host::log_tail::log_tail;
 use super::host::{Host, Instrument, Replacement, run_template};
 use super::interface::Testbed as _;
-use super::network::{self, ClientProxy, LinkProfile, Network, UnknownPeer};
+use super::network::{self, ClientProxy, LinkProfile, Monitor, Network, UnknownPeer};
 use super::ssh::{Callbacks, HostName, Hosts, HostsSpec, SshHost};
 use super::status::{ClusterStatus, StatusPoller};
 use crate::results::directory::RunDirectory;
@@ -85,7 +85,7 @@ pub struct Cluster {
     activity: RwLock<()>,
     /// Held during the first start of a node and its sidecars, so that a kill does not overtake it.
     first_start: tokio::sync::Mutex<()>,
-    bypass_monitor: Mutex<Option<monitor::BypassMonitor>>,
+    bypass_monitor: Mutex<Option<Monitor>>,
 }
 
 impl Cluster {
@@ -176,6 +176,7 @@ impl Cluster {
         };
         let commands =
             Commands::new(reaper.clone(), directory.path().into(), topology.environment());
+        network.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
         if let Some(line) = &target.description().driver {
             let argv = target.argv(line, NodeId(1), &topology)?;

@@ -4,34 +4,19 @@ use anyhow::Context as _;
 use splitbrain_reports::record::{Bypass, DroppedUdp};
 
 use super::{Cluster, lock};
-use crate::testbed::network::Monitor;
-
-/// A running monitor.
-pub(super) struct BypassMonitor {
-    monitor: Monitor,
-    /// The number of commands that had been started when it began.
-    commands: Option<u64>,
-}
 
 impl Cluster {
     /// Starts monitoring. Nodes may connect directly before that, while the cluster is set up.
     pub fn watch_traffic(&self) -> anyhow::Result<()> {
         self.hosts.iter().try_for_each(|hosts| hosts.watch_traffic())?;
-        let monitor = self.network.monitor()?;
-        *lock(&self.bypass_monitor) =
-            Some(BypassMonitor { monitor, commands: self.commands_started() });
+        *lock(&self.bypass_monitor) = Some(self.network.monitor()?);
         Ok(())
     }
 
     /// Stops monitoring, and returns the bypasses; `None` if monitoring was never started.
     pub async fn bypasses(&self) -> anyhow::Result<Option<Vec<Bypass>>> {
-        let running = lock(&self.bypass_monitor).take();
-        let Some(BypassMonitor { monitor, commands }) = running else { return Ok(None) };
+        let Some(monitor) = lock(&self.bypass_monitor).take() else { return Ok(None) };
         let mut found = monitor.finish().await.context("cannot watch the connections of nodes")?;
-        // Commands may connect to any address, and cannot be told from an unidentified node.
-        if self.commands_started() != commands {
-            found.retain(|bypass| !matches!(bypass, Bypass::Unidentified { .. }));
-        }
         if let Some(hosts) = &self.hosts {
             found.extend(hosts.bypasses().await?);
         }
@@ -41,9 +26,5 @@ impl Cluster {
     /// Returns the UDP datagrams that were lost at the proxies so far.
     pub fn dropped_udp(&self) -> Vec<DroppedUdp> {
         self.hosts.as_ref().map_or_else(|| self.network.dropped_udp(), |hosts| hosts.dropped_udp())
-    }
-
-    fn commands_started(&self) -> Option<u64> {
-        self.topology.commands.as_ref().map(|commands| commands.started())
     }
 }

@@ -339,6 +339,14 @@ mod tests {
     }
 
     #[test]
+    fn a_volume_on_a_directory_of_the_user_is_refused() {
+        let volumes = json!({ "data": { "driver_opts": { "o": "bind", "device": "/srv/data" } } });
+        let model = json!({ "services": { "kv": { "expose": ["1"] } }, "volumes": volumes });
+        let error = derive(model).unwrap_err().to_string();
+        assert!(error.contains("the volume `data` names a `device`"), "{error}");
+    }
+
+    #[test]
     fn a_service_that_cannot_be_a_node_is_refused() {
         for (service, expected) in [
             (json!({ "other": {} }), "has no service `kv`"),

@@ -70,6 +70,8 @@ pub struct LinkEvidence {
     pub tcp_packets: PacketStats,
     /// The UDP datagrams that were sent under a packet fault.
     pub udp_packets: PacketStats,
+    /// Bytes forwarded to ports at 127.0.0.1 of the receiver's namespace, which packet faults miss.
+    pub to_localhost: u64,
     /// Chunks that passed a link between regions.
     pub far: u64,
     /// The total latency of those chunks in microseconds, without the delays of faults.
@@ -159,6 +161,7 @@ impl LinkEvidence {
             slowed: self.slowed.since(earlier.slowed),
             tcp_packets: self.tcp_packets.zip(earlier.tcp_packets, u64::saturating_sub),
             udp_packets: self.udp_packets.zip(earlier.udp_packets, u64::saturating_sub),
+            to_localhost: self.to_localhost.saturating_sub(earlier.to_localhost),
             far: self.far.saturating_sub(earlier.far),
             far_took: self.far_took.saturating_sub(earlier.far_took),
         }
@@ -170,8 +173,10 @@ impl LinkEvidence {
 pub(crate) struct LinkState {
     link: Link,
     state: AtomicU64,
-    /// The bytes forwarded. All other counters change rarely enough for a lock.
+    /// The bytes forwarded. The other counters change rarely enough for a lock.
     passed: AtomicU64,
+    /// The part of them that went to 127.0.0.1.
+    pub(super) to_localhost: AtomicU64,
     counters: Mutex<LinkEvidence>,
     /// The number of faults that cut the link. It opens when all are healed.
     cuts: Mutex<CutCounts>,
@@ -212,6 +217,7 @@ impl LinkState {
             link,
             state: AtomicU64::new(0),
             passed: AtomicU64::new(0),
+            to_localhost: AtomicU64::new(0),
             counters: Mutex::default(),
             cuts: Mutex::default(),
             open: watch::Sender::new(true),
@@ -416,7 +422,9 @@ impl LinkState {
 
     pub(crate) fn evidence(&self) -> LinkEvidence {
         let counters = *self.counters.lock().unwrap_or_else(PoisonError::into_inner);
-        LinkEvidence { passed: self.passed.load(Ordering::Relaxed), ..counters }
+        let [passed, to_localhost] =
+            [&self.passed, &self.to_localhost].map(|bytes| bytes.load(Ordering::Relaxed));
+        LinkEvidence { passed, to_localhost, ..counters }
     }
 }
 

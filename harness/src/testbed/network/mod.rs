@@ -31,7 +31,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -55,6 +55,7 @@ pub use tunnel::{OtherHost, ProxyRoute};
 
 use crate::testbed::host::local::RunAddress;
 use crate::testbed::host::local::address::AddressError;
+use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::namespace::Namespace;
 use crate::testbed::host::local::process_table::Root;
 use link_state::{Disconnect, LinkState};
@@ -64,8 +65,8 @@ use proxy::{ListenerConfig, ListenerKind, Proxy};
 /// How long a cut or a reset may take. It takes microseconds unless all processors are busy.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The capacity of the queue of [`UnknownPeer`] reports. Further reports are dropped.
-const UNKNOWN_PEER_QUEUE: usize = 256;
+/// The limit on [`UnknownPeer`] reports in a run, so that a flood of connections cannot fill the disk.
+const UNKNOWN_PEERS_MAX: usize = 256;
 
 /// An error of the proxied network.
 #[derive(Debug, thiserror::Error)]
@@ -146,6 +147,9 @@ pub(crate) struct SharedState {
     address: Arc<RunAddress>,
     pub(crate) peers: PeerIdentifier,
     unknown_peers: mpsc::Sender<UnknownPeer>,
+    reported_peers: AtomicUsize,
+    /// For each node, a process outside the run that has reached it past the faults.
+    unknown_callers: Mutex<BTreeMap<NodeId, String>>,
     /// The first connection that failed for lack of file descriptors, memory or ports.
     exhausted: OnceLock<String>,
     /// The connections that the proxies have opened to nodes. Port reuse bounds its size.
@@ -237,13 +241,29 @@ impl SharedState {
         here.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
+    /// Returns the proxies that listen at the address of a node, and exempt some callers from faults.
+    fn exempting_listeners(&self) -> Vec<(SocketAddr, NodeId)> {
+        let hosts = self.tunnels.get().into_iter().flat_map(|tunnels| &tunnels.hosts);
+        let remote = hosts.flat_map(|host| &host.ports).map(|(node, port)| (*port, *node));
+        let routes = self.routes();
+        let local = routes.listeners.iter().filter(|(key, proxy)| **key == (None, proxy.address));
+        local.map(|(_, proxy)| (proxy.address, proxy.acceptor)).chain(remote).collect()
+    }
+
+    fn unknown_callers(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
+        self.unknown_callers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn report(&self, peer: UnknownPeer) {
+        if self.reported_peers.fetch_add(1, Ordering::Relaxed) >= UNKNOWN_PEERS_MAX {
+            return;
+        }
         tracing::warn!(
             link = peer.link,
             caller = peer.caller,
             "closed a connection that does not belong to the run"
         );
-        // The report is dropped if the queue is full or has no receiver.
+        // The queue may have no receiver.
         let _ = self.unknown_peers.try_send(peer);
     }
 
@@ -269,11 +289,13 @@ impl SharedState {
 impl Network {
     /// Creates an empty network on the run's address, and the receiver of reports of unknown peers.
     pub fn new(address: Arc<RunAddress>) -> (Network, mpsc::Receiver<UnknownPeer>) {
-        let (unknown_peers, reports) = mpsc::channel(UNKNOWN_PEER_QUEUE);
+        let (unknown_peers, reports) = mpsc::channel(UNKNOWN_PEERS_MAX);
         let shared = SharedState {
             address,
             peers: PeerIdentifier::default(),
             unknown_peers,
+            reported_peers: AtomicUsize::new(0),
+            unknown_callers: Mutex::default(),
             exhausted: OnceLock::new(),
             dialled: Mutex::default(),
             routes: Mutex::new(Routes::default()),
@@ -372,6 +394,11 @@ impl Network {
     /// Registers a process, besides this one, whose connections count as those of clients.
     pub fn set_client(&self, pid: u32) {
         self.shared.peers.set(Party::Clients, &[Root::alone(pid)]);
+    }
+
+    /// Registers the commands of the run. They may reach the nodes past all faults until they exit.
+    pub fn set_commands(&self, commands: Commands) {
+        self.shared.peers.commands.get_or_init(|| commands);
     }
 
     /// Returns the address at which only `dialler` may connect to `acceptor`. The first call starts

@@ -4,7 +4,8 @@
 //! the socket tables ([`diag`](super::diag)), and finds the owners of sockets in `/proc/<pid>/fd`.
 //! A long-lived connection is always found. A short one is found if a sample catches it, or by the
 //! TIME_WAIT entry that it leaves at a node's peer address. Connections within one node, and those
-//! of the harness, its commands and its driver, are ignored.
+//! of the harness, its running commands and its driver, are ignored. Any other process that talks to a
+//! node is reported, because it may carry data between nodes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
@@ -15,12 +16,15 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use nix::time::ClockId;
+use nix::unistd::geteuid;
 use splitbrain_reports::record::{Bypass, Party};
 use splitbrain_workloads::operation::NodeId;
 
 use super::SharedState;
 use super::diag::{CONNECTED, InetSocket, LISTENING, SockDiag, TIME_WAIT, UnixSocket};
+use super::peer_identity::PeerIdentity;
 use crate::testbed::host::local::address::ephemeral_range;
+use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::namespace::SocketKind;
 use crate::testbed::host::local::process_table::{self, ProcessTable};
 
@@ -50,7 +54,9 @@ pub struct Monitor {
 impl Monitor {
     pub(super) fn start(shared: Arc<SharedState>) -> io::Result<Monitor> {
         let (end, ended) = mpsc::channel();
-        let watch = move || Sampler::new(shared)?.run(&ended);
+        shared.unknown_callers().clear();
+        let commands = shared.peers.commands.get().map(Commands::started);
+        let watch = move || Sampler::new(shared, commands)?.run(&ended);
         Ok(Monitor { end, thread: thread::Builder::new().name("monitor".into()).spawn(watch)? })
     }
 
@@ -87,6 +93,10 @@ struct Sampler {
     unidentified: BTreeMap<NodeId, u32>,
     /// Nodes that connect to their own peer address, which explains short connections to it.
     self_callers: HashSet<NodeId>,
+    /// The number of commands that had been started when monitoring began.
+    commands: Option<u64>,
+    /// The connections to nodes that no node held at the last survey, by inode.
+    unowned: HashSet<u32>,
     /// The UDP listeners of nodes.
     udp: BTreeMap<NodeId, SocketAddr>,
     found: BTreeMap<(NodeId, NodeId), Bypass>,
@@ -96,6 +106,8 @@ struct Sampler {
 #[derive(Default)]
 struct SocketOwners {
     processes: Vec<(NodeId, u32)>,
+    /// All processes under the reaper of the nodes, including the daemons of commands.
+    supervised: Vec<u32>,
     /// By inode. `None` for a socket that no node held when it was last searched for.
     sockets: HashMap<u32, Option<NodeId>>,
 }
@@ -111,6 +123,9 @@ impl SocketOwners {
                 self.processes.extend(all.iter().map(|process| (node, process.pid)));
             }
         }
+        let reaper = roots.iter().find_map(|(_, root)| root.reaper);
+        let supervised = reaper.into_iter().flat_map(|reaper| processes.family(reaper));
+        self.supervised = supervised.map(|process| process.pid).collect();
         self.sockets.clear();
         self.read_descriptors();
     }
@@ -128,6 +143,10 @@ impl SocketOwners {
         if self.sockets.len() > known {
             self.read_descriptors();
         }
+    }
+
+    fn is_supervised(&self, inode: u32) -> bool {
+        self.supervised.iter().any(|pid| process_table::holds(*pid, inode))
     }
 
     fn of(&self, inode: Option<u32>) -> Option<NodeId> {
@@ -157,7 +176,7 @@ impl Listeners {
 }
 
 impl Sampler {
-    fn new(shared: Arc<SharedState>) -> io::Result<Sampler> {
+    fn new(shared: Arc<SharedState>, commands: Option<u64>) -> io::Result<Sampler> {
         let namespaces: Vec<_> = shared.routes().namespaces.values().cloned().collect();
         let inside =
             namespaces.iter().map(|inside| SockDiag::over(inside.socket(SocketKind::Diag)?));
@@ -174,6 +193,8 @@ impl Sampler {
             accounted: HashSet::new(),
             unidentified: BTreeMap::new(),
             self_callers: HashSet::new(),
+            commands,
+            unowned: HashSet::new(),
             udp: BTreeMap::new(),
             found: BTreeMap::new(),
         })
@@ -207,7 +228,11 @@ impl Sampler {
     fn findings(self, is_udp_idle: bool) -> Vec<Bypass> {
         let is_named = |to: &NodeId| self.found.keys().any(|(_, named)| named == to);
         let mut all: Vec<Bypass> = self.found.values().cloned().collect();
-        for (address, to) in self.shared.peer_addresses() {
+        let unknown = std::mem::take(&mut *self.shared.unknown_callers());
+        all.extend(unknown.into_iter().map(|(to, process)| Bypass::Process { to, process }));
+        // Commands may connect to any address, and cannot be told from an unidentified node.
+        let has_commands = self.shared.peers.commands.get().map(Commands::started) != self.commands;
+        for (address, to) in self.shared.peer_addresses().into_iter().filter(|_| !has_commands) {
             let count = self.unidentified.get(&to).copied().unwrap_or(0);
             if count >= UNIDENTIFIED_MIN && !is_named(&to) && !self.self_callers.contains(&to) {
                 all.push(Bypass::Unidentified { to, address });
@@ -225,9 +250,10 @@ impl Sampler {
         let owned = unix.filter(|socket| self.owners.of(Some(socket.inode)).is_some());
         self.unix_names = owned.filter_map(|socket| socket.name).collect();
         if !self.inside.is_empty() {
-            return Ok(());
+            return self.survey_unknown_callers();
         }
         self.listeners = Listeners::of(&self.diag.tcp(LISTENING)?, &self.owners);
+        self.survey_unknown_callers()?;
         self.survey_udp()?;
         let peers = self.shared.peer_addresses();
         let mut waiting = HashSet::new();
@@ -241,6 +267,40 @@ impl Sampler {
             }
         }
         self.accounted.extend(waiting);
+        Ok(())
+    }
+
+    /// Finds the processes outside the run that stay connected to a node for two surveys. The proxies
+    /// miss those that connect directly, and a daemon that connected before its command exited.
+    fn survey_unknown_callers(&mut self) -> io::Result<()> {
+        let own: HashSet<u32> = process_table::sockets(std::process::id()).collect();
+        let proxies = Listeners(self.shared.exempting_listeners());
+        let earlier = std::mem::take(&mut self.unowned);
+        for socket in self.diag.tcp(CONNECTED)? {
+            let Some(inode) = socket.inode.filter(|inode| !own.contains(inode)) else { continue };
+            if self.owners.of(socket.inode).is_some() || self.is_idle(&socket) {
+                continue;
+            }
+            // Hosts have other reasons to talk to each other, so only what the run has started counts.
+            let on_host = self.elsewhere.iter().find(|(ip, _)| *ip == socket.remote.ip());
+            let on_host = on_host.filter(|_| self.owners.is_supervised(inode)).map(|(_, to)| *to);
+            let to = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket)).or(on_host);
+            let (Some(to), SocketAddr::V4(local), SocketAddr::V4(remote)) =
+                (to, socket.local, socket.remote)
+            else {
+                continue;
+            };
+            self.unowned.insert(inode);
+            if earlier.contains(&inode)
+                && !self.shared.unknown_callers().contains_key(&to)
+                && let PeerIdentity::Unknown(process) =
+                    self.shared.peers.identify(local, remote, None)?
+                // Otherwise it is a killed node, which can take long to close its sockets.
+                && (process.found.is_some() || !geteuid().is_root() && process.uid != geteuid().as_raw())
+            {
+                self.shared.unknown_callers().insert(to, process.to_string());
+            }
+        }
         Ok(())
     }
 
@@ -291,8 +351,7 @@ impl Sampler {
             if from == to && self.shared.peer_addresses().contains_key(&socket.remote) {
                 self.self_callers.insert(to);
             }
-            let earlier = socket.inode.and_then(|inode| self.idle.get(&inode));
-            if earlier.is_none_or(|earlier| Some(*earlier) != socket.bytes) {
+            if !self.is_idle(&socket) {
                 self.note(from, to, || format!("TCP, {}", socket.remote));
             }
         }
@@ -320,6 +379,11 @@ impl Sampler {
             return self.diag.unix();
         }
         Ok(self.inside.iter_mut().map(SockDiag::unix).collect::<io::Result<Vec<_>>>()?.concat())
+    }
+
+    fn is_idle(&self, socket: &InetSocket) -> bool {
+        let earlier = socket.inode.and_then(|inode| self.idle.get(&inode));
+        earlier.is_some_and(|earlier| Some(*earlier) == socket.bytes)
     }
 
     fn is_proxy(&self, ends: Endpoints) -> bool {

@@ -9,7 +9,8 @@
 //!    once, twice, or late.
 //!
 //! So the node's own TCP misses acknowledgements, retransmits and slows down. This needs neither
-//! netem nor a firewall.
+//! netem nor a firewall. A route cannot tell the links apart that share 127.0.0.1, so the bytes sent
+//! there are only counted.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

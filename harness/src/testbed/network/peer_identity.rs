@@ -6,12 +6,13 @@
 //! threads. A source that is none of the known processes is reported, never guessed.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -19,6 +20,7 @@ use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
 use splitbrain_reports::record::Party;
 
 use super::diag::SockDiag;
+use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::process_table::{ProcessStat, ProcessTable, Root, holds};
 
 /// The source of a connection.
@@ -28,13 +30,33 @@ pub(crate) enum PeerIdentity {
     Known(Party),
     /// The source has closed its socket or exited.
     Gone,
-    /// A process that is not part of the run, described for the report.
-    Unknown(String),
+    /// A command of the run that has not exited, or a process that it has started.
+    Command,
+    /// Any other process, such as a daemon that a command has left behind.
+    Unknown(UnknownProcess),
+}
+
+/// A process that belongs to no node, client or running command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnknownProcess {
+    /// Its ID and name. `None` if it hides its descriptors: it is another user's, or is exiting.
+    pub(super) found: Option<(u32, String)>,
+    pub(super) uid: u32,
+}
+
+impl fmt::Display for UnknownProcess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.found {
+            Some((pid, name)) => write!(f, "process {pid} ({name}) of user {}", self.uid),
+            None => write!(f, "a process of user {} that cannot be inspected", self.uid),
+        }
+    }
 }
 
 /// Maps connections to the nodes or clients whose processes opened them.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct PeerIdentifier {
+    pub(super) commands: OnceLock<Commands>,
     roots: Mutex<BTreeMap<Party, Vec<Root>>>,
     /// Whether unknown processes count as clients.
     open: AtomicBool,
@@ -78,22 +100,26 @@ impl PeerIdentifier {
                 }
             }
         }
+        let is_open = self.open.load(Ordering::Relaxed);
+        let commands = self.commands.get().into_iter().flat_map(|all| all.processes().commands());
+        let mut of_commands = commands.flat_map(|command| processes.family(command));
+        if !is_open && of_commands.any(|member| holds(member.pid, socket.inode)) {
+            return Ok(PeerIdentity::Command);
+        }
         // The process may have exited during the search.
         if look_up(local, remote)? != Some(socket) {
             return Ok(PeerIdentity::Gone);
         }
-        if self.open.load(Ordering::Relaxed) {
+        if is_open {
             return Ok(PeerIdentity::Known(Party::Clients));
         }
-        let holder = holder(socket);
-        if holder.is_none() {
-            // An exiting process hides its descriptors shortly before it closes them.
-            std::thread::sleep(EXIT_GRACE);
-            if look_up(local, remote)? != Some(socket) {
-                return Ok(PeerIdentity::Gone);
-            }
+        let name = |pid| fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+        let found = holder(socket).map(|pid| (pid, name(pid).trim_end().to_string()));
+        std::thread::sleep(EXIT_GRACE);
+        if look_up(local, remote)? != Some(socket) {
+            return Ok(PeerIdentity::Gone);
         }
-        Ok(PeerIdentity::Unknown(describe(socket, holder)))
+        Ok(PeerIdentity::Unknown(UnknownProcess { found, uid: socket.uid }))
     }
 
     /// Returns all root processes. The harness itself counts as a client.
@@ -126,7 +152,8 @@ pub(crate) fn check() -> io::Result<()> {
     })
 }
 
-/// How long an exiting process may take between hiding its descriptors and closing them.
+/// How long a killed process may take to close its sockets. Meanwhile it may outlive its command, or hide
+/// its descriptors.
 const EXIT_GRACE: Duration = Duration::from_millis(20);
 
 /// The number of consecutive unused descriptors that is taken as the end of the table. The kernel
@@ -162,8 +189,10 @@ pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
 /// descendant of this process. Under root, commands may switch to the user of their store.
 pub(crate) async fn is_own_user(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<bool> {
     let Some(socket) = look_up(local, remote)? else { return Ok(false) };
-    if [0, nix::unistd::geteuid().as_raw()].contains(&socket.uid) {
-        return Ok(true);
+    let user = nix::unistd::geteuid();
+    let is_own = [0, user.as_raw()].contains(&socket.uid);
+    if is_own || !user.is_root() {
+        return Ok(is_own);
     }
     let parent = |pid: &u32| Some(ProcessStat::read(*pid)?.parent).filter(|parent| *parent != 0);
     let is_descendant =
@@ -186,16 +215,6 @@ fn holder(socket: SocketOwner) -> Option<u32> {
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok())
         .find(|pid| holds(*pid, socket.inode))
-}
-
-fn describe(socket: SocketOwner, holder: Option<u32>) -> String {
-    match holder {
-        Some(pid) => {
-            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-            format!("process {pid} ({}) of user {}", name.trim_end(), socket.uid)
-        }
-        None => format!("a process of user {} that cannot be inspected", socket.uid),
-    }
 }
 
 /// Looks up the socket from `local` to `remote`. Returns `None` if no process holds one.

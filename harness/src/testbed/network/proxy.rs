@@ -4,7 +4,7 @@
 //! from an unexpected source is dropped and reported.
 
 use std::io;
-use std::net::{SocketAddr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -50,7 +50,7 @@ pub(crate) enum ListenerKind {
     /// Faults do not affect it, and other users of the machine are not admitted.
     Bypass,
     /// At the real address of a node on another machine. Faults affect the connections of nodes, but not
-    /// those of status requests and commands.
+    /// those of status requests and commands. Other users of the machine are not admitted.
     Remote,
 }
 
@@ -160,6 +160,14 @@ fn listen_again(listener: std::net::TcpListener) -> io::Result<TcpListener> {
     TcpListener::from_std(listener)
 }
 
+/// The source of an admitted connection.
+enum Source {
+    /// The connection obeys the links between this party and the acceptor.
+    Party(Party),
+    /// No fault affects the connection.
+    Exempt,
+}
+
 /// The state of a listener's task.
 #[derive(Clone)]
 struct Listener {
@@ -234,27 +242,26 @@ impl Listener {
             return;
         }
         let acceptor = self.config.acceptor;
-        if matches!(self.config.kind, ListenerKind::Bypass) && !self.is_from_own_user(&stream).await
-        {
-            let _ = stream.set_zero_linger();
-            return;
-        }
-        let links = if self.is_exempt_from_faults(&stream).await {
-            let states = [Link::to_node(acceptor), Link::to_clients(acceptor)].map(LinkState::new);
-            let [outbound, inbound] = states.map(Arc::new);
-            LinkPair { outbound, inbound }
-        } else {
-            let Some(dialler) = self.admit(&stream).await else {
+        let links = match self.admit(&stream).await {
+            Some(Source::Exempt) => {
+                let states =
+                    [Link::to_node(acceptor), Link::to_clients(acceptor)].map(LinkState::new);
+                let [outbound, inbound] = states.map(Arc::new);
+                LinkPair { outbound, inbound }
+            }
+            Some(Source::Party(dialler)) => {
+                let link = Link { from: dialler, to: Party::Node(acceptor) };
+                let states = (self.shared.link_state(link), self.shared.link_state(link.reverse()));
+                let (Some(outbound), Some(inbound)) = states else {
+                    self.report(format!("{dialler}, which has no such link"));
+                    return;
+                };
+                LinkPair { outbound, inbound }
+            }
+            None => {
                 let _ = stream.set_zero_linger();
                 return;
-            };
-            let link = Link { from: dialler, to: Party::Node(acceptor) };
-            let states = (self.shared.link_state(link), self.shared.link_state(link.reverse()));
-            let (Some(outbound), Some(inbound)) = states else {
-                self.report(format!("{dialler}, which has no such link"));
-                return;
-            };
-            LinkPair { outbound, inbound }
+            }
         };
         let hides_callers = self.shared.routes().hides_callers;
         let upstream = Upstream {
@@ -268,80 +275,78 @@ impl Listener {
                 ListenerKind::Host | ListenerKind::Bypass | ListenerKind::Remote => None,
             },
         };
-        let forwarded = pump::forward(stream, &upstream, links, &self.forwarded).await;
-        if let Err(error) = forwarded {
+        let outbound = links.outbound.clone();
+        let is_to_localhost = matches!(self.config.kind, ListenerKind::Inside(_))
+            && upstream.address.ip() == Ipv4Addr::LOCALHOST;
+        let forwarded = if is_to_localhost { &outbound.to_localhost } else { &*self.forwarded };
+        if let Err(error) = pump::forward(stream, &upstream, links, forwarded).await {
             self.shared.note_failure(&self.config.name(), &error);
         }
-    }
-
-    async fn is_exempt_from_faults(&self, stream: &TcpStream) -> bool {
-        let ListenerKind::Remote = self.config.kind else {
-            return matches!(self.config.kind, ListenerKind::Bypass);
-        };
-        let has_nodes = self.shared.peers.known().iter().any(|(party, _)| *party != Party::Clients);
-        match (stream.peer_addr(), stream.local_addr()) {
-            (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) if has_nodes => matches!(
-                self.identify(caller, here).await,
-                Ok(PeerIdentity::Known(Party::Clients) | PeerIdentity::Unknown(_))
-            ),
-            _ => !has_nodes,
-        }
-    }
-
-    async fn is_from_own_user(&self, stream: &TcpStream) -> bool {
-        let (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) =
-            (stream.peer_addr(), stream.local_addr())
-        else {
-            return false;
-        };
-        is_own_user(caller, here).await.unwrap_or_else(|error| {
-            self.shared.note_failure(&self.config.name(), &error);
-            false
-        })
     }
 
     /// Returns the source of a connection if it may use this listener, and reports it otherwise.
-    async fn admit(&self, stream: &TcpStream) -> Option<Party> {
-        if let ListenerKind::Inside(_) = self.config.kind {
-            return self.config.dialler;
+    async fn admit(&self, stream: &TcpStream) -> Option<Source> {
+        let ListenerConfig { dialler, acceptor, ref kind, .. } = *self.config;
+        if let ListenerKind::Inside(_) = kind {
+            return dialler.map(Source::Party);
         }
         let (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) =
             (stream.peer_addr(), stream.local_addr())
         else {
             return None;
         };
-        match self.identify(caller, here).await {
-            Ok(PeerIdentity::Gone) => None,
-            Ok(PeerIdentity::Known(party)) => match self.config.dialler {
-                Some(expected) if expected != party => {
-                    self.report(format!("{party}, which has an address of its own to dial"));
-                    None
-                }
-                None if party == Party::Clients => {
-                    self.report("the harness itself".into());
-                    None
-                }
-                _ => Some(party),
-            },
-            Ok(PeerIdentity::Unknown(process)) => {
-                self.report(process);
-                None
-            }
+        let identity = match self.identify(caller, here).await {
+            Ok(identity) => identity?,
             Err(error) => {
                 self.shared.note_failure(&self.config.name(), &error);
                 self.report(format!("a caller that could not be identified: {error}"));
-                None
+                return None;
             }
-        }
+        };
+        let refused = match (identity, kind) {
+            (PeerIdentity::Gone, _) => return None,
+            (PeerIdentity::Known(party), ListenerKind::Host) => match dialler {
+                Some(expected) if expected != party => {
+                    format!("{party}, which has an address of its own to dial")
+                }
+                None if party == Party::Clients => "the harness itself".into(),
+                _ => return Some(Source::Party(party)),
+            },
+            (PeerIdentity::Command, ListenerKind::Host) => "a command of the run".into(),
+            (PeerIdentity::Unknown(process), ListenerKind::Host) => process.to_string(),
+            (PeerIdentity::Known(Party::Clients) | PeerIdentity::Command, _) => {
+                return Some(Source::Exempt);
+            }
+            (PeerIdentity::Known(node), _) => return Some(Source::Party(node)),
+            // Refusing it could break the store, which would then be blamed.
+            (PeerIdentity::Unknown(process), _) if process.found.is_some() => {
+                self.shared.unknown_callers().insert(acceptor, process.to_string());
+                return Some(Source::Exempt);
+            }
+            // A command under `sudo`. The monitor reports it if it stays connected.
+            (PeerIdentity::Unknown(_), ListenerKind::Bypass) => return Some(Source::Exempt),
+            (PeerIdentity::Unknown(process), _) => process.to_string(),
+        };
+        self.report(refused);
+        None
     }
 
-    async fn identify(&self, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<PeerIdentity> {
-        let likely = self.config.dialler;
-        if likely == Some(Party::Clients) && is_own_socket(caller, here) {
-            return Ok(PeerIdentity::Known(Party::Clients));
+    /// Identifies the process of a connection. Returns `None` for other users at the address of a node.
+    async fn identify(
+        &self,
+        caller: SocketAddrV4,
+        here: SocketAddrV4,
+    ) -> io::Result<Option<PeerIdentity>> {
+        let (likely, is_at_node) =
+            (self.config.dialler, !matches!(self.config.kind, ListenerKind::Host));
+        if is_at_node && !is_own_user(caller, here).await? {
+            return Ok(None);
+        }
+        if (is_at_node || likely == Some(Party::Clients)) && is_own_socket(caller, here) {
+            return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
         let shared = Arc::clone(&self.shared);
-        tokio::task::spawn_blocking(move || shared.peers.identify(caller, here, likely))
+        tokio::task::spawn_blocking(move || shared.peers.identify(caller, here, likely).map(Some))
             .await
             .map_err(io::Error::other)?
     }

@@ -3,8 +3,11 @@
 //! Every machine uses the same loopback addresses. A proxy whose node is elsewhere connects to the one
 //! public port of that host instead, and sends the run's secret and the node's address. The host answers
 //! with one byte, whether the node accepted, and then relays. It connects only to the ports of its own nodes.
+//!
+//! Any machine can connect to that port. So only a few callers may wait to send the secret, and a new one
+//! displaces the oldest. A proxy that is displaced connects again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -17,6 +20,7 @@ use splitbrain_reports::record::{DroppedUdp, Party};
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::proxy::{ListenerConfig, ListenerKind, Proxy};
@@ -31,6 +35,12 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time between two checks of the other hosts.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The limit on callers that have not sent the secret yet, each of which holds a file descriptor.
+const UNAUTHENTICATED_MAX: usize = 128;
+
+/// How often a proxy connects if the host closes the connection without an answer.
+const ATTEMPTS: usize = 8;
 
 /// The answer if the node has accepted. Any other byte is a refusal.
 const ACCEPTED: u8 = 1;
@@ -73,10 +83,18 @@ impl Tunnels {
         let SocketAddr::V4(address) = address else {
             return Err(io::ErrorKind::Unsupported.into());
         };
-        let mut stream = TcpStream::connect(host.tunnel).await?;
         let (ip, port) = (address.ip().octets(), address.port().to_be_bytes());
-        stream.write_all(&[self.secret.as_bytes(), &ip[..], &port[..]].concat()).await?;
-        Ok((stream.read_u8().await? == ACCEPTED).then_some(stream))
+        let header = [self.secret.as_bytes(), &ip[..], &port[..]].concat();
+        let mut attempts = 1;
+        loop {
+            let mut stream = TcpStream::connect(host.tunnel).await?;
+            let answer = async { stream.write_all(&header).await.and(stream.read_u8().await) };
+            match answer.await {
+                Ok(answer) => return Ok((answer == ACCEPTED).then_some(stream)),
+                Err(error) if attempts == ATTEMPTS => return Err(error),
+                Err(_) => attempts += 1,
+            }
+        }
     }
 
     /// Returns the addresses of the other hosts that this one does not have too, each with a node there.
@@ -162,10 +180,20 @@ impl Network {
         let (shared, secret, ports) = (self.shared.clone(), secret.to_string(), ports.to_vec());
         let entrance = Arc::new(Entrance { shared, address, secret, ports });
         tokio::spawn(async move {
+            // Dropping one of these closes its connection.
+            let mut unauthenticated: VecDeque<oneshot::Sender<()>> = VecDeque::new();
             loop {
                 match listener.accept().await {
                     Ok((stream, caller)) => {
-                        drop(tokio::spawn(entrance.clone().serve(stream, caller)))
+                        unauthenticated.retain(|waiting| !waiting.is_closed());
+                        if unauthenticated.len() == UNAUTHENTICATED_MAX {
+                            unauthenticated.pop_front();
+                            // Its task must close it before more are accepted.
+                            tokio::task::yield_now().await;
+                        }
+                        let (waiting, displaced) = oneshot::channel();
+                        unauthenticated.push_back(waiting);
+                        tokio::spawn(entrance.clone().serve(stream, caller, displaced));
                     }
                     Err(error) => {
                         entrance.shared.note_failure("a tunnel", &error);
@@ -206,10 +234,19 @@ struct Entrance {
 }
 
 impl Entrance {
-    async fn serve(self: Arc<Self>, mut stream: TcpStream, caller: SocketAddr) -> io::Result<()> {
+    async fn serve(
+        self: Arc<Self>,
+        mut stream: TcpStream,
+        caller: SocketAddr,
+        displaced: oneshot::Receiver<()>,
+    ) -> io::Result<()> {
         let mut header = vec![0; self.secret.len() + 6];
         // A proxy whose connection is reset during the handshake sends nothing.
-        timeout(TIMEOUT, stream.read_exact(&mut header)).await??;
+        tokio::select! {
+            biased;
+            read = timeout(TIMEOUT, stream.read_exact(&mut header)) => read??,
+            _ = displaced => return Ok(()),
+        };
         let (secret, to) = header.split_at(self.secret.len());
         // The time of the comparison must not tell how many bytes match.
         if secret.iter().zip(self.secret.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b)) != 0 {
@@ -280,5 +317,23 @@ mod tests {
         accepted.set_zero_linger().unwrap();
         drop(accepted);
         assert_eq!(stream.read_u8().await.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+    }
+
+    #[tokio::test]
+    async fn silent_callers_displace_each_other_and_keep_no_peer_out() {
+        let (network, _unknown) = Network::new(Arc::new(RunAddress::take().unwrap()));
+        let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
+        let tunnel = network.accept_tunnels(any, "secret", &[]).await.unwrap();
+        let mut silent = Vec::new();
+        for _ in 0..=UNAUTHENTICATED_MAX {
+            silent.push(TcpStream::connect(tunnel).await.unwrap());
+        }
+        assert_eq!(silent[0].read(&mut [0]).await.unwrap(), 0);
+        // Had the first one merely timed out, the second would be closed too.
+        silent[1].write_all(b"secret\0\0\0\0\0\0").await.unwrap();
+        assert_eq!(silent[1].read_u8().await.unwrap(), 0);
+
+        let host = OtherHost { name: "a".into(), tunnel, addresses: Vec::new(), ports: Vec::new() };
+        Tunnels { secret: "secret".into(), hosts: vec![host] }.check().await.unwrap();
     }
 }

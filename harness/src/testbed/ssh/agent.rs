@@ -19,7 +19,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use nix::errno::Errno;
 use serde::Serialize;
 use serde_json::Value as Json;
-use splitbrain_reports::record::{Bypass, Event};
+use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
 use tokio::task::{block_in_place, spawn_blocking};
@@ -31,7 +31,7 @@ use super::wire::{self, SILENCE, Sender, Timed};
 use crate::results::directory::SuiteDirectory;
 use crate::results::hash::hash;
 use crate::results::space;
-use crate::store::{Launcher as _, Topology, disk, template};
+use crate::store::{Topology, disk, template};
 use crate::testbed::clock::Clock;
 use crate::testbed::events::{EventLog, Subscription};
 use crate::testbed::host::breakpoints::HeldCall;
@@ -121,8 +121,7 @@ struct Run {
     own: Vec<NodeId>,
     secret: String,
     copier: Copier,
-    /// The monitor, and the number of commands that had been started when it began.
-    monitor: Mutex<Option<(Monitor, u64)>>,
+    monitor: Mutex<Option<Monitor>>,
     /// The task that watches the disk and the other hosts.
     watcher: Mutex<Option<tokio::task::JoinHandle<()>>>,
 }
@@ -245,19 +244,12 @@ impl Agent {
             }
             Call::Traffic(link) => json(network()?.evidence(link)?),
             Call::WatchTraffic => {
-                *lock(&self.run()?.monitor) =
-                    Some((network()?.monitor()?, host()?.commands.started()));
+                *lock(&self.run()?.monitor) = Some(network()?.monitor()?);
                 json(())
             }
             Call::Bypasses => {
-                let (monitor, commands) =
-                    lock(&self.run()?.monitor).take().context("no monitor runs")?;
-                let mut found = monitor.finish().await?;
-                // Commands may connect to any address, and cannot be told from an unidentified node.
-                if host()?.commands.started() != commands {
-                    found.retain(|bypass| !matches!(bypass, Bypass::Unidentified { .. }));
-                }
-                json(found)
+                let monitor = lock(&self.run()?.monitor).take().context("no monitor runs")?;
+                json(monitor.finish().await?)
             }
             Call::DroppedUdp => json(network()?.dropped_udp()),
             Call::Shutdown => json(self.shutdown().await?),
@@ -304,6 +296,7 @@ impl Agent {
 
         let commands =
             Commands::new(self.reaper.clone(), directory.path().into(), topology.environment());
+        network.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
         let topology = Arc::new(topology);
         let events = Arc::new(EventLog::create(&directory.events(), Clock::start())?);

@@ -136,21 +136,40 @@ impl Agent {
         Ok(processes)
     }
 
-    /// Returns the main process, the daemons that the agent has inherited, the processes of `docker exec`,
-    /// and their descendants.
     fn processes(&self, table: &ProcessTable) -> NodeProcesses {
         let main = self
             .main
             .and_then(|main| ProcessStat::read(main.pid).filter(|now| now.started == main.started));
-        // A parent outside the PID namespace has the ID 0. The agent itself has the ID 1.
-        let executed = table.children(0).filter(|process| process.pid != 1);
-        let roots = main.iter().chain(table.children(1)).chain(executed);
-        let mut all: Vec<ProcessStat> = roots.flat_map(|root| table.family(root.pid)).collect();
-        all.sort_by_key(|process| process.pid);
-        all.dedup_by_key(|process| process.pid);
         NodeProcesses {
             main: main.and_then(ProcessStat::info),
-            all: all.into_iter().filter_map(ProcessStat::info).collect(),
+            all: of_node(table).into_iter().filter_map(ProcessStat::info).collect(),
         }
+    }
+}
+
+/// Returns the main process, the daemons that the agent has inherited, the processes of `docker exec`, and
+/// their descendants.
+fn of_node(table: &ProcessTable) -> Vec<ProcessStat> {
+    // A parent outside the PID namespace has the ID 0. The agent itself has the ID 1.
+    let roots = table.children(0).chain(table.children(1)).filter(|process| process.pid != 1);
+    let mut all: Vec<ProcessStat> = roots.flat_map(|root| table.family(root.pid)).collect();
+    all.sort_by_key(|process| process.pid);
+    all.dedup_by_key(|process| process.pid);
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn daemons_and_the_processes_of_docker_exec_belong_to_the_node() {
+        let (agent, main, daemon, executed, its_child) =
+            ((1, 0), (7, 0), (8, 1), (20, 0), (21, 20));
+        let table = ProcessTable::of(
+            [agent, main, daemon, executed, its_child].map(|(pid, parent)| (pid, parent, pid)),
+        );
+        let pids: Vec<u32> = of_node(&table).iter().map(|process| process.pid).collect();
+        assert_eq!(pids, [7, 8, 20, 21]);
     }
 }

@@ -42,6 +42,16 @@ impl Commands {
         Commands { processes, directory, env, number: Arc::default() }
     }
 
+    /// Returns the number of commands that [`Launcher::run`] has started.
+    pub(crate) fn started(&self) -> u64 {
+        self.number.load(Ordering::Relaxed)
+    }
+
+    /// Returns the supervisor of the commands.
+    pub(crate) fn processes(&self) -> &Processes {
+        &self.processes
+    }
+
     async fn start(&self, argv: &[String], cwd: &Path, log: &Path) -> anyhow::Result<Process> {
         let (program, args) = argv.split_first().context("there is no command to run")?;
         let spec = ProcessSpec {
@@ -84,10 +94,6 @@ impl Launcher for Commands {
     async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
         let (commands, argv) = (self.clone(), argv.to_vec());
         tokio::spawn(async move { commands.run_to_end(&argv, limit).await }).await?
-    }
-
-    fn started(&self) -> u64 {
-        self.number.load(Ordering::Relaxed)
     }
 
     async fn spawn(

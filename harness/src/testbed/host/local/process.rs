@@ -125,6 +125,11 @@ impl Processes {
         self.connection.pid
     }
 
+    /// Returns the process IDs of the commands and drivers that have not exited.
+    pub fn commands(&self) -> Vec<u32> {
+        self.connection.commands()
+    }
+
     /// Forks a process without running its program, so that its ID can be registered with the
     /// proxies before it opens a connection.
     ///

@@ -238,6 +238,21 @@ impl ProcessTable {
 mod tests {
     use super::*;
 
+    impl ProcessTable {
+        /// Builds a table from the ID, the parent and the process group of each process.
+        pub(crate) fn of(processes: impl IntoIterator<Item = (u32, u32, u32)>) -> ProcessTable {
+            let stat = |(pid, parent, group)| ProcessStat {
+                pid,
+                parent,
+                group,
+                state: 'S',
+                started: 0,
+                ticks: 0,
+            };
+            ProcessTable { processes: processes.into_iter().map(stat).collect() }
+        }
+    }
+
     #[test]
     fn a_wildcard_listener_is_found_only_at_a_local_address() {
         let pid_at = |ip: [u8; 4], port| listening_at((ip, port).into()).map(|process| process.pid);
@@ -250,16 +265,8 @@ mod tests {
 
     #[test]
     fn a_family_has_the_process_group_and_all_descendants() {
-        let stat = |(pid, parent, group)| ProcessStat {
-            pid,
-            parent,
-            group,
-            state: 'S',
-            started: 0,
-            ticks: 0,
-        };
-        let processes = [(2, 9, 2), (5, 1, 5), (6, 1, 5), (7, 1, 7), (9, 6, 9)].map(stat).into();
-        let family = ProcessTable { processes }.family(5);
+        let table = ProcessTable::of([(2, 9, 2), (5, 1, 5), (6, 1, 5), (7, 1, 7), (9, 6, 9)]);
+        let family = table.family(5);
         assert_eq!(family.iter().map(|process| process.pid).collect::<Vec<_>>(), [2, 5, 6, 9]);
     }
 }

@@ -82,6 +82,15 @@ impl Connection {
         lock(&self.table).processes.keys().copied().collect()
     }
 
+    /// Returns the commands and drivers that have not exited.
+    pub(super) fn commands(&self) -> Vec<u32> {
+        let table = lock(&self.table);
+        let running = table.processes.iter().filter(|(_, (owner, state))| {
+            *owner == Owner::Command && state.borrow().exit.is_none()
+        });
+        running.map(|(pid, _)| *pid).collect()
+    }
+
     pub(super) async fn call(
         &self,
         owner: Owner,
