@@ -3,8 +3,6 @@
 # experiments. A single etcd is enough, because to Patroni any failure of etcd is a timeout.
 name: patroni
 about: PostgreSQL with Patroni on etcd, which promotes standbys by itself
-# It has not been tried in network namespaces.
-links: proxies
 set:
   program: { default: patroni, about: "the agent, such as one of another version" }
   ttl: { default: "5", about: "after how many seconds a leader that is gone is replaced; Patroni 3.2 and later take no less than 20" }

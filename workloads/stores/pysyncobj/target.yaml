@@ -2,7 +2,8 @@
 # all its peers, which is also its name.
 name: pysyncobj
 about: a key-value store on the Raft library PySyncObj
-# It has not been tried in network namespaces.
+# The store does not need this: one run with a partition has passed in network namespaces. But the results in
+# docs/bugs.md depend on timing, and were measured without them.
 links: proxies
 set:
   release: { default: debian, values: [debian, "0.3.17"], about: "the version of the library; Debian 12 has 0.3.11" }
