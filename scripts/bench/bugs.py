@@ -7,6 +7,7 @@ be run in pieces. The exit code is 1 if the search missed a selected bug, and 4 
 
 import argparse
 import fnmatch
+import functools
 import itertools
 import json
 import math
@@ -17,92 +18,99 @@ import signal
 import statistics
 import subprocess
 import sys
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 from pathlib import Path
 
 SPLITBRAIN = os.environ["SPLITBRAIN"]
 STRATEGIES = {"search": [], "random": ["--random"]}
+INTERRUPTED = threading.Event()
 
-# Kinds of findings: anomalies and gates.
-INVARIANTS = {"election-safety", "monotonic-epoch", "monotonic-commit"}
-LOST = {"lost-write", "divergence", "lost-update", "incompatible-order", "non-linearizable"}
-UNSAFE = LOST | INVARIANTS
-STALE = {"stale-read", "flip-flop"}
+# A busy machine can break these gates, so they never show a seeded bug.
+TIME_LIMITS = {"came-back", "settled", "convergence", "final-write", "progress"}
 
 # Faults that change synced data, after which a correct store may show anything.
 DAMAGE = re.compile(r"\b(disk-flip|disk-truncate|disk-rollback|wipe):")
 
 
 @dataclass(frozen=True)
-class Bug:
+class Published:
+    """A bug of a real store. It is recognized by its symptoms, because it cannot be turned off."""
     name: str
     # The arguments of `explore`.
     subject: str
     # A run shows the bug if it has one of these findings and none of `unless`, and its reason matches `why`.
-    kinds: frozenset
-    unless: frozenset = frozenset()
+    kinds: tuple
+    unless: tuple = ()
     why: str = ""
     # Whether the search is the sweep over crash points.
     is_swept: bool = False
 
-    @property
-    def switch(self):
-        """The value of the setting `bug`, if this bug is a seeded one."""
-        found = re.search(r"bug=(\S+)", self.subject)
-        return found and found[1]
-
-    def shows_in(self, run):
-        found = {name for symptom in run["symptoms"] if isinstance(symptom, dict) for name in symptom.values()}
-        is_excused = not self.switch and DAMAGE.search(run["plan"])
+    def shows_in(self, run, _directory):
+        found = symptoms(run)
         has_reason = re.search(self.why, run["why"] + run.get("gates", ""))
-        return found & self.kinds and not found & self.unless and has_reason and not is_excused
+        return found & set(self.kinds) and not found & set(self.unless) and has_reason and not DAMAGE.search(run["plan"])
 
 
-def seeded(name, kinds=UNSAFE, settings="", level=""):
-    """A bug of the built-in store, with the settings under which its code runs."""
-    subject = "store" + "".join(f" --set {setting}" for setting in [f"bug={name}", *settings.split()])
-    return Bug(f"store/{name}", subject + (level and f" --consistency {level}"), frozenset(kinds))
+@dataclass(frozen=True)
+class Seeded:
+    """A bug that the setting `bug` turns on. A plan shows it if it fails with the bug, and not without."""
+    target: str
+    switch: str
+    # The settings under which the code of the bug runs, and what the store then promises.
+    settings: str = ""
+    level: str = ""
+    is_swept = False
 
+    @property
+    def name(self):
+        return f"{self.target}/{self.switch}"
 
-def published(name, subject, kinds, unless=(), why=""):
-    return Bug(name, subject, frozenset(kinds), frozenset(unless), why)
+    @property
+    def subject(self):
+        settings = "".join(f" --set {setting}" for setting in [f"bug={self.switch}", *self.settings.split()])
+        return self.target + settings + (self.level and f" --consistency {self.level}")
+
+    def shows_in(self, run, directory):
+        return symptoms(run) - TIME_LIMITS and not fails_without_bug(self.switch, run["plan"], directory)
 
 
 ETCD = "etcd --set options=--auto-compaction-retention=1s"
+LOST = ("lost-write", "divergence")
 SIBLINGS = "eventual=siblings"
 BUGS = [
-    published("etcd/20418", ETCD, {"stale-read"}, unless={"lost-write", "divergence"}),
-    published("etcd/15271", ETCD, {"duplicate"}, unless={"divergence"}),
-    published("etcd/20221", ETCD, {"nonmonotonic-poll"}),
-    published("etcd/18089", ETCD, {"poll-skip"}, unless={"divergence"}),
-    Bug("etcd/12578", "etcd --set nodes=1", frozenset({"came-back"}), why="failed to publish", is_swept=True),
-    published("pysyncobj/166", "pysyncobj", {"monotonic-commit"}, unless=UNSAFE - {"monotonic-commit"}),
-    published("pysyncobj/201", "pysyncobj", {"monotonic-epoch", "election-safety"}),
-    published("hashicorp-raft/696", "hashicorp-raft", {"final-write"}, why="transfer-in-progress"),
-    Bug("small-raft/forgotten-vote", "small-raft --set bug=forgotten-vote", frozenset(UNSAFE)),
-    Bug("small-raft/figure-8", "small-raft --set bug=figure-8", frozenset(LOST | STALE)),
-    *map(seeded, """acknowledge-before-fsync acknowledge-before-replication commit-older-epoch
-        commit-unmatched vote-not-persisted vote-twice elect-by-half change-twice-at-once
-        change-before-own-commit longer-log-wins accept-lower-epoch truncate-without-conflict
-        lose-entry-at-segment-end resurrect-torn-tail""".split()),
-    *(seeded(name, STALE) for name in ["stale-read-index", "read-before-own-commit", "stale-follower-read"]),
-    seeded("lease-without-margin", STALE, "reads=lease"),
-    seeded("compare-before-replication", {"lost-update", "spurious-mismatch"}),
-    seeded("definite-when-unknown", {"aborted-read"}),
-    seeded("reuse-request-number", LOST | STALE | {"phantom", "malformed-answer"}),
-    seeded("apply-twice", {"divergence", "duplicate"}),
-    seeded("snapshot-without-keys", {"divergence", "duplicate"}),
-    seeded("snapshot-without-last-entry", LOST),
-    seeded("skip-checksum", {"divergence", "phantom"}),
-    seeded("watch-ignores-compaction", {"poll-skip"}),
-    seeded("reply-before-fsync", LOST, "profile=couchdb", SIBLINGS),
-    seeded("reuse-writer-id", LOST, "profile=riak", SIBLINGS),
-    seeded("merge-drops-sibling", LOST, "profile=couchdb", SIBLINGS),
-    seeded("feed-skips-gap", LOST, "profile=couchdb feeds=ring", SIBLINGS),
-    seeded("drop-hint-early", LOST, "profile=riak nodes=5 n=2 r=1 w=1", SIBLINGS),
-    seeded("count-answer-twice", STALE, "leaders=none read-repair=blocking read-before-write=on", "linearizable"),
+    Published("etcd/20418", ETCD, ("stale-read",), unless=LOST),
+    Published("etcd/15271", ETCD, ("duplicate",), unless=("divergence",)),
+    Published("etcd/20221", ETCD, ("nonmonotonic-poll",)),
+    Published("etcd/18089", ETCD, ("poll-skip",), unless=("divergence",)),
+    Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
+    Published("pysyncobj/166", "pysyncobj", ("monotonic-commit",), unless=(*LOST, "monotonic-epoch", "election-safety")),
+    Published("pysyncobj/201", "pysyncobj", ("monotonic-epoch", "election-safety")),
+    Published("hashicorp-raft/696", "hashicorp-raft", ("final-write",), why="transfer-in-progress"),
+    Seeded("small-raft", "forgotten-vote"),
+    Seeded("small-raft", "figure-8"),
+    *(Seeded("store", switch) for switch in """
+        acknowledge-before-fsync acknowledge-before-replication compare-before-replication commit-older-epoch
+        commit-unmatched vote-not-persisted vote-twice elect-by-half change-twice-at-once change-before-own-commit
+        longer-log-wins accept-lower-epoch truncate-without-conflict stale-read-index read-before-own-commit
+        stale-follower-read definite-when-unknown reuse-request-number apply-twice snapshot-without-keys
+        snapshot-without-last-entry lose-entry-at-segment-end resurrect-torn-tail skip-checksum
+        watch-ignores-compaction""".split()),
+    Seeded("store", "lease-without-margin", "reads=lease"),
+    Seeded("store", "reply-before-fsync", "profile=couchdb", SIBLINGS),
+    Seeded("store", "reuse-writer-id", "profile=riak", SIBLINGS),
+    Seeded("store", "merge-drops-sibling", "profile=couchdb", SIBLINGS),
+    Seeded("store", "feed-skips-gap", "profile=couchdb feeds=ring", SIBLINGS),
+    Seeded("store", "drop-hint-early", "profile=riak nodes=5 n=2 r=1 w=1", SIBLINGS),
+    Seeded("store", "count-answer-twice", "leaders=none read-repair=blocking read-before-write=on", "linearizable"),
 ]
+
+
+def symptoms(run):
+    """Returns the anomalies and the broken gates of a run in explore.jsonl."""
+    return {name for symptom in run["symptoms"] if isinstance(symptom, dict) for name in symptom.values()}
 
 
 def read_lines(path):
@@ -130,16 +138,18 @@ def sweep(subject, seed, directory, options):
              "shape": "crash points", "seconds": seconds} for record in records if seconds <= options.budget]
 
 
-def shows_without_bug(bug, run, directory):
-    """Runs the plan that found a seeded bug with that bug turned off."""
-    plan, count = re.subn(rf"\bbug: {bug.switch}\b", 'bug: ""', run["plan"])
-    assert count > 0, f"the plan does not name {bug.switch}"
+@functools.cache
+def fails_without_bug(switch, plan, directory):
+    """Runs a plan with its seeded bug turned off. A lease, for example, also fails if a clock is too slow."""
+    plan, count = re.subn(rf"\bbug: {switch}\b", 'bug: ""', plan)
+    assert count > 0, f"the plan does not name {switch}"
     (directory / "control.yaml").write_text(plan)
     command = [SPLITBRAIN, "run", directory / "control.yaml", "--quiet", "--out", directory / "control"]
     with open(directory / "control.txt", "w") as output:
-        subprocess.run(command, stdout=output, stderr=output, check=False)
+        if subprocess.run(command, stdout=output, stderr=output, check=False).returncode not in (0, 1, 3):
+            raise RuntimeError(f"the plan without {switch} could not run; see {output.name}")
     [control] = json.loads((directory / "control/latest/summary.json").read_text())["runs"]
-    return bool(bug.kinds & findings(control))
+    return bool(findings(control) - TIME_LIMITS)
 
 
 def search(bugs, strategy, seed, options):
@@ -166,7 +176,7 @@ def search(bugs, strategy, seed, options):
         return [run for run in logged if run["seconds"] <= options.budget]
 
     def first(bug):
-        return next(filter(bug.shows_in, runs()), None)
+        return next((run for run in runs() if bug.shows_in(run, directory)), None)
 
     left = math.ceil(options.budget - max((run["seconds"] for run in runs()), default=0))
     command = [SPLITBRAIN, "explore", *subject.split(), *STRATEGIES[strategy], "--no-shrink",
@@ -175,10 +185,12 @@ def search(bugs, strategy, seed, options):
     if swept is None and left > 0 and not all(map(first, bugs)):
         deadline = time.monotonic() + left
         with open(directory / "output.txt", "a") as output:
-            process = subprocess.Popen(command, stdout=output, stderr=output)
+            # The kernel shares the processors among sessions, and every node has its own.
+            process = subprocess.Popen(command, stdout=output, stderr=output, start_new_session=True)
         try:
             while process.poll() is None and time.monotonic() < deadline + 2 and not all(map(first, bugs)):
-                time.sleep(0.5)
+                if INTERRUPTED.wait(0.5):
+                    break
         finally:
             process.send_signal(signal.SIGINT)
             process.wait()
@@ -187,8 +199,6 @@ def search(bugs, strategy, seed, options):
             raise RuntimeError(f"`explore {subject}` could not use its budget; see {output.name}")
     for bug in bugs:
         run = first(bug)
-        if run and bug.switch and shows_without_bug(bug, run, directory):
-            raise RuntimeError(f"{bug.name}: the finding also shows without the bug; see {directory}/control.txt")
         yield {"bug": bug.name, "strategy": strategy, "seed": seed, "budget": options.budget, "jobs": options.jobs,
                "seconds": run and round(run["seconds"], 1), "shape": run and run["shape"], "why": run and run["why"],
                "directory": str(directory)}
@@ -208,11 +218,16 @@ def print_table(bugs, results):
     # A repeated search replaces the earlier one.
     results = {(result["bug"], result["strategy"], result["seed"]): result for result in results}.values()
     print("| bug | search: found | median | by the shape | random: found | median |\n|---|---|---|---|---|---|")
+    compared = {strategy: [] for strategy in STRATEGIES}
     for bug in bugs:
         aimed, random = ([one for one in results if (one["bug"], one["strategy"]) == (bug.name, strategy)]
                          for strategy in STRATEGIES)
         shapes = ", ".join(sorted({result["shape"] for result in aimed if result["shape"]}))
         print("| " + " | ".join([f"`{bug.name}`", *summarize(aimed), shapes, *summarize(random)]) + " |")
+        if aimed and random:
+            compared["search"] += aimed
+            compared["random"] += random
+    print("| " + " | ".join(["all that both tried", *summarize(compared["search"]), "", *summarize(compared["random"])]) + " |")
 
 
 def main():
@@ -221,6 +236,7 @@ def main():
     parser.add_argument("--budget", type=int, default=600, help="seconds for each search; 600 by default")
     parser.add_argument("--seeds", default="1,2,3", help="one search for each; 1,2,3 by default")
     parser.add_argument("--jobs", default="1", help="clusters at a time; 1 by default")
+    parser.add_argument("--parallel", type=int, default=1, help="searches at a time; 1 by default")
     parser.add_argument("--only", choices=STRATEGIES, help="run only the search, or only random faults")
     parser.add_argument("--out", type=Path, default=Path("runs/bugs"), help="runs/bugs by default")
     parser.add_argument("--resume", action="store_true", help="continue earlier searches, up to this budget")
@@ -233,17 +249,27 @@ def main():
     log, code = options.out / "results.jsonl", 0
     searches = [(subject, strategy, seed) for subject in dict.fromkeys(bug.subject for bug in bugs)
                 for seed in options.seeds.split(",") for strategy in STRATEGIES if options.only in (None, strategy)]
-    for subject, strategy, seed in [] if options.table else searches:
-        try:
-            for result in search([bug for bug in bugs if bug.subject == subject], strategy, seed, options):
+
+    def run(subject, strategy, seed):
+        return list(search([bug for bug in bugs if bug.subject == subject], strategy, seed, options))
+
+    pool = ThreadPoolExecutor(options.parallel)
+    try:
+        for done in as_completed(pool.submit(run, *one) for one in searches if not options.table):
+            try:
+                results = done.result()
+            except RuntimeError as error:
+                print(f"error: {error}", file=sys.stderr)
+                results, code = [], 4
+            for result in results:
                 with open(log, "a") as file:
                     print(json.dumps(result), file=file)
                 outcome = f"{result['seconds']} s: {result['why']}" if result["why"] else "not found"
-                print(f"{result['bug']}, {strategy}, seed {seed}: {outcome}", file=sys.stderr)
-                code = max(code, int(strategy == "search" and result["seconds"] is None))
-        except RuntimeError as error:
-            print(f"error: {error}", file=sys.stderr)
-            code = 4
+                print(f"{result['bug']}, {result['strategy']}, seed {result['seed']}: {outcome}", file=sys.stderr)
+                code = max(code, int(result["strategy"] == "search" and result["seconds"] is None))
+    finally:
+        INTERRUPTED.set()
+        pool.shutdown(cancel_futures=True)
     print_table(bugs, read_lines(log))
     return code
 

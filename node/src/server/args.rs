@@ -18,7 +18,7 @@ use crate::settings::{Bug, Election, Model, describe, prediction};
 use crate::sharded::Sharded;
 use crate::single_leader::{self, Point, SingleLeader};
 use crate::state::MEMBERS_MAX;
-use crate::storage::wal::Identity;
+use crate::storage::wal::{self, Identity};
 use crate::transport::Peer;
 use crate::types::NodeId;
 use splitbrain_disk::{self as disk, EXIT_DISK_FAILED};
@@ -101,6 +101,11 @@ pub struct NodeArgs {
     /// of the node writes a new file in DATA_DIR/recordings
     #[arg(long)]
     record_inputs: bool,
+
+    /// Size of new files of the write-ahead log, a multiple of 4096. A write that does not fit into
+    /// one file stops the node, so small sizes are only for tests
+    #[arg(long, value_name = "BYTES", default_value_t = wal::Options::default().segment_bytes)]
+    segment_bytes: u64,
 
     /// File that skews the clocks of this node; it is read at every clock reading
     #[arg(long, value_name = "FILE", hide = true)]
@@ -366,6 +371,7 @@ impl NodeArgs {
             model,
             lock_service,
             record_inputs: self.record_inputs,
+            segment_bytes: self.segment_bytes,
             clock_control: self.clock_control,
             disk_faults: self.disk_faults,
         })

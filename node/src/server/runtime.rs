@@ -59,6 +59,8 @@ pub(crate) struct NodeConfig {
     pub(crate) clock_control: Option<PathBuf>,
     pub(crate) disk_faults: Option<PathBuf>,
     pub(crate) record_inputs: bool,
+    /// The size of new segments of the log.
+    pub(crate) segment_bytes: u64,
 }
 
 /// The most frames that wait for the replica, and the most inputs of one kind in a batch. A full
@@ -379,7 +381,7 @@ fn fill<T>(batch: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
 
 fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log, Recovered)> {
     let (fsync, bugs) = (config.model.fsync(), config.model.bugs());
-    let options = wal::Options { fsync, bugs, ..Default::default() };
+    let options = wal::Options { fsync, bugs, segment_bytes: config.segment_bytes };
     let (log, recovered) = wal::open_on(disk, &config.data_dir.join("log"), identity, &options)?;
     if let Some((path, offset)) = &recovered.torn_at {
         warn!(

@@ -11,6 +11,7 @@ set:
     values: [as-local]
     about: >-
       session reads and bounded reads are sent as local reads, without a position or a maximum age
+  segment-bytes: { about: "the size of the files of the log, if not 16 MiB" }
   spares:
     values: ["1", "2"]
     about: number of spare nodes that the fault `membership` can add
@@ -22,18 +23,18 @@ set:
 run: >-
   {splitbrain} node --id {node} --cluster {cluster} --data-dir {data}
   --client-listen {client} --peer-listen {peer}
-  --profile {profile} [--bug {bug}] [--set={set}...]
+  --profile {profile} [--bug {bug}] [--segment-bytes {segment-bytes}] [--set={set}...]
   [--peer={others.node}={others.dial}...]
   [--dial={others.node}={others.dial}...] [--dial={spares.node}={spares.dial}...]
 spare: >-
   {splitbrain} node --id {node} --cluster {cluster} --data-dir {data}
   --client-listen {client} --peer-listen {peer}
-  --profile {profile} [--bug {bug}] [--set={set}...]
+  --profile {profile} [--bug {bug}] [--segment-bytes {segment-bytes}] [--set={set}...]
   [--dial={others.node}={others.dial}...] [--dial={spares.node}={spares.dial}...] --join
 check: "{splitbrain} node --predict {nodes} --profile {profile} [--bug {bug}] [--set={set}...]"
 version: "{splitbrain} --version"
 on-disk: { log: "log/*.log", snapshot: snapshot, metadata: log/first }
-snapshots: { set: { snapshot-entries: "50" }, few-keys: true }
+snapshots: { set: { snapshot-entries: "50", segment-bytes: "16384" }, few-keys: true }
 disk: --disk-faults {folder}
 clock: --clock-control {file}
 
@@ -262,5 +263,5 @@ when:
       run: >-
         {splitbrain} node --id {node} --cluster {cluster} --data-dir {data}
         --client-listen {client} --peer-listen {peer}
-        --profile {profile} [--bug {bug}] [--set={set}...]
+        --profile {profile} [--bug {bug}] [--segment-bytes {segment-bytes}] [--set={set}...]
         [--peer={others.node}={others.dial}...] --lock-service http://{locks.dial}

@@ -153,6 +153,25 @@ shapes:
       - partition: { isolate: leader, until: { trigger: { event: became-leader, delay: $reign + 50ms } } }
       - kill: { node: source, trigger: { event: became-leader, delay: $reign }, for: 3E }
 
+  # A cut-off leader collects entries that are never committed. The first messages of its successor to
+  # it are lost, so the successor has to search for the last entry that they share.
+  - name: diverged-log
+    weight: 1
+    leaders: [one]
+    choose:
+      nodes: [3]
+      clients: [30]
+      rate: [100]
+      timeout: [1E]
+      snapshots: [false]
+      # Watchers also see entries that a node applies and then takes back.
+      workload: [{ watch: { watchers: 18, wait-ms: 3000 } }, $lasting]
+    duration: 10E + 4s
+    faults:
+      - delay: { node: source, by: $latency, trigger: { event: fault-active, match: partition }, for: 4E }
+      - partition: { isolate: leader, for: 3E }
+      - reset: { node: source, trigger: { event: fault-active, match: partition, delay: 2.3E }, for: 50ms }
+
   # All nodes die. A and B return, and A is elected with the vote of B. It is cut off before any of its
   # entries reach B. Then the old leader C returns, B restarts, and C asks B for its vote in the same epoch.
   # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
@@ -286,6 +305,17 @@ shapes:
     faults:
       - disk-flip: { node: $victim, of: $of, when: { acknowledged: 300 }, for: 500ms }
 
+  # The power of a follower fails while it writes all that it has missed, which fills many sectors.
+  - name: torn-catch-up
+    weight: 1
+    choose: { workload: [$lasting], rate: [400], clients: [60], snapshots: [false] }
+    duration: 10E + 8s
+    faults:
+      - partition: { isolate: follower, for: 300ms }
+      - disk-torn: { node: source, trigger: { after: [{ event: fault-active, match: partition, delay: 150ms }], event: file-sync, node: source }, for: 50ms, down: 50ms }
+      - partition: { isolate: follower, trigger: { event: fault-healed, match: disk-torn, delay: 200ms }, for: 300ms }
+      - disk-torn: { node: source, trigger: { after: [{ event: fault-active, match: partition, nth: 2, delay: 150ms }], event: file-sync, node: source }, for: 50ms, down: 50ms }
+
   # A new leader knows less than its predecessor committed. It takes long to commit its first entry,
   # because its only follower lags.
   - name: slow-first-commit
@@ -296,12 +326,12 @@ shapes:
       clients: [60]
       rate: [100]
       timeout: [2.5E]
-      disks: [null, { disk-slow: { node: all, by: 0.1E..0.2E, for: 4E } }]
+      disks: [{ disk-slow: { node: all, by: 0.1E..0.2E, for: 4E } }, null]
     duration: 14E + 6s
     faults:
       - delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 1E } } }
-      - partition: { isolate: follower, until: { trigger: { event: fault-active, match: kill } } }
-      - kill: { node: leader, at: 1E + 600ms, until: { trigger: { event: became-leader, delay: 1E } } }
+      - kill: { node: follower, until: { trigger: { event: fault-active, match: partition } } }
+      - partition: { isolate: leader, at: 1E + 600ms, until: { trigger: { event: became-leader, delay: 1E } } }
       - $disks
 
   # The answers of the followers reach the leader ever later. Then its own messages are lost, and the
@@ -315,7 +345,7 @@ shapes:
       rate: [20/E]
       timeout: [2.5E]
       # A plain write that waits in the delay could explain an old value.
-      workload: [{ register: { keys: 1, reads: 65, compare-and-sets: 35 } }]
+      workload: [{ append: { reads: 60 } }, { register: { keys: 1, reads: 65, compare-and-sets: 35 } }]
     duration: 16E + 2s
     faults:
       - delay: { node: leader, direction: inbound, by: 4.5E, ramp: 4E, for: 11E }
@@ -393,14 +423,15 @@ shapes:
       - partition: { isolate: source, trigger: { event: became-leader, nth: 2, delay: $third }, until: { trigger: { event: became-leader, delay: $fourth + 20ms } } }
       - partition: { isolate: source, trigger: { event: became-leader, nth: 3, delay: $fourth }, until: { trigger: { event: became-leader } } }
 
-  # A follower restarts twice while the requests that it has forwarded are still on their way.
+  # A follower restarts twice while the requests that it has forwarded wait for the disk of the leader.
   - name: quick-restarts
     weight: 1
     choose: { nodes: [3], clients: [60], rate: [400], timeout: [3E], workload: [$registers, $lasting] }
     duration: 12E + 6s
     faults:
-      - delay: { node: leader, direction: inbound, by: 1.5E, ramp: 2E, at: 300ms, for: 6E + 500ms }
-      - kill: { node: follower, at: 2E + 300ms, for: 1ms }
+      - partition: { isolate: follower, at: 400ms, for: 2E + 1s }
+      - disk-slow: { node: leader, by: 400ms, at: 400ms, for: 2E + 1s }
+      - kill: { node: follower, for: 1ms }
       - kill: { node: source, trigger: { event: fault-healed, match: kill, delay: 100ms..250ms }, for: 1ms }
       - kill: { node: source, trigger: { event: fault-healed, match: kill, nth: 2, delay: 100ms..250ms }, for: 1ms }
 
@@ -443,14 +474,23 @@ shapes:
       - task: { name: $task, at: 800ms, for: 6E + 4s }
       - $fault
 
-  # The clock of a cut-off leader is slow, so its lease outlasts the election of another.
+  # The clock of a cut-off leader is slow, so its lease outlasts the election of another. Followers that
+  # lose their connection may campaign as early as they can.
   - name: slow-clock
     weight: 1
-    choose: { workload: [$registers], clock: [both, wall], speed: [80%, 25%], timeout: [1E] }
+    choose:
+      nodes: [3]
+      clients: [60]
+      rate: [400]
+      timeout: [0.4E]
+      workload: [{ register: { keys: 1..2, reads: 85, compare-and-sets: 0 } }]
+      clock: [both, both, wall]
+      speed: [70%, 90%, 25%]
     duration: 10E + 2s
     faults:
       - clock-drift: { node: leader, rate: $speed, clock: $clock, at: 400ms, for: 3E + 1s }
       - partition: { isolate: leader, for: 3E }
+      - reset: { node: source, trigger: { event: fault-active, match: partition }, for: 50ms }
 
   # A follower loses its disk. When it is back, the leader dies.
   - name: replaced-disk
@@ -467,6 +507,8 @@ shapes:
     weight: 3
     leaders: [many, none]
     choose:
+      rate: [80]
+      workload: [{ siblings: { keys: 4 } }, $lasting, $registers, $special]
       cut:
         - { isolate: all, for: 1s..2s }
         - { halves: random, dials: refuse, for: 2s..3s }
@@ -482,11 +524,23 @@ shapes:
   - name: replaced-replica
     weight: 1
     leaders: [many, none]
-    choose: { workload: [{ siblings: { keys: 4 } }, $lasting, $registers] }
+    choose: { clients: [30], rate: [200], timeout: [1s], workload: [{ siblings: { keys: 8, blind: 50 } }, $lasting, $registers] }
     duration: 16s
     faults:
-      - partition: { isolate: all, scope: clients, for: 4s }
-      - wipe: { node: random, at: 4s, for: 50ms }
+      - partition: { isolate: all, scope: clients, at: 1s, for: 2s }
+      - wipe: { node: random, at: 3s, for: 50ms }
+      # The others must not fill it before it has taken new writes.
+      - pause: { node: majority, trigger: { event: fault-active, match: wipe }, until: { trigger: { event: fault-healed, match: wipe, delay: 200ms } } }
+
+  # The power fails at the nodes that receive what others took for them, before they have synced it.
+  - name: interrupted-handoff
+    weight: 1
+    leaders: [many, none]
+    choose: { rate: [80], workload: [$lasting] }
+    duration: 7s
+    faults:
+      - partition: { isolate: all, for: 2s }
+      - disk-loss: { node: majority, at: 2500ms, for: 1s, down: 50ms }
 
   # Bytes are in flight on slow links when their connections break, again and again.
   - name: broken-connections
