@@ -28,7 +28,7 @@ SPLITBRAIN = os.environ["SPLITBRAIN"]
 STRATEGIES = {"search": [], "random": ["--random"]}
 INTERRUPTED = threading.Event()
 
-# A busy machine can break these gates, so they never show a seeded bug.
+# A busy machine can break these gates, so they show a seeded bug only if a repetition breaks them too.
 TIME_LIMITS = {"came-back", "settled", "convergence", "final-write", "progress"}
 
 # Faults that change synced data, after which a correct store may show anything.
@@ -74,17 +74,17 @@ class Seeded:
         return self.target + settings + (self.level and f" --consistency {self.level}")
 
     def shows_in(self, run, directory):
-        return symptoms(run) - TIME_LIMITS and not fails_without_bug(self.switch, run["plan"], directory)
+        ignored = set() if run["is_rerun"] else TIME_LIMITS
+        return symptoms(run) - ignored and not findings_without_bug(self.switch, run["plan"], directory) - ignored
 
 
-ETCD = "etcd --set options=--auto-compaction-retention=1s"
 LOST = ("lost-write", "divergence")
 SIBLINGS = "eventual=siblings"
 BUGS = [
-    Published("etcd/20418", ETCD, ("stale-read",), unless=LOST),
-    Published("etcd/15271", ETCD, ("duplicate",), unless=("divergence",)),
-    Published("etcd/20221", ETCD, ("nonmonotonic-poll",)),
-    Published("etcd/18089", ETCD, ("poll-skip",), unless=("divergence",)),
+    Published("etcd/20418", "etcd", ("stale-read",), unless=LOST),
+    Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
+    Published("etcd/20221", "etcd", ("nonmonotonic-poll",)),
+    Published("etcd/18089", "etcd --set options=--auto-compaction-retention=1s", ("poll-skip",), unless=("divergence",)),
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
     Published("pysyncobj/166", "pysyncobj", ("monotonic-commit",), unless=(*LOST, "monotonic-epoch", "election-safety")),
     Published("pysyncobj/201", "pysyncobj", ("monotonic-epoch", "election-safety")),
@@ -100,7 +100,7 @@ BUGS = [
         watch-ignores-compaction""".split()),
     Seeded("store", "lease-without-margin", "reads=lease"),
     Seeded("store", "reply-before-fsync", "profile=couchdb", SIBLINGS),
-    Seeded("store", "reuse-writer-id", "profile=riak", SIBLINGS),
+    Seeded("store", "reuse-writer-id", "profile=couchdb", SIBLINGS),
     Seeded("store", "merge-drops-sibling", "profile=couchdb", SIBLINGS),
     Seeded("store", "feed-skips-gap", "profile=couchdb feeds=ring", SIBLINGS),
     Seeded("store", "drop-hint-early", "profile=riak nodes=5 n=2 r=1 w=1", SIBLINGS),
@@ -139,8 +139,8 @@ def sweep(subject, seed, directory, options):
 
 
 @functools.cache
-def fails_without_bug(switch, plan, directory):
-    """Runs a plan with its seeded bug turned off. A lease, for example, also fails if a clock is too slow."""
+def findings_without_bug(switch, plan, directory):
+    """Runs a plan with its seeded bug turned off. Even a correct lease, for example, fails under a very slow clock."""
     plan, count = re.subn(rf"\bbug: {switch}\b", 'bug: ""', plan)
     assert count > 0, f"the plan does not name {switch}"
     (directory / "control.yaml").write_text(plan)
@@ -149,7 +149,7 @@ def fails_without_bug(switch, plan, directory):
         if subprocess.run(command, stdout=output, stderr=output, check=False).returncode not in (0, 1, 3):
             raise RuntimeError(f"the plan without {switch} could not run; see {output.name}")
     [control] = json.loads((directory / "control/latest/summary.json").read_text())["runs"]
-    return bool(findings(control) - TIME_LIMITS)
+    return findings(control)
 
 
 def search(bugs, strategy, seed, options):

@@ -59,6 +59,46 @@ choose:
   latency: [30ms + 0.05E, 20ms + 0.03E, 50ms + 0.1E]
 
 shapes:
+  # Every node takes writes alone. Then the copies have to merge, while connections break.
+  - name: split-and-merge
+    weight: 3
+    leaders: [many, none]
+    choose:
+      rate: [80]
+      workload: [{ siblings: { keys: 4 } }, $lasting, $registers, $special]
+      cut:
+        - { isolate: all, for: 1s..2s }
+        - { halves: random, dials: refuse, for: 2s..3s }
+        - { links: random, for: 2s..3s }
+        - { isolate: random, for: 2s..3s }
+      reset: [null, { reset: { node: all, again: 100ms, at: 2s, for: 1500ms } }]
+    duration: 10s
+    faults:
+      - partition: $cut
+      - $reset
+
+  # A node loses its disk when the others have all its writes, and then writes the same keys again.
+  - name: replaced-replica
+    weight: 1
+    leaders: [many, none]
+    choose: { clients: [30], rate: [200], timeout: [1s], workload: [{ siblings: { keys: 8, blind: 50 } }, $lasting, $registers] }
+    duration: 16s
+    faults:
+      - partition: { isolate: all, scope: clients, at: 1s, for: 2s }
+      - wipe: { node: random, at: 3s, for: 50ms }
+      # The others must not fill it before it has taken new writes.
+      - pause: { node: majority, trigger: { event: fault-active, match: wipe }, until: { trigger: { event: fault-healed, match: wipe, delay: 200ms } } }
+
+  # The power fails at the nodes that receive what others took for them, before they have synced it.
+  - name: interrupted-handoff
+    weight: 1
+    leaders: [many, none]
+    choose: { rate: [80], workload: [$lasting] }
+    duration: 7s
+    faults:
+      - partition: { isolate: all, for: 2s }
+      - disk-loss: { node: majority, at: 2500ms, for: 1s, down: 50ms }
+
   # The followers hear the leader but it does not hear them, or the reverse. Its clients keep waiting.
   - name: one-way-cut
     weight: 1
@@ -177,7 +217,7 @@ shapes:
   # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
   # the request for its vote until it is back. This does not depend on how long a start takes.
   - name: forgotten-vote
-    weight: 5
+    weight: 3
     choose:
       nodes: [3]
       rate: [80]
@@ -307,7 +347,7 @@ shapes:
 
   # The power of a follower fails while it writes all that it has missed, which fills many sectors.
   - name: torn-catch-up
-    weight: 1
+    weight: 2
     choose: { workload: [$lasting], rate: [400], clients: [60], snapshots: [false] }
     duration: 10E + 8s
     faults:
@@ -319,7 +359,7 @@ shapes:
   # A new leader knows less than its predecessor committed. It takes long to commit its first entry,
   # because its only follower lags.
   - name: slow-first-commit
-    weight: 1
+    weight: 3
     choose:
       nodes: [3]
       workload: [$registers]
@@ -337,7 +377,7 @@ shapes:
   # The answers of the followers reach the leader ever later. Then its own messages are lost, and the
   # old answers keep arriving after the others have elected a new leader.
   - name: late-answers
-    weight: 2
+    weight: 3
     choose:
       nodes: [3]
       clients: [60]
@@ -383,6 +423,19 @@ shapes:
     faults:
       - partition: { isolate: leader, for: 3E }
       - membership: $change
+
+  # Two leaders each remove a member, the second before it has committed an entry. Then each half of
+  # four nodes may be a majority (raft-dev, 10 July 2015).
+  - name: competing-changes
+    weight: 2
+    choose: { nodes: [4], rate: [80], timeout: [1E], workload: [$lasting] }
+    duration: 16E + 8s
+    faults:
+      - delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 100ms } } }
+      - partition: { isolate: leader, until: { trigger: { event: became-leader, delay: 50ms } } }
+      - membership: { change: abandon, node: source, trigger: { event: fault-active, match: partition }, for: 1E }
+      - partition: { groups: [[n1, n4], [n2, n3]], trigger: { event: became-leader }, for: 5E }
+      - membership: { change: abandon, node: source, trigger: { event: became-leader, delay: 0.7E }, for: 1E }
 
   # Figure 8 again, while clients read much and write little. A shows its old entries to them.
   - name: figure-8-with-readers
@@ -477,7 +530,7 @@ shapes:
   # The clock of a cut-off leader is slow, so its lease outlasts the election of another. Followers that
   # lose their connection may campaign as early as they can.
   - name: slow-clock
-    weight: 1
+    weight: 2
     choose:
       nodes: [3]
       clients: [60]
@@ -502,50 +555,11 @@ shapes:
       - wipe: { node: follower, for: 50ms }
       - kill: { node: leader, trigger: { event: fault-healed, delay: 2E + 1s }, for: 1E }
 
-  # Every node takes writes alone. Then the copies have to merge, while connections break.
-  - name: split-and-merge
-    weight: 3
-    leaders: [many, none]
-    choose:
-      rate: [80]
-      workload: [{ siblings: { keys: 4 } }, $lasting, $registers, $special]
-      cut:
-        - { isolate: all, for: 1s..2s }
-        - { halves: random, dials: refuse, for: 2s..3s }
-        - { links: random, for: 2s..3s }
-        - { isolate: random, for: 2s..3s }
-      reset: [null, { reset: { node: all, again: 100ms, at: 2s, for: 1500ms } }]
-    duration: 10s
-    faults:
-      - partition: $cut
-      - $reset
-
-  # A node loses its disk when the others have all its writes, and then writes the same keys again.
-  - name: replaced-replica
-    weight: 1
-    leaders: [many, none]
-    choose: { clients: [30], rate: [200], timeout: [1s], workload: [{ siblings: { keys: 8, blind: 50 } }, $lasting, $registers] }
-    duration: 16s
-    faults:
-      - partition: { isolate: all, scope: clients, at: 1s, for: 2s }
-      - wipe: { node: random, at: 3s, for: 50ms }
-      # The others must not fill it before it has taken new writes.
-      - pause: { node: majority, trigger: { event: fault-active, match: wipe }, until: { trigger: { event: fault-healed, match: wipe, delay: 200ms } } }
-
-  # The power fails at the nodes that receive what others took for them, before they have synced it.
-  - name: interrupted-handoff
-    weight: 1
-    leaders: [many, none]
-    choose: { rate: [80], workload: [$lasting] }
-    duration: 7s
-    faults:
-      - partition: { isolate: all, for: 2s }
-      - disk-loss: { node: majority, at: 2500ms, for: 1s, down: 50ms }
-
   # Bytes are in flight on slow links when their connections break, again and again.
   - name: broken-connections
     weight: 1
     choose:
+      workload: [{ counter: { sums: false } }, $lasting, $registers, $special]
       break:
         - reset: { node: all, again: 0.3E..1E, for: 5E }
         - partition: { halves: redrawn, dials: refuse, flap: { cut: 0.5E..2E, healed: 0.3E..1E }, for: 8E }

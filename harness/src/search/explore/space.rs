@@ -37,6 +37,10 @@ const TRIGGERS_FROM: Time = Time::from_millis(200);
 /// The number of writes that a follower must miss to need a snapshot, if the description has none.
 const BEHIND: u32 = 200;
 
+/// The most elements of a set that is read key by key. Every node is asked for each of them, which
+/// would otherwise take much longer than the faults.
+const ELEMENTS_BY_KEY: u32 = 600;
+
 /// The most clients of any shape.
 const CLIENTS_MAX: u16 = 60;
 
@@ -84,7 +88,7 @@ impl Space {
         // A description that names its size may assume a quorum that is too small for more nodes.
         let largest = description.size().unwrap_or(u16::MAX);
         let own = base.target.nodes;
-        let others = [DEFAULT_NODES, 5].into_iter();
+        let others = [DEFAULT_NODES, 4, 5].into_iter();
         let others = others.filter(|size| is_resizable && *size <= largest && *size != own);
         let sizes = std::iter::once(own).chain(others).collect();
         Ok(Space { base, has_own_workload, sizes, description, kinds: kinds.to_vec() })
@@ -215,11 +219,18 @@ impl Space {
             return Err("the leases of this workload need correct clocks".to_string());
         }
         let timeout: Time = read(&draw.value("timeout")?)?;
+        let mut rate = draw.value("rate")?;
+        let adapted = workload.adapted(&self.description.capabilities(), None);
+        if matches!(adapted, WorkloadSpec::Set(set) if set.by_key) {
+            let most =
+                u64::from(ELEMENTS_BY_KEY * 1000).div_ceil(duration.as_millis().max(1).into());
+            rate = rate.as_u64().map_or(most, |rate| rate.min(most)).into();
+        }
         Ok(Run {
             target: Some(target),
             workload,
             clients: Some(read::<u16>(&draw.value("clients")?)?.min(CLIENTS_MAX)),
-            rate: Some(read(&draw.value("rate")?)?),
+            rate: Some(read(&rate)?),
             duration: Some(duration),
             timeout: Some(timeout.min(duration).min(limits::TIMEOUT_MAX)),
             faults,

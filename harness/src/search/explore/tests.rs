@@ -96,7 +96,7 @@ fn the_other_plans_wait_for_the_election_time_and_then_vary() {
     let plans: Vec<PlannedRun> = (0..150).map(|_| search.next_plan().unwrap()).collect();
     let sizes: BTreeSet<u16> = plans.iter().map(|plan| plan.target.nodes).collect();
     let workloads: BTreeSet<&str> = plans.iter().map(|plan| plan.workload.name()).collect();
-    assert!(sizes == BTreeSet::from([3, 5]) && workloads.len() >= 4, "{sizes:?} {workloads:?}");
+    assert!(sizes == BTreeSet::from([3, 4, 5]) && workloads.len() >= 4, "{sizes:?} {workloads:?}");
 }
 
 #[test]
