@@ -266,11 +266,12 @@ shapes:
     choose:
       nodes: [3]
       clients: [60]
-      rate: [25/E, 50/E]
-      timeout: [8E, 0.7E]
+      # At a higher rate all clients would wait at A, and B would get no entry.
+      rate: [25/E]
+      timeout: [0.7E, 8E]
       snapshots: [false]
       workload: [$lasting]
-      second: [0.4E, 0.8E]
+      second: [0.6E]
       third: [0.5E + 100ms]
     duration: 24E + 3s
     faults:
@@ -285,9 +286,35 @@ shapes:
           trigger: { event: became-leader, delay: $second }
           until: { trigger: { event: became-leader, nth: 2 } }
       - &cut-off-third
-        partition: { isolate: source, trigger: { event: became-leader, nth: 2, delay: $third }, until: { trigger: { event: became-leader, delay: 1E } } }
-      - partition: { isolate: follower, trigger: { event: became-leader, nth: 3, delay: 0.7E }, for: 2E }
-      - partition: { isolate: leader, trigger: { event: became-leader, nth: 3, delay: 2.6E }, until: { trigger: { event: became-leader } } }
+        partition: { isolate: source, trigger: { event: became-leader, nth: 2, delay: $third }, until: { trigger: { event: became-leader, delay: 0.5E } } }
+      - &let-third-follower-lag
+        partition: { isolate: follower, trigger: { event: became-leader, nth: 3, delay: 0.3E }, for: 1.4E }
+      - &cut-off-fourth
+        partition: { isolate: leader, trigger: { event: became-leader, nth: 3, delay: 1.6E }, until: { trigger: { event: became-leader } } }
+
+  # Figure 8 for leaders that write an entry when they are elected. A collects more old entries than fit
+  # into a message, copies them slowly, and is cut off before its new entry follows.
+  - name: figure-8-in-batches
+    weight: 1
+    choose:
+      nodes: [3]
+      clients: [60]
+      rate: [70/E]
+      timeout: [0.7E]
+      snapshots: [false]
+      workload: [$lasting]
+      third: [200ms..350ms]
+    duration: 24E + 3s
+    faults:
+      - *slow-election
+      - partition: { isolate: leader, until: { trigger: { event: became-leader, delay: 0.5E } } }
+      # No successor is elected meanwhile, so the clients stay at A.
+      - partition: { isolate: follower, for: 2.5E }
+      - *until-third-is-cut-off
+      - bandwidth: { node: source, limit: 48kB, direction: outbound, trigger: { event: fault-healed, match: partition, nth: 2, delay: 30ms }, until: { trigger: { event: fault-active, match: partition } } }
+      - *cut-off-third
+      - *let-third-follower-lag
+      - *cut-off-fourth
 
   # Watches stay open at a follower while it is cut off and then gets a snapshot. The other nodes
   # restart, because a leader may keep old entries in memory.
