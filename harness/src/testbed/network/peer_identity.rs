@@ -122,6 +122,26 @@ impl PeerIdentifier {
         Ok(PeerIdentity::Unknown(UnknownProcess { found, uid: socket.uid }))
     }
 
+    /// Returns true if a running command or a descendant holds the socket from `local` to `remote`. This
+    /// fast path does not read the process table. It misses the children of threads, and all children if
+    /// the kernel lacks `CONFIG_PROC_CHILDREN`.
+    pub(super) fn is_command(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+        let (Some(commands), Ok(Some(socket))) = (self.commands.get(), look_up(local, remote))
+        else {
+            return false;
+        };
+        let mut pids = commands.processes().commands();
+        while let Some(pid) = pids.pop() {
+            if holds(pid, socket.inode) {
+                return true;
+            }
+            let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
+            let children = children.unwrap_or_default();
+            pids.extend(children.split_whitespace().filter_map(|child| child.parse::<u32>().ok()));
+        }
+        false
+    }
+
     /// Returns all root processes. The harness itself counts as a client.
     pub(super) fn known(&self) -> Vec<(Party, Root)> {
         let roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);

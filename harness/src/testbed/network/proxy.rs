@@ -346,9 +346,15 @@ impl Listener {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
         let shared = Arc::clone(&self.shared);
-        tokio::task::spawn_blocking(move || shared.peers.identify(caller, here, likely).map(Some))
-            .await
-            .map_err(io::Error::other)?
+        // No node can connect there, so its daemons cannot be taken for the command that starts them.
+        let is_bypass = matches!(self.config.kind, ListenerKind::Bypass);
+        let identify = move || {
+            if is_bypass && shared.peers.is_command(caller, here) {
+                return Ok(PeerIdentity::Command);
+            }
+            shared.peers.identify(caller, here, likely)
+        };
+        tokio::task::spawn_blocking(identify).await.map_err(io::Error::other)?.map(Some)
     }
 
     fn report(&self, caller: String) {
