@@ -97,8 +97,8 @@ answers() { # user, address
 only_we_reach_nodes() {
   for address in $(ss -Hltn | awk '{ print $4 }'); do
     if answers 0 "$address"; then
-      ! answers 65534 "$address"
-      return
+      answers 65534 "$address" || return 0
+      break
     fi
   done
   return 1
