@@ -125,8 +125,8 @@ def findings(record):
 
 
 def sweep(subject, seed, directory, options):
-    """Sweeps until the first failed trial, and returns the trials like the runs of a search."""
-    command = [SPLITBRAIN, "explore", *subject.split(), "--crash-points", "--first",
+    """Returns the trials of a sweep like the runs of a search. Each has the time of the whole sweep."""
+    command = [SPLITBRAIN, "explore", *subject.split(), "--crash-points",
                "--budget", f"{options.budget}s", "--seed", seed, "-j", options.jobs, "--out", directory]
     began = time.monotonic()
     with open(directory / "output.txt", "w") as output:

@@ -196,16 +196,16 @@ shapes:
   # A cut-off leader collects entries that are never committed. The first messages of its successor to
   # it are lost, so the successor has to search for the last entry that they share.
   - name: diverged-log
-    weight: 1
+    weight: 3
     leaders: [one]
     choose:
       nodes: [3]
-      clients: [30]
+      clients: [48]
       rate: [100]
       timeout: [1E]
       snapshots: [false]
       # Watchers also see entries that a node applies and then takes back.
-      workload: [{ watch: { watchers: 18, wait-ms: 3000 } }, $lasting]
+      workload: [&watchers { watch: { watchers: 24, wait-ms: 3000 } }, *watchers, *watchers, $lasting]
     duration: 10E + 4s
     faults:
       - delay: { node: source, by: $latency, trigger: { event: fault-active, match: partition }, for: 4E }
@@ -244,7 +244,7 @@ shapes:
   # The same in a store with pre-votes, which an operator's request to lead skips. C has the longer log,
   # so B cannot pass a pre-vote of its own.
   - name: forgotten-vote-promoted
-    weight: 1
+    weight: 3
     choose: { nodes: [3], workload: [$lasting] }
     duration: 12E + 6s
     faults:
