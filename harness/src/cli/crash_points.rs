@@ -20,6 +20,7 @@ use crate::suite::plan::PlannedRun;
 pub(super) struct Args {
     /// Instead of searching, crash a node before and after each distinct file operation
     #[arg(long, help_heading = "Crash points")]
+    #[arg(conflicts_with_all = ["runs", "shape", "shapes_from", "random", "resume"])]
     pub(super) crash_points: bool,
     /// Sweep only these phases
     #[arg(long, value_delimiter = ',', requires = "crash_points", help_heading = "Crash points")]

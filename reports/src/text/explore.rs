@@ -185,7 +185,7 @@ pub fn explore(report: &ExploreReport, style: &Style) -> String {
 fn coverage(report: &ExploreReport) -> Vec<String> {
     let nodes: Vec<String> = report.nodes.iter().map(u16::to_string).collect();
     let workloads: Vec<&str> = report.workloads.iter().map(String::as_str).collect();
-    let tried = format!("{} nodes; {}", nodes.join(" and "), workloads.join(", "));
+    let tried = format!("clusters of {}; {}", nodes.join(", "), workloads.join(", "));
     let mut lines = vec![String::new()];
     lines.extend(table::wrapped("COVERAGE  ", &tried));
     let row = |ShapeCoverage { name, runs, complete, failed }: &ShapeCoverage| {

@@ -82,7 +82,7 @@ impl StoredPart {
     fn new(path: String, mut summary: SuiteRecord) -> Result<StoredPart, String> {
         let Some(record) = summary.part.take() else {
             return Err(format!(
-                "{path} is not a part of a suite: it was run without --part\n  = help: `splitbrain \
+                "{path} is not a part of a suite: it is a sweep, or it was run without --part\n  = help: `splitbrain \
                  run SUITE --part 1/3 --seed 7` runs the first of three parts"
             ));
         };

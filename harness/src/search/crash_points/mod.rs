@@ -110,7 +110,10 @@ impl<'a> Sweep<'a> {
         let mut notes = Vec::new();
         let crashes = self.crashes(&mut notes);
         let (mut tasks, mut rows) = (Vec::new(), Vec::new());
-        for (number, (phase, point)) in (1..).zip(self.points(batch, &results, &mut notes)?) {
+        let points = self.points(batch, &results, &mut notes)?;
+        // Without a point nothing was tested, so one trial counts as missing.
+        let missing = usize::from(points.is_empty());
+        for (number, (phase, point)) in (1..).zip(points) {
             // The call after a site differs between recordings, so it goes where that site goes.
             let id =
                 format!("{} {}", phase.name(), point.title.rsplit(" after ").next().unwrap_or(""));
@@ -128,8 +131,7 @@ impl<'a> Sweep<'a> {
             }
             rows.push((number, phase, point.title, names));
         }
-        // Without a trial nothing was tested, so one counts as missing.
-        let planned = self.recordings.len() + tasks.len().max(1);
+        let planned = self.recordings.len() + tasks.len() + missing;
         self.execute(batch, tasks, &mut results, progress)?;
 
         let summary =

@@ -10,7 +10,6 @@ use splitbrain_reports::text::{Finding, FindingStatus};
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use super::log::{Log, Trial};
-use super::space;
 use crate::results::directory::SuiteDirectory;
 
 /// The most repetitions of one plan.
@@ -55,7 +54,8 @@ fn name(symptom: &Symptom) -> &str {
     }
 }
 
-/// Returns the record of a run with the result that it has in a search, and its symptoms by rank.
+/// Returns the record of a run with the result that it has in a search, and its symptoms by rank. A run
+/// that missed a time limit on a starved machine is undecided, and keeps its symptoms to be repeated.
 pub(super) fn assess(mut record: RunRecord, events: &[EventRecord]) -> (RunRecord, Vec<Symptom>) {
     if record.result == RunResult::Undecided && lacks_only_faults(&record) {
         record.result = RunResult::Pass;
@@ -73,7 +73,6 @@ pub(super) fn assess(mut record: RunRecord, events: &[EventRecord]) -> (RunRecor
     if is_time_limit(&symptoms[0]) && is_starved(events) {
         record.result = RunResult::Undecided;
         record.why.push_str("; but the machine was too busy to blame the store");
-        symptoms.clear();
     }
     (record, symptoms)
 }
@@ -98,21 +97,38 @@ fn is_starved(events: &[EventRecord]) -> bool {
     starved.sum::<f64>() > STARVED_SHARE * took
 }
 
-/// Returns the first runs of the plans whose most severe symptom is `kind`.
-fn of_kind<'a>(log: &'a Log, kind: &'a Symptom) -> impl Iterator<Item = &'a Trial> + Clone {
-    log.plans().filter(move |trial| trial.symptoms.first() == Some(kind))
+/// Returns whether a run stands for a finding: it is the first of its plan, or a repetition that has found
+/// something more severe. A starved run is excused once a repetition has passed.
+pub(super) fn is_finding(log: &Log, trial: &Trial) -> bool {
+    let Some(symptom) = trial.symptoms.first() else { return false };
+    if trial.is_rerun {
+        let first = log.plans().find(|first| first.number == trial.number);
+        return first
+            .and_then(|first| first.symptoms.first())
+            .is_none_or(|first| rank(symptom) < rank(first));
+    }
+    let has_passed = log.reruns(trial.number).any(|rerun| rerun.result == RunResult::Pass);
+    trial.result == RunResult::Fail || !has_passed
 }
 
-/// Counts the repetitions of a failed plan, and those that showed its most severe symptom again.
+/// Returns the runs that stand for a finding whose most severe symptom is `kind`.
+fn of_kind<'a>(log: &'a Log, kind: &'a Symptom) -> impl Iterator<Item = &'a Trial> + Clone {
+    let is_of_kind = move |trial: &&Trial| trial.symptoms.first() == Some(kind);
+    log.trials.iter().filter(is_of_kind).filter(|trial| is_finding(log, trial))
+}
+
+/// Counts the repetitions of a failed run's plan, and those that showed its most severe symptom again.
 fn repetitions(log: &Log, trial: &Trial) -> (usize, usize) {
-    let reruns = log.reruns(trial.number);
-    let fails = |rerun: &&Trial| rerun.symptoms.contains(&trial.symptoms[0]);
+    let reruns = log.reruns(trial.number).filter(|rerun| rerun.name != trial.name);
+    let fails = |rerun: &&Trial| {
+        rerun.result == RunResult::Fail && rerun.symptoms.contains(&trial.symptoms[0])
+    };
     (reruns.clone().count(), reruns.filter(fails).count())
 }
 
 /// Returns whether the plan with this number is to be run again, to confirm what it has found.
 pub(super) fn needs_rerun(log: &Log, number: u64) -> bool {
-    let first = log.plans().find(|trial| trial.number == number);
+    let first = log.plans().find(|trial| trial.number == number && is_finding(log, trial));
     let Some(kind) = first.and_then(|trial| trial.symptoms.first()) else { return false };
     let counts = of_kind(log, kind).map(|trial| repetitions(log, trial));
     log.reruns(number).count() < RERUNS_OF_PLAN
@@ -123,7 +139,7 @@ pub(super) fn needs_rerun(log: &Log, number: u64) -> bool {
 /// Returns one finding for each kind: first those that count, and among them the most severe.
 pub(super) fn findings(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
     let mut kinds: Vec<&Symptom> = Vec::new();
-    for kind in log.plans().filter_map(|trial| trial.symptoms.first()) {
+    for kind in log.trials.iter().filter_map(|trial| trial.symptoms.first()) {
         if !kinds.contains(&kind) {
             kinds.push(kind);
         }
@@ -134,7 +150,7 @@ pub(super) fn findings(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
         let first = trials.clone().min_by(|one, other| one.seconds.total_cmp(&other.seconds))?;
         let best = trials.clone().find(|trial| repetitions(log, trial).1 > 0).unwrap_or(first);
         let (reruns, reproduced) = repetitions(log, best);
-        let run = directory.run(&space::name(best.number));
+        let run = directory.run(&best.name);
         Some(Finding {
             kind: name(kind).to_string(),
             status: match (is_time_limit(kind), reproduced) {
@@ -143,7 +159,7 @@ pub(super) fn findings(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
                 (true, _) => FindingStatus::Confirmed,
             },
             seconds: first.seconds,
-            runs: trials.count(),
+            runs: trials.map(|trial| trial.number).collect::<BTreeSet<_>>().len(),
             run: best.number,
             shape: best.shape.clone(),
             nodes: best.nodes,

@@ -16,7 +16,7 @@ use crate::results::nofollow::{self, Access};
 pub(super) const FILE: &str = "explore.jsonl";
 
 /// The version of its format.
-pub(super) const VERSION: u32 = 3;
+pub(super) const VERSION: u32 = 4;
 
 /// The first line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +24,8 @@ pub(super) struct Header {
     pub version: u32,
     /// The target with its settings, and the level that it promises.
     pub target: String,
+    /// A hash of its description, and of the workload if the user has chosen one.
+    pub description: String,
     /// The pattern of the names of the shapes.
     pub shapes: String,
     pub seed: String,
@@ -33,11 +35,21 @@ pub(super) struct Header {
     pub command: Option<String>,
 }
 
+impl Header {
+    /// Describes what the parts and the sessions of one search share.
+    pub(super) fn search(&self) -> String {
+        let Header { target, description, shapes, .. } = self;
+        format!("the shapes `{shapes}` on {target} (description {description})")
+    }
+}
+
 /// A run of the search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Trial {
     /// The number of its plan.
     pub number: u64,
+    /// The name of its directory.
+    pub name: String,
     /// Whether it repeats an earlier run of that plan.
     pub is_rerun: bool,
     pub shape: String,
@@ -85,7 +97,14 @@ impl Log {
         let header = header.filter(is_valid);
         let header = header.ok_or_else(|| refuse(format!("expected version {VERSION}")))?;
         let trials = (2..).zip(lines).map(|(number, line)| {
-            serde_json::from_str(line).map_err(|error| refuse(format!("line {number}: {error}")))
+            let refuse = |problem: &str| refuse(format!("line {number}: {problem}"));
+            let trial: Trial =
+                serde_json::from_str(line).map_err(|error| refuse(&error.to_string()))?;
+            // `merge` makes a path of the name.
+            match trial.name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-') {
+                true if !trial.name.is_empty() => Ok(trial),
+                _ => Err(refuse("expected the name of a run")),
+            }
         });
         Ok(Log { header, trials: trials.collect::<Result<_, _>>()? })
     }

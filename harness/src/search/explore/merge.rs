@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::SuiteRecord;
+use splitbrain_reports::record::{RunResult, SuiteRecord};
 use splitbrain_reports::text::ExploreReport;
 
-use super::log::{self, Header, Log};
-use super::{outcome, space};
+use super::log::{self, Header, Log, Trial};
+use super::outcome;
 use crate::config::usage::usage;
 use crate::results::directory::SuiteDirectory;
 use crate::results::sparse::{Links, copy};
@@ -29,8 +29,7 @@ impl Parts {
             let ((directory, summary), log) = (summary::open(path)?, Log::read(path)?);
             let mut earlier = parts.iter().map(|(_, _, log)| &log.header);
             let shared = |header: &Header| {
-                let Header { target, shapes, part: (_, of), .. } = header;
-                format!("one of {of} parts with the shapes `{shapes}` on {target}")
+                format!("one of {} parts with {}", header.part.1, header.search())
             };
             let own = shared(&log.header);
             let problem = match earlier.clone().next().map(shared) {
@@ -68,13 +67,13 @@ impl Parts {
         };
         let mut doubts = Vec::new();
         for (source, summary, log) in &self.0 {
-            for name in log.plans().map(|trial| space::name(trial.number)) {
-                if source.run(&name).path().exists() {
-                    copy(source.run(&name).path(), directory.run(&name).path(), Links::Skip)?;
+            for Trial { name, .. } in &log.trials {
+                if source.run(name).path().exists() {
+                    copy(source.run(name).path(), directory.run(name).path(), Links::Skip)?;
                 }
             }
-            if log.trials.is_empty() || outcome::stopped_by(log).is_some() {
-                doubts.push(format!("part {} could not run its plans", log.header.part.0));
+            if summary.result != RunResult::Pass {
+                doubts.push(format!("part {}: {}", log.header.part.0, summary.exit_reason));
             }
             whole.runs.extend(summary.runs.iter().cloned());
             merged.trials.extend(log.trials.iter().cloned());

@@ -39,6 +39,7 @@ use crate::run::pool::FinishedJob;
 use crate::suite::plan::{End, PlannedRun};
 use log::{Header, Log, Trial};
 use shapes::{FAILOVER, Shape};
+use space::Refusal;
 pub use space::Space;
 
 /// The pattern of shapes that selects only random faults.
@@ -103,6 +104,7 @@ impl Explorer {
         let header = Header {
             version: log::VERSION,
             target: format!("{}{level}", space.base.target),
+            description: space.fingerprint(),
             shapes: shapes.to_string(),
             seed: seed.to_string(),
             part: part.map_or((1, 1), |Part { number, of }| (number as u64, of as u64)),
@@ -122,7 +124,10 @@ impl Explorer {
         for shape in all.iter().filter(|shape| pattern.matches(&shape.name)) {
             match check(shape) {
                 Ok(()) => supported.push(shape),
-                Err(why) => unsupported.push((shape.name.clone(), why)),
+                Err(Refusal::Unsupported(why)) => unsupported.push((shape.name.clone(), why)),
+                Err(Refusal::Malformed(why)) => {
+                    return Err(usage(format!("the shape {} is wrong: {why}", shape.name)));
+                }
             }
         }
         let passes = 0..supported.iter().map(|shape| shape.weight).max().unwrap_or(0);
@@ -218,7 +223,8 @@ impl Explorer {
     fn next_rerun(&mut self) -> Option<PlannedRun> {
         let (shape, number, plan) = self.reruns.pop_front()?;
         self.started.push((shape, number, true));
-        Some(PlannedRun { name: format!("{}-again", space::name(number)), ..plan })
+        let count = self.log.reruns(number).count() + 1;
+        Some(PlannedRun { name: format!("{}-again-{count}", space::name(number)), ..plan })
     }
 
     /// Returns the next new plan, or `None` if it must wait for the election time or if no shape is
@@ -281,6 +287,7 @@ impl Explorer {
         let mut effects = record.faults.iter().map(|fault| &fault.effect);
         let trial = Trial {
             number,
+            name: job.plan.name.clone(),
             is_rerun,
             shape: shape.clone(),
             nodes: job.plan.target.nodes,
@@ -298,7 +305,9 @@ impl Explorer {
         self.log.append(batch.directory.path(), trial)?;
 
         let needs_rerun = findings::needs_rerun(&self.log, number);
-        if (needs_rerun && !is_rerun) || outcome::stopped_by(&self.log).is_some() {
+        let trial = self.log.trials.last().expect("a run was added");
+        let is_shown = if is_rerun { findings::is_finding(&self.log, trial) } else { needs_rerun };
+        if is_shown || outcome::stopped_by(&self.log).is_some() {
             self.records.push(record);
         } else {
             job.directory.remove()?;
@@ -315,16 +324,17 @@ impl Explorer {
 /// Reads the log of the search to resume, which must be the one that `header` describes.
 fn resumed(directory: &Path, header: &Header) -> anyhow::Result<Log> {
     let log = Log::read(directory)?;
-    let Header { target, shapes, part, command, .. } = &log.header;
-    if (target, shapes, part) == (&header.target, &header.shapes, &header.part) {
+    let Header { part, command, .. } = &log.header;
+    if (log.header.search(), part) == (header.search(), &header.part) {
         return Ok(log);
     }
     Err(usage(format!(
-        "{} holds another search: part {}/{} with the shapes `{shapes}` on {target}\n  = help: add \
+        "{} holds another search: part {}/{} with {}\n  = help: add \
          --resume to {}",
         directory.display(),
         part.0,
         part.1,
+        log.header.search(),
         command.as_deref().unwrap_or("the same arguments as before")
     )))
 }

@@ -39,10 +39,14 @@ fn result(log: &Log, findings: &[Finding], doubt: Option<&str>) -> (RunResult, S
     if let Some(trial) = harness_bug.or(stopped_by(log)).or(last_error) {
         return (trial.result, format!("run {}: {}", trial.number, trial.why));
     }
+    // The plan that measures the election time runs even if its shape is not selected.
+    let selected = glob::Pattern::new(&log.header.shapes).unwrap_or_default();
+    let is_tested = log.plans().any(|trial| trial.is_complete && selected.matches(&trial.shape));
     let doubt = match doubt {
         Some(doubt) => doubt,
         None if !findings.is_empty() => "a time limit was missed, but not when the plan ran again",
         None if passed * 2 <= log.plans().count() => "most plans did not test enough",
+        None if !is_tested => "in no plan of the selected shapes did all faults begin",
         None => return (RunResult::Pass, "no plan broke a promise".to_string()),
     };
     (RunResult::Undecided, doubt.to_string())

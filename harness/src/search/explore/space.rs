@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
+use sha2::{Digest as _, Sha256};
 use splitbrain_reports::record::{Expectation, Purpose};
 use splitbrain_workloads::history::level::Conflicts;
 use splitbrain_workloads::seed::Seed;
@@ -16,6 +17,7 @@ use super::shapes::{Draw, RANDOM, Shape};
 use crate::config::from_json;
 use crate::config::units::Time;
 use crate::faults::Resource;
+use crate::results::hash::hexadecimal;
 use crate::run::machine;
 use crate::store::description::Description;
 use crate::store::spec::{DEFAULT_NODES, SPARES, TargetSpec};
@@ -43,6 +45,21 @@ const ELEMENTS_BY_KEY: u32 = 600;
 
 /// The most clients of any shape.
 const CLIENTS_MAX: u16 = 60;
+
+/// The reason why a shape gives no plan.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    /// The target or the machine lacks something.
+    Unsupported(String),
+    /// The shape is not valid for any target.
+    Malformed(String),
+}
+
+impl From<String> for Refusal {
+    fn from(why: String) -> Refusal {
+        Refusal::Unsupported(why)
+    }
+}
 
 /// A target, and what a search may vary about it.
 pub struct Space {
@@ -94,6 +111,14 @@ impl Space {
         Ok(Space { base, has_own_workload, sizes, description, kinds: kinds.to_vec() })
     }
 
+    /// Returns a short hash of the description, and of the workload if the user has chosen one.
+    pub(super) fn fingerprint(&self) -> String {
+        let workload = self.has_own_workload.then_some(&self.base.workload);
+        let json =
+            serde_json::to_vec(&(&self.description, workload)).expect("these are plain data");
+        hexadecimal(&Sha256::digest(json)[..6])
+    }
+
     /// Returns a plan for each target that the search may start, with the most clients.
     pub fn targets(&self) -> Vec<PlannedRun> {
         let mut plans = Vec::new();
@@ -142,9 +167,11 @@ impl Space {
         (seed, number): (Seed, u64),
         election: Time,
         broken: &[u16],
-    ) -> Result<PlannedRun, String> {
+    ) -> Result<PlannedRun, Refusal> {
         if !shape.leaders.is_empty() && !shape.leaders.contains(&self.description.leaders) {
-            return Err(format!("the target has `leaders: {}`", self.description.leaders.name()));
+            return Err(
+                format!("the target has `leaders: {}`", self.description.leaders.name()).into()
+            );
         }
         let mut choices = shape.choose.clone();
         let tasks = self.description.tasks.keys().map(|name| name.as_str().into());
@@ -166,18 +193,22 @@ impl Space {
             let draw =
                 &mut Draw { choices: &choices, election, rng, turn, values: BTreeMap::new() };
             let run = self.run(shape, draw).and_then(|run| {
-                self.validated(Run { name: name.clone(), seed: Some(seed.child(&name)), ..run })
+                Ok(self.validated(Run {
+                    name: name.clone(),
+                    seed: Some(seed.child(&name)),
+                    ..run
+                })?)
             });
             match run {
                 Ok(plan) => return Ok(plan),
                 Err(error) => first_error.get_or_insert(error),
             };
         }
-        Err(first_error.unwrap_or_default())
+        Err(first_error.expect("there was an attempt"))
     }
 
     /// Fills in a shape. Makes the checks that need no other process, as validation may.
-    fn run(&self, shape: &Shape, draw: &mut Draw<'_>) -> Result<Run, String> {
+    fn run(&self, shape: &Shape, draw: &mut Draw<'_>) -> Result<Run, Refusal> {
         let nodes = read(&draw.value("nodes")?)?;
         let (spare, snapshots) = (read(&draw.value("spare")?)?, read(&draw.value("snapshots")?)?);
         let target = self.target(nodes, spare, snapshots)?;
@@ -187,7 +218,7 @@ impl Space {
             _ => read(&draw.fill(&shape.faults)?)?,
         };
         if faults.is_empty() {
-            return Err("the target supports no fault".to_string());
+            return Err("the target supports no fault".to_string().into());
         }
         for FaultSpec { fault, schedule } in &mut faults {
             schedule.at.get_or_insert(if schedule.trigger.is_some() {
@@ -201,13 +232,13 @@ impl Space {
             // The store may never do what a trigger waits for.
             schedule.drawn = true;
             if let Some(refusal) = fault.refusal(schedule, &self.description) {
-                return Err(format!("{}: {}", fault.kind(), refusal.reason));
+                return Err(format!("{}: {}", fault.kind(), refusal.reason).into());
             }
             if let Some(problem) = fault.problems(nodes).first() {
-                return Err(format!("{}: {}", fault.kind(), problem.message));
+                return Err(format!("{}: {}", fault.kind(), problem.message).into());
             }
             if nodes == 1 && fault.needs().links.is_some() {
-                return Err("a single node has no links to other nodes".to_string());
+                return Err("a single node has no links to other nodes".to_string().into());
             }
         }
         let workload = match self.has_own_workload {
@@ -216,7 +247,7 @@ impl Space {
         };
         let changes_clocks = |spec: &FaultSpec| spec.fault.needs().resource() == Resource::Clock;
         if ["lock", "jobs"].contains(&workload.name()) && faults.iter().any(changes_clocks) {
-            return Err("the leases of this workload need correct clocks".to_string());
+            return Err("the leases of this workload need correct clocks".to_string().into());
         }
         let timeout: Time = read(&draw.value("timeout")?)?;
         let mut rate = draw.value("rate")?;
@@ -270,6 +301,6 @@ pub(super) fn name(number: u64) -> String {
     format!("explored-{number:04}")
 }
 
-fn read<T: DeserializeOwned>(json: &Json) -> Result<T, String> {
-    from_json(json)
+fn read<T: DeserializeOwned>(json: &Json) -> Result<T, Refusal> {
+    from_json(json).map_err(Refusal::Malformed)
 }

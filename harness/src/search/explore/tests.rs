@@ -40,6 +40,7 @@ fn explorer(part: &str) -> Explorer {
 fn trial(number: u64, shape: &str, symptoms: &[Symptom]) -> Trial {
     Trial {
         number,
+        name: space::name(number),
         is_rerun: false,
         shape: shape.to_string(),
         nodes: 3,
@@ -56,7 +57,7 @@ fn trial(number: u64, shape: &str, symptoms: &[Symptom]) -> Trial {
 }
 
 fn rerun(number: u64, symptoms: &[Symptom]) -> Trial {
-    Trial { is_rerun: true, ..trial(number, "restart", symptoms) }
+    Trial { name: "again".to_string(), is_rerun: true, ..trial(number, "restart", symptoms) }
 }
 
 #[test]
@@ -69,7 +70,7 @@ fn every_shape_gives_valid_suites_for_fast_and_slow_elections() {
         let space = space(kind.clone());
         for (turn, millis) in (0..).zip([200, 400, 3000]) {
             let plan = space.draw((shape, turn), (Seed(3), turn), Time::from_millis(millis), &[]);
-            let plan = plan.unwrap_or_else(|error| panic!("{}: {error}", shape.name));
+            let plan = plan.unwrap_or_else(|error| panic!("{}: {error:?}", shape.name));
             let again =
                 crate::search::from_yaml("plan.yaml", &to_yaml(&plan), std::slice::from_ref(&kind));
             assert_eq!(again.unwrap().faults.len(), plan.faults.len(), "{}", shape.name);
@@ -172,4 +173,56 @@ fn a_search_passes_only_if_most_of_its_plans_did() {
     assert_eq!(result_after(RunResult::Pass), RunResult::Undecided);
     assert_eq!(result_after(RunResult::Pass), RunResult::Pass);
     assert_eq!(result_after(RunResult::HarnessBug), RunResult::HarnessBug);
+}
+
+#[test]
+fn a_repetition_that_loses_writes_is_a_finding() {
+    let (mut log, directory) = (explorer("").log, SuiteDirectory::at(Path::new("runs/latest")));
+    let (late, lost) =
+        (Symptom::Gate("came-back".into()), Symptom::Anomaly(AnomalyKind::LostWrite));
+    log.trials = vec![trial(1, "restart", &[late]), rerun(1, &[lost])];
+    let (report, result) = outcome::report(&log, &directory, &[], None);
+    assert_eq!((result, report.findings[0].kind.as_str()), (RunResult::Fail, "lost-write"));
+    assert!(report.findings[0].directory.ends_with("again"));
+}
+
+#[test]
+fn a_starved_run_is_excused_only_by_a_repetition_that_passes() {
+    let (mut log, directory) = (explorer("").log, SuiteDirectory::at(Path::new("runs/latest")));
+    let late = [Symptom::Gate("came-back".into())];
+    let starved = |trial| Trial { result: RunResult::Undecided, ..trial };
+    log.trials = vec![trial(1, "restart", &[]), trial(2, "restart", &[])];
+    log.trials.extend([starved(trial(3, "restart", &late)), starved(rerun(3, &late))]);
+    assert!(findings::needs_rerun(&log, 3));
+    assert_eq!(outcome::report(&log, &directory, &[], None).1, RunResult::Undecided);
+    log.trials.push(rerun(3, &[]));
+    assert!(!findings::needs_rerun(&log, 3));
+    assert_eq!(outcome::report(&log, &directory, &[], None).1, RunResult::Pass);
+}
+
+#[test]
+fn a_search_needs_a_complete_plan_of_a_selected_shape() {
+    let (mut log, directory) = (explorer("").log, SuiteDirectory::at(Path::new("runs/latest")));
+    log.header.shapes = "restart".to_string();
+    log.trials =
+        vec![trial(1, FAILOVER, &[]), Trial { is_complete: false, ..trial(2, "restart", &[]) }];
+    assert_eq!(outcome::report(&log, &directory, &[], None).1, RunResult::Undecided);
+    log.trials.push(trial(3, "restart", &[]));
+    assert_eq!(outcome::report(&log, &directory, &[], None).1, RunResult::Pass);
+}
+
+#[test]
+fn a_misspelled_fault_in_a_shape_is_an_error() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let shapes = include_str!("shapes.yaml").replacen("- disk-flip:", "- disk-flop:", 1);
+    std::fs::write(&file, shapes).unwrap();
+    let error = Explorer::new(space(full()), (Some(file.path()), "*"), (Seed(7), None), None).err();
+    assert!(error.unwrap().to_string().contains("the shape damaged-file is wrong"));
+}
+
+#[test]
+fn another_description_of_the_same_name_is_another_search() {
+    let other = Description { rejoin_empty: !full().rejoin_empty, ..full() };
+    assert_eq!(space(full()).fingerprint(), space(full()).fingerprint());
+    assert_ne!(space(full()).fingerprint(), space(other).fingerprint());
 }
