@@ -105,7 +105,7 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
     let all = project.services();
     let sharing = |one: &String| -> Vec<String> {
-        all.iter().filter(|other| project.image(other) == project.image(one)).cloned().collect()
+        all.iter().filter(|other| project.are_alike(one, other)).cloned().collect()
     };
     let nodes = match args.services.is_empty() {
         true => all.iter().rev().map(sharing).max_by_key(Vec::len).unwrap_or_default(),

@@ -99,6 +99,16 @@ shapes:
       - partition: { isolate: all, for: 2s }
       - disk-loss: { node: majority, at: 2500ms, for: 1s, down: 50ms }
 
+  # Each node still hears another one while its own connection to that node breaks and is refused.
+  - name: refused-connections
+    weight: 3
+    leaders: [many, none]
+    choose: { nodes: [3], workload: [$lasting] }
+    duration: 8s
+    faults:
+      - partition: { links: [n1->n2, n2->n3, n3->n1], dials: refuse, flap: { cut: 100ms, healed: 150ms }, for: 3s }
+      - reset: { node: all, again: 330ms, for: 3s }
+
   # The followers hear the leader but it does not hear them, or the reverse. Its clients keep waiting.
   - name: one-way-cut
     weight: 1
@@ -557,15 +567,15 @@ shapes:
   # The clock of a cut-off leader is slow, so its lease outlasts the election of another. Followers that
   # lose their connection may campaign as early as they can.
   - name: slow-clock
-    weight: 2
+    weight: 3
     choose:
       nodes: [3]
       clients: [60]
       rate: [400]
       timeout: [0.4E]
-      workload: [{ register: { keys: 1..2, reads: 85, compare-and-sets: 0 } }]
-      clock: [both, both, wall]
-      speed: [70%, 90%, 25%]
+      workload: [{ register: { keys: 1, reads: 85, compare-and-sets: 0 } }]
+      clock: [both, both, both, wall]
+      speed: [70%, 70%, 90%, 25%]
     duration: 10E + 2s
     faults:
       - clock-drift: { node: leader, rate: $speed, clock: $clock, at: 400ms, for: 3E + 1s }
@@ -586,7 +596,6 @@ shapes:
   - name: broken-connections
     weight: 1
     choose:
-      workload: [{ counter: { sums: false } }, $lasting, $registers, $special]
       break:
         - reset: { node: all, again: 0.3E..1E, for: 5E }
         - partition: { halves: redrawn, dials: refuse, flap: { cut: 0.5E..2E, healed: 0.3E..1E }, for: 8E }

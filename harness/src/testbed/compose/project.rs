@@ -92,6 +92,23 @@ impl Project {
         service["image"].as_str().or(service["build"]["context"].as_str()).unwrap_or_default()
     }
 
+    /// Returns whether two services look like members of one cluster: they have the same image in any
+    /// version, and their commands begin with the same two words.
+    pub fn are_alike(&self, one: &str, other: &str) -> bool {
+        let program = |name: &str| {
+            let (service, image) = (&self.0["services"][name], self.image(name));
+            let file = image.rsplit('/').next().unwrap_or_default();
+            let version = file.find([':', '@']).map_or(0, |at| file.len() - at);
+            let words = items(&service["entrypoint"]).chain(items(&service["command"]));
+            let words = words.filter_map(|word| word.as_str()?.split('=').next());
+            let words: Vec<&str> = words.take(2).collect();
+            // Any program can be behind `sh -c`.
+            let ports = words.contains(&"-c").then(|| self.ports(name));
+            (&image[..image.len() - version], words, ports)
+        };
+        program(one) == program(other)
+    }
+
     /// Returns the TCP ports in the container that a service publishes, or else those that it exposes.
     pub fn ports(&self, service: &str) -> Vec<u16> {
         let service = &self.0["services"][service];
@@ -190,6 +207,14 @@ impl Project {
                 replicas.is_none_or(|replicas| replicas == 1),
                 "the service `{name}` has replicas, but each node needs a service of its own"
             );
+            let is_listed = |other: &String| members.iter().any(|member| member.service == *other);
+            let mut unlisted = self.services().into_iter().filter(|other| !is_listed(other));
+            if let Some(other) = unlisted.find(|other| self.are_alike(name, other)) {
+                bail!(
+                    "the service `{other}` runs the same program as `{name}`, but no fault would cut its \
+                     links\n  = help: add it to `services`, or to `dependencies` if it serves no clients"
+                );
+            }
         }
         Ok(())
     }
@@ -305,6 +330,21 @@ mod tests {
         let (name, owner, image, program) = ("run", "us", "agent", "/splitbrain");
         let run = RunProject { name, owner, image, program, members, client_port: None };
         Ok(Project(model).derive(&run)?.model)
+    }
+
+    #[test]
+    fn a_member_of_the_cluster_must_be_listed_but_a_client_need_not() {
+        let with = |other: Json| {
+            let kv =
+                json!({ "image": "host:5000/kv:1", "command": ["kv", "--id=1"], "expose": ["80"] });
+            derive(json!({ "services": { "kv": kv, "other": other } }))
+                .map_err(|error| error.to_string())
+        };
+        let refusal =
+            with(json!({ "image": "host:5000/kv:2", "command": ["kv", "--id=2"] })).unwrap_err();
+        assert!(refusal.contains("`other` runs the same program as `kv`"), "{refusal}");
+        with(json!({ "image": "host:5000/kv:1", "command": ["kv", "init"] })).unwrap();
+        with(json!({ "image": "host:5000/web", "command": ["kv", "--id=2"] })).unwrap();
     }
 
     #[test]

@@ -140,10 +140,10 @@ impl Host for ExternalHost {
 }
 
 impl ExternalHost {
-    /// Returns the output of a command, if it succeeds.
+    /// Returns the standard output of a command, if it succeeds.
     async fn output_of(&self, node: NodeId, line: &str) -> Option<String> {
         let argv = self.target.argv(line, node, &self.topology).ok()?;
-        let (code, output) = self.commands.run(&argv, EXIT_TIMEOUT).await.ok()?;
+        let (code, output) = self.commands.query(&argv, EXIT_TIMEOUT).await.ok()?;
         (code == 0).then_some(output)
     }
 

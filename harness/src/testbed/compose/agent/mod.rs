@@ -128,6 +128,10 @@ impl Agent {
             }
             (Request::SignalMain(number), Some(main)) => signal(main.pid, number)?,
             (Request::ForbidWrites(forbid), Some(main)) => {
+                // The store may be the child of a wrapper. Other processes can exit at any time.
+                for process in processes.all.iter().filter(|process| process.pid != main.pid) {
+                    forbid_writes(process.pid, forbid).ok();
+                }
                 forbid_writes(main.pid, forbid).context("cannot set the file size limit")?
             }
             (Request::SignalMain(_) | Request::ForbidWrites(_), None)

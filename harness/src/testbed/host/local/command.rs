@@ -52,7 +52,12 @@ impl Commands {
         &self.processes
     }
 
-    async fn start(&self, argv: &[String], cwd: &Path, log: &Path) -> anyhow::Result<Process> {
+    async fn start(
+        &self,
+        argv: &[String],
+        cwd: &Path,
+        [stdout, stderr]: [&Path; 2],
+    ) -> anyhow::Result<Process> {
         let (program, args) = argv.split_first().context("there is no command to run")?;
         let spec = ProcessSpec {
             owner: Owner::Command,
@@ -60,23 +65,41 @@ impl Commands {
             args: args.to_vec(),
             env: self.env.clone(),
             cwd: cwd.into(),
-            stdout: log.into(),
-            stderr: log.into(),
+            stdout: stdout.into(),
+            stderr: stderr.into(),
         };
         Ok(self.processes.spawn(spec).await?)
     }
 
-    async fn run_to_end(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
+    /// Like [`Launcher::run`], but discards the standard error, where tools print warnings.
+    pub(crate) async fn query(
+        &self,
+        argv: &[String],
+        limit: Duration,
+    ) -> anyhow::Result<(u16, String)> {
+        let (commands, argv) = (self.clone(), argv.to_vec());
+        tokio::spawn(async move { commands.run_to_end(&argv, limit, "discarded").await }).await?
+    }
+
+    /// The standard error is part of the output if `stderr` is `log`, the extension of that file.
+    async fn run_to_end(
+        &self,
+        argv: &[String],
+        limit: Duration,
+        stderr: &str,
+    ) -> anyhow::Result<(u16, String)> {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
         let log = self.directory.join(format!("command-{number}.log"));
         let cwd = std::env::current_dir().context("the working directory is gone")?;
-        let process = self.start(argv, &cwd, &log).await?;
+        let stderr = log.with_extension(stderr);
+        let process = self.start(argv, &cwd, [&log, &stderr]).await?;
         let exit = process.wait(limit).await;
         if exit.is_err() {
             process.kill().await.ok();
         }
         let output = std::fs::read(&log).unwrap_or_default();
         std::fs::remove_file(&log).ok();
+        std::fs::remove_file(&stderr).ok();
         let output = String::from_utf8_lossy(&output).trim().to_string();
         let status = exit.with_context(|| TimedOut {
             command: secret::masked(&argv.join(" ")),
@@ -93,7 +116,7 @@ impl Commands {
 impl Launcher for Commands {
     async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
         let (commands, argv) = (self.clone(), argv.to_vec());
-        tokio::spawn(async move { commands.run_to_end(&argv, limit).await }).await?
+        tokio::spawn(async move { commands.run_to_end(&argv, limit, "log").await }).await?
     }
 
     async fn spawn(
@@ -102,7 +125,7 @@ impl Launcher for Commands {
         directory: &Path,
         log: &Path,
     ) -> anyhow::Result<Box<dyn Child>> {
-        Ok(Box::new(self.start(argv, directory, log).await?))
+        Ok(Box::new(self.start(argv, directory, [log, log]).await?))
     }
 }
 
