@@ -95,7 +95,7 @@ fn a_packet_fault_that_misses_a_port_at_localhost_has_no_effect() {
 #[test]
 fn datagrams_are_lost_duplicated_and_reordered() {
     if are_possible("net") {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/datagrams.py");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/packets.py");
         let fault = "links: [n2->n1], loss: 15%, duplicate: 15%, reorder: 15%, hold: 50ms";
         Toy::new()
             .nodes(2)
