@@ -276,8 +276,10 @@ fn interrupted_replays_print_the_rate_so_far() {
 #[test]
 fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     let explore = |more: &[&str]| {
-        let common = ["explore", "store", "--set", "bug=stale-follower-read", "--no-shrink"];
-        let arguments = [&common[..], &["--shape", "paused-leader", "--runs", "1"], more].concat();
+        // With the delay, the bug shows in every plan that reads.
+        let common = "explore store --set bug=stale-follower-read --set apply-delay=100ms --no-shrink \
+                      --shape paused-leader --runs 1";
+        let arguments: Vec<&str> = common.split(' ').chain(more.iter().copied()).collect();
         splitbrain(directory(), &arguments)
     };
     let (code, stdout, stderr) = explore(&["--part", "1/2", "--out", "explored"]);

@@ -132,10 +132,11 @@ def sweep(subject, seed, directory, options):
     with open(directory / "output.txt", "w") as output:
         if subprocess.run(command, stdout=output, stderr=output, check=False).returncode not in (0, 1, 3):
             raise RuntimeError(f"the sweep of `{subject}` could not run; see {output.name}")
-    seconds = time.monotonic() - began
+    # No trial begins after the budget.
+    seconds = min(time.monotonic() - began, options.budget)
     records = json.loads((directory / "latest/summary.json").read_text())["runs"]
     return [{"symptoms": [{"kind": kind} for kind in findings(record)], "why": record["why"], "plan": "",
-             "shape": "crash points", "seconds": seconds} for record in records if seconds <= options.budget]
+             "shape": "crash points", "seconds": seconds} for record in records]
 
 
 @functools.cache

@@ -26,6 +26,10 @@ const FLAGS: c_ulong = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
     | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
     | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
 
+/// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` of linux/seccomp.h: the caller and the listener wake each other on
+/// the same processor.
+const SYNC_WAKE_UP: c_ulong = 1;
+
 /// The descriptor on which the kernel announces the calls of all processes under one filter.
 pub(super) struct Listener(pub(super) OwnedFd);
 
@@ -56,6 +60,9 @@ pub(super) fn install(numbers: &[c_long]) -> Result<Listener, Errno> {
         libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, FLAGS, &raw const program)
     };
     let descriptor = Errno::result(result)?;
+    // Waking another processor costs more than handling the call. Kernels before 6.6 refuse this.
+    // SAFETY: this request takes its flags by value.
+    unsafe { libc::ioctl(descriptor as i32, libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
     // SAFETY: with `NEW_LISTENER` the result is a new descriptor, which nothing else owns.
     Ok(Listener(unsafe { OwnedFd::from_raw_fd(descriptor as i32) }))
 }
