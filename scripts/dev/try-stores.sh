@@ -35,9 +35,13 @@ import json, pathlib, sys
 
 for file in sorted(pathlib.Path(sys.argv[1]).glob("[0-9]*/summary.json")):
     for run in json.loads(file.read_text())["runs"]:
-        percent = run.get("ok_outside_faults", 100)
+        percent = run.get("ok_outside_faults")
         # `leaders` is absent for a store with one leader.
-        if run["result"] == "pass" and "leaders" not in run and percent < 50:
+        if run["result"] != "pass" or "leaders" in run:
+            continue
+        if percent is None:
+            print(f"note     no operation outside faults was counted in {file.parent / run['directory']}")
+        elif percent < 50:
             print(f"note     only {percent} % ok outside faults in {file.parent / run['directory']}")
 END
 

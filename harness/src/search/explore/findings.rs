@@ -55,7 +55,7 @@ fn name(symptom: &Symptom) -> &str {
 }
 
 /// Returns the record of a run with the result that it has in a search, and its symptoms by rank. A run
-/// that missed a time limit on a starved machine is undecided, and keeps its symptoms to be repeated.
+/// that missed a time limit on a starved machine is undecided, but keeps its symptoms so that it is repeated.
 pub(super) fn assess(mut record: RunRecord, events: &[EventRecord]) -> (RunRecord, Vec<Symptom>) {
     if record.result == RunResult::Undecided && lacks_only_faults(&record) {
         record.result = RunResult::Pass;
@@ -97,8 +97,8 @@ fn is_starved(events: &[EventRecord]) -> bool {
     starved.sum::<f64>() > STARVED_SHARE * took
 }
 
-/// Returns whether a run stands for a finding: it is the first of its plan, or a repetition that has found
-/// something more severe. A starved run is excused once a repetition has passed.
+/// Returns whether a run with symptoms is reported. A repetition is reported only if it is more severe than
+/// the first run of its plan. A starved run is not reported once a repetition has passed.
 pub(super) fn is_finding(log: &Log, trial: &Trial) -> bool {
     let Some(symptom) = trial.symptoms.first() else { return false };
     if trial.is_rerun {
@@ -111,7 +111,7 @@ pub(super) fn is_finding(log: &Log, trial: &Trial) -> bool {
     trial.result == RunResult::Fail || !has_passed
 }
 
-/// Returns the runs that stand for a finding whose most severe symptom is `kind`.
+/// Returns the reported runs whose most severe symptom is `kind`.
 fn of_kind<'a>(log: &'a Log, kind: &'a Symptom) -> impl Iterator<Item = &'a Trial> + Clone {
     let is_of_kind = move |trial: &&Trial| trial.symptoms.first() == Some(kind);
     log.trials.iter().filter(is_of_kind).filter(|trial| is_finding(log, trial))

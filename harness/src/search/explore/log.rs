@@ -36,7 +36,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Describes what the parts and the sessions of one search share.
+    /// Formats the fields that must be equal for `merge` and `--resume`.
     pub(super) fn search(&self) -> String {
         let Header { target, description, shapes, .. } = self;
         format!("the shapes `{shapes}` on {target} (description {description})")

@@ -323,7 +323,7 @@ impl Listener {
                 self.shared.unknown_callers().insert(acceptor, process.to_string());
                 return Some(Source::Exempt);
             }
-            // A command under `sudo`. The monitor reports it if it stays connected.
+            // This may be a command under `sudo`. The monitor reports it if it stays connected.
             (PeerIdentity::Unknown(_), ListenerKind::Bypass) => return Some(Source::Exempt),
             (PeerIdentity::Unknown(process), _) => process.to_string(),
         };

@@ -32,6 +32,13 @@ pub struct Commands {
     number: Arc<AtomicU64>,
 }
 
+/// Where the standard error of a command goes.
+#[derive(Clone, Copy)]
+enum Stderr {
+    InOutput,
+    Discarded,
+}
+
 impl Commands {
     /// Creates a launcher that buffers the output of commands in `directory`.
     pub fn new(
@@ -78,20 +85,23 @@ impl Commands {
         limit: Duration,
     ) -> anyhow::Result<(u16, String)> {
         let (commands, argv) = (self.clone(), argv.to_vec());
-        tokio::spawn(async move { commands.run_to_end(&argv, limit, "discarded").await }).await?
+        tokio::spawn(async move { commands.run_to_end(&argv, limit, Stderr::Discarded).await })
+            .await?
     }
 
-    /// The standard error is part of the output if `stderr` is `log`, the extension of that file.
     async fn run_to_end(
         &self,
         argv: &[String],
         limit: Duration,
-        stderr: &str,
+        stderr: Stderr,
     ) -> anyhow::Result<(u16, String)> {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
         let log = self.directory.join(format!("command-{number}.log"));
         let cwd = std::env::current_dir().context("the working directory is gone")?;
-        let stderr = log.with_extension(stderr);
+        let stderr = match stderr {
+            Stderr::InOutput => log.clone(),
+            Stderr::Discarded => log.with_extension("stderr"),
+        };
         let process = self.start(argv, &cwd, [&log, &stderr]).await?;
         let exit = process.wait(limit).await;
         if exit.is_err() {
@@ -116,7 +126,8 @@ impl Commands {
 impl Launcher for Commands {
     async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
         let (commands, argv) = (self.clone(), argv.to_vec());
-        tokio::spawn(async move { commands.run_to_end(&argv, limit, "log").await }).await?
+        tokio::spawn(async move { commands.run_to_end(&argv, limit, Stderr::InOutput).await })
+            .await?
     }
 
     async fn spawn(
