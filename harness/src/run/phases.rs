@@ -190,6 +190,10 @@ impl Run<'_> {
         let backup = async {
             let Some(at) = plan.backup else { return };
             tokio::time::sleep(at.duration()).await;
+            // Each client may have an older write open. One more write must have begun after `at`.
+            let new_write = self.await_writes(u64::from(plan.clients) + 1);
+            let rest_of_load = plan.duration.duration().saturating_sub(at.duration());
+            tokio::time::timeout(rest_of_load, new_write).await.ok();
             self.events.emit(Event::Backup(match self.back_up_and_restore().await {
                 Ok(keys) => Backup::Restored { keys },
                 Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
@@ -225,8 +229,13 @@ impl Run<'_> {
     /// Waits for the end of the faults, and then for [`WRITES_AFTER_FAULTS`] acknowledged writes.
     async fn serving_after(&self, faults: impl Future<Output = ()>) {
         faults.await;
+        self.await_writes(WRITES_AFTER_FAULTS).await;
+    }
+
+    /// Waits until `count` more writes have been acknowledged.
+    async fn await_writes(&self, count: u64) {
         let acknowledged = || self.clients.recorder.acknowledged(None);
-        let enough = acknowledged() + WRITES_AFTER_FAULTS;
+        let enough = acknowledged() + count;
         while acknowledged() < enough {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -12,8 +12,8 @@ runs:
   - { name: leader-cut-off, workload: register, faults: [{ partition: { isolate: leader, at: 2s, for: 4s } }], gates: *gates }
   - { name: leader-may-not-write, workload: register, faults: [{ disk-full: { node: leader, refuses: writes, at: 2s, for: 2s } }], gates: *gates }
   - { name: queue-leader-killed, workload: queue, faults: [{ kill: { node: leader, at: 2s, for: 2s } }], gates: { recovery: "<= 6s" } }
-  - { name: canary-snapshot-while-cut-off, workload: { set: { lists: 0 } }, backup: 4500ms,
-      faults: [{ partition: { isolate: n1, at: 1500ms, for: 7s } }], expect: { fail-without-faults: stale-read },
+  - { name: canary-snapshot-while-cut-off, workload: { set: { lists: 0 } }, backup: 3s,
+      faults: [{ partition: { isolate: n1, at: 1s, for: 9s } }], expect: { fail-without-faults: stale-read },
       target: { set: { snapshot: as-is } }, control: { set: { snapshot: caught-up } } }
   - { name: canary-serializable-reads, workload: { register: { reads: 80, compare-and-sets: 10 } },
       faults: [{ partition: { isolate: leader, at: 2s, for: 6s } }], expect: { fail-without-faults: stale-read },

@@ -16,7 +16,8 @@ runs:
   - name: canary-snapshot-while-cut-off
     target: { set: { snapshot: as-is } }
     workload: { set: { lists: 0 } }
-    backup: 4500ms
-    faults: [{ partition: { isolate: n1, scope: peers, at: 1500ms, for: 7s } }]
+    backup: 3s
+    duration: 12s
+    faults: [{ partition: { isolate: n1, scope: peers, at: 1s, for: 9s } }]
     expect: { fail-without-faults: stale-read }
     control: { set: { snapshot: caught-up } }

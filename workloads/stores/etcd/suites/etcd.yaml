@@ -36,11 +36,12 @@ runs:
   - name: canary-snapshot-while-cut-off
     target: { set: { snapshot: as-is } }
     workload: { set: { lists: 0 } }
-    # Late enough that another member leads and has acknowledged writes, even after a long election.
-    # The member stays cut off for 4 s more, as a busy machine takes seconds to copy the snapshot.
-    backup: 4500ms
+    # The backup waits until the other members acknowledge writes. The partition is long enough for an
+    # election, and for a busy machine to copy the snapshot.
+    backup: 3s
+    duration: 12s
     faults:
-      - partition: { isolate: n1, scope: peers, at: 1500ms, for: 7s }
+      - partition: { isolate: n1, scope: peers, at: 1s, for: 9s }
     expect: { fail-without-faults: stale-read }
     control: { set: { snapshot: caught-up } }
 
