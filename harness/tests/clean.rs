@@ -32,7 +32,11 @@ fn busy(target: &str) -> String {
 }
 
 fn start(directory: &Path, target: &str) -> Child {
-    std::fs::write(directory.join("busy.yaml"), busy(target)).unwrap();
+    start_suite(directory, &busy(target))
+}
+
+fn start_suite(directory: &Path, suite: &str) -> Child {
+    std::fs::write(directory.join("busy.yaml"), suite).unwrap();
     Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .args(["run", "busy.yaml", "--quiet"])
         .current_dir(directory)
@@ -106,6 +110,29 @@ fn nothing_survives_a_killed_harness_at_any_moment() {
         ("\"phase\":\"heal\"", 1),
     ] {
         nothing_survives(Signal::SIGKILL, pattern, times);
+    }
+}
+
+#[test]
+fn a_command_fault_is_healed_once_even_if_the_harness_is_killed() {
+    for (lasts, signal) in [("100s", Some(Signal::SIGKILL)), ("500ms", None)] {
+        let directory = tempfile::tempdir().unwrap();
+        let duration = if signal.is_some() { "110s" } else { "2s" };
+        let suite = format!(
+            "suite: busy\ntarget: store\nruns: [{{ name: busy, workload: set, duration: {duration}, \
+             faults: [{{ command: {{ node: n1, at: 500ms, for: {lasts}, inject: touch rule, \
+             proof: test -e rule, heal: \"sh -c 'echo >>heals; kill -0 {{pid}} && rm rule'\" }} }}] }}]"
+        );
+        let mut harness = KillOnDrop(start_suite(directory.path(), &suite));
+        if let Some(signal) = signal {
+            until(&harness.0, "the fault", |_| directory.path().join("rule").exists());
+            let seen = family(harness.0.id());
+            kill(Pid::from_raw(harness.0.id() as i32), signal).unwrap();
+            all_end(&seen, "SIGKILL");
+        }
+        harness.0.wait().unwrap();
+        assert!(!directory.path().join("rule").exists());
+        assert_eq!(std::fs::read_to_string(directory.path().join("heals")).unwrap(), "\n");
     }
 }
 

@@ -45,11 +45,19 @@ runs:
       - partition: { isolate: leader, scope: peers, at: 500ms, until: { acknowledged_by_victim: 5, other_leader: true }, at_most: 5s }
       - disk-loss: { node: follower, at: 4s, for: 300ms }
 END
+rule=/var/tmp/rule
 cat >long.yaml <<END
 suite: long
 hosts: [a, b, c]
 target: store
-runs: [{ name: long, workload: set, clients: 3, rate: 50, duration: 5m }]
+runs:
+  - name: long
+    workload: set
+    clients: 3
+    rate: 50
+    duration: 5m
+    # \`no_files\` fails unless host b heals this fault by itself.
+    faults: [{ command: { node: n2, inject: touch $rule, proof: test -e $rule, heal: rm $rule, at: 0s, for: 4m } }]
 END
 
 SPLITBRAIN_SSH="$SPLITBRAIN_SSH -l stranger" run 4 "host b: cannot log in" long.yaml
@@ -80,6 +88,7 @@ disturb() { # what happens, command...
   "$splitbrain" run long.yaml >output 2>&1 &
   harness=$! code=0
   await grep -qs '"ok"' runs/latest/long/history.jsonl
+  await test -e "$HOSTS/b/tmp/rule"
   local began # A command that first checks something sets it again.
   began=$(date +%s%3N)
   "${@:2}"

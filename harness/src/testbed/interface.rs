@@ -130,6 +130,10 @@ pub trait Testbed: Send + Sync {
     /// Runs a user's command for a node, and returns its exit code and output.
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)>;
 
+    /// Sets or removes a user's command that runs for a node when the run ends, even by SIGKILL of the
+    /// harness. A node has one at most.
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()>;
+
     /// Tries one request of a task for a node, and returns its answer.
     async fn try_request(&self, _node: NodeId, _request: &Request) -> Result<String, RequestError> {
         Err(RequestError::Permanent("this testbed has no tasks".to_string()))

@@ -283,6 +283,10 @@ impl Testbed for StoreNode {
         unreachable!()
     }
 
+    async fn set_cleanup(&self, _: NodeId, _: Option<&str>) -> anyhow::Result<()> {
+        unreachable!()
+    }
+
     async fn probe(&self, _: NodeId, _: &str) -> anyhow::Result<u16> {
         unreachable!()
     }

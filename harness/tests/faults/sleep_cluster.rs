@@ -155,6 +155,10 @@ impl Testbed for SleepCluster {
         Ok((status, String::new()))
     }
 
+    async fn set_cleanup(&self, _: NodeId, _: Option<&str>) -> anyhow::Result<()> {
+        Ok(())
+    }
+
     async fn probe(&self, _node: NodeId, line: &str) -> anyhow::Result<u16> {
         let mut command = std::process::Command::new("sh");
         let status = command.args(["-c", line]).current_dir(self.directory.path()).status()?;

@@ -105,7 +105,8 @@ impl CommandAction {
         node: NodeId,
         heal: &str,
     ) -> anyhow::Result<()> {
-        run(ctx, node, "heal", heal).await?;
+        let healed = run(ctx, node, "heal", heal).await;
+        healed.and(ctx.set_cleanup(node, None).await)?;
         let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEAL_TIMEOUT);
         // A proof that failed to detect the fault cannot detect its end either.
         while self.contradiction.is_none() && ctx.probe(node, proof).await? == 0 {
@@ -130,6 +131,7 @@ impl Action for CommandAction {
             }
         }
         for node in ctx.victims {
+            ctx.set_cleanup(*node, Some(&self.command.heal)).await?;
             self.injected.push(*node);
             run(ctx, *node, "inject", &self.command.inject).await?;
         }

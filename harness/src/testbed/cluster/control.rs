@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use async_trait::async_trait;
+use futures_util::future::OptionFuture;
 use futures_util::future::join_all;
 use splitbrain_reports::record::Leaders;
 use splitbrain_reports::record::{Link, TargetFailure};
@@ -20,7 +21,9 @@ use crate::store::task::Task;
 use crate::store::{MemberChange, Members, RequestError};
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
-use crate::testbed::host::{EXIT_TIMEOUT, ExitStatus, ProcessInfo, Program, Signal, run_line};
+use crate::testbed::host::{
+    EXIT_TIMEOUT, ExitStatus, ProcessInfo, Program, Signal, run_line, with_pid,
+};
 use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
 use crate::testbed::network::{HalfOpen, LinkEvidence};
 use crate::testbed::status::ClusterStatus;
@@ -146,6 +149,11 @@ impl Testbed for Cluster {
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
         run_line(&*self.host, &self.target, &self.topology, node, line).await
+    }
+
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        let line = OptionFuture::from(line.map(|line| with_pid(&*self.host, node, line))).await;
+        self.host.set_cleanup(node, line.as_deref()).await
     }
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {

@@ -424,6 +424,10 @@ impl Host for ComposeHost {
         self.commands.run(argv, limit).await
     }
 
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        self.commands.set_cleanup(&self.target, &self.topology, node, line).await
+    }
+
     fn files(&self) -> &dyn NodeFiles {
         &self.files
     }

@@ -130,6 +130,10 @@ impl Host for ExternalHost {
         self.commands.run(argv, timeout).await
     }
 
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        self.commands.set_cleanup(&self.target, &self.topology, node, line).await
+    }
+
     fn files(&self) -> &dyn NodeFiles {
         &self.files
     }

@@ -79,6 +79,10 @@ pub trait Host: Send + Sync {
         timeout: Duration,
     ) -> anyhow::Result<(u16, String)>;
 
+    /// Sets or removes a command line that runs for a node when the run ends, even by SIGKILL of the
+    /// harness or a lost connection. A node has one at most.
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()>;
+
     /// Returns the breakpoints on system calls, if this host can intercept them.
     fn breakpoints(&self) -> Option<&breakpoints::Breakpoints> {
         None
@@ -104,10 +108,15 @@ pub(super) async fn run_line(
     node: NodeId,
     line: &str,
 ) -> anyhow::Result<(u16, String)> {
-    let pid = host.main_process(node).await.map_or(0, |process| process.pid);
-    let line = line.replace("{pid}", &pid.to_string());
+    let line = with_pid(host, node, line).await;
     let (code, output) = run_template(host, target, topology, node, &line, EXIT_TIMEOUT).await?;
     Ok((code, secret::masked(&output)))
+}
+
+/// Replaces `{pid}` in a command line with the ID of a node's main process.
+pub(super) async fn with_pid(host: &dyn Host, node: NodeId, line: &str) -> String {
+    let pid = host.main_process(node).await.map_or(0, |process| process.pid);
+    line.replace("{pid}", &pid.to_string())
 }
 
 /// Expands a command line for a node and runs it, both on the node's machine.

@@ -201,6 +201,7 @@ impl Agent {
                 let argv = host()?.target.argv(&line, node, &host()?.topology)?;
                 json(host()?.run(node, &argv, limit).await?)
             }
+            Call::SetCleanup(node, line) => json(host()?.set_cleanup(node, line.as_deref()).await?),
             Call::Ask(question) => json(host()?.target.answer(&host()?.topology, &question).await),
             Call::Configure { node, name, is_private } => {
                 let files = host()?.target.files(node, &host()?.topology)?;

@@ -86,6 +86,10 @@ impl Host for SshHost {
         bail!("a command for {node} has the paths of this machine, but must run on its host")
     }
 
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        self.call(node, Call::SetCleanup(node, line.map(String::from))).await
+    }
+
     fn breakpoints(&self) -> Option<&Breakpoints> {
         Some(&self.hosts.breakpoints)
     }

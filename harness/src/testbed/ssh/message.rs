@@ -60,6 +60,7 @@ pub(super) enum Call {
     PreloadedOffset(NodeId),
     /// Expands a command line for a node, and runs it.
     Run(NodeId, String, Duration),
+    SetCleanup(NodeId, Option<String>),
     Ask(Box<Question>),
     /// Expands and writes one of the description's `files`.
     Configure {

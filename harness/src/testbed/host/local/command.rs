@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
+use splitbrain_workloads::operation::NodeId;
 
-use super::process::{Owner, Process, ProcessSpec, Processes};
+use super::process::{Owner, PreparedProcess, Process, ProcessSpec, Processes};
+use super::reaper_client::lock;
 use crate::results::secret;
-use crate::store::{Child, Launcher};
+use crate::store::{Child, Launcher, Target, Topology};
 use crate::testbed::host::ExitStatus;
 
 /// The error that a command did not end in time, and was killed. Secrets are masked.
@@ -30,6 +32,8 @@ pub struct Commands {
     directory: PathBuf,
     env: BTreeMap<String, String>,
     number: Arc<AtomicU64>,
+    /// The deferred commands of [`Commands::set_cleanup`].
+    cleanups: Arc<Mutex<BTreeMap<NodeId, Process>>>,
 }
 
 /// Where the standard error of a command goes.
@@ -46,7 +50,7 @@ impl Commands {
         directory: PathBuf,
         env: BTreeMap<String, String>,
     ) -> Commands {
-        Commands { processes, directory, env, number: Arc::default() }
+        Commands { processes, directory, env, number: Arc::default(), cleanups: Arc::default() }
     }
 
     /// Returns the number of commands that [`Launcher::run`] has started.
@@ -59,12 +63,12 @@ impl Commands {
         &self.processes
     }
 
-    async fn start(
+    async fn prepare(
         &self,
         argv: &[String],
         cwd: &Path,
         [stdout, stderr]: [&Path; 2],
-    ) -> anyhow::Result<Process> {
+    ) -> anyhow::Result<PreparedProcess> {
         let (program, args) = argv.split_first().context("there is no command to run")?;
         let spec = ProcessSpec {
             owner: Owner::Command,
@@ -75,7 +79,30 @@ impl Commands {
             stdout: stdout.into(),
             stderr: stderr.into(),
         };
-        Ok(self.processes.spawn(spec).await?)
+        Ok(self.processes.prepare(spec).await?)
+    }
+
+    /// Implements [`Host::set_cleanup`](crate::testbed::host::Host::set_cleanup) on this machine.
+    pub(crate) async fn set_cleanup(
+        &self,
+        target: &Target,
+        topology: &Topology,
+        node: NodeId,
+        line: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let log = self.directory.join(format!("cleanup-{node}.log"));
+        let previous = lock(&self.cleanups).remove(&node);
+        if let Some(process) = previous {
+            process.kill().await?;
+            std::fs::remove_file(&log).ok();
+        }
+        let Some(line) = line else { return Ok(()) };
+        let cwd = std::env::current_dir().context("the working directory is gone")?;
+        let prepared =
+            self.prepare(&target.argv(line, node, topology)?, &cwd, [&log, &log]).await?;
+        let process = prepared.defer().await?;
+        lock(&self.cleanups).insert(node, process);
+        Ok(())
     }
 
     /// Like [`Launcher::run`], but discards the standard error, where tools print warnings.
@@ -102,7 +129,7 @@ impl Commands {
             Stderr::InOutput => log.clone(),
             Stderr::Discarded => log.with_extension("stderr"),
         };
-        let process = self.start(argv, &cwd, [&log, &stderr]).await?;
+        let process = self.prepare(argv, &cwd, [&log, &stderr]).await?.run().await?;
         let exit = process.wait(limit).await;
         if exit.is_err() {
             process.kill().await.ok();
@@ -136,7 +163,7 @@ impl Launcher for Commands {
         directory: &Path,
         log: &Path,
     ) -> anyhow::Result<Box<dyn Child>> {
-        Ok(Box::new(self.start(argv, directory, [log, log]).await?))
+        Ok(Box::new(self.prepare(argv, directory, [log, log]).await?.run().await?))
     }
 }
 

@@ -171,6 +171,10 @@ impl Host for LocalHost {
         self.commands.run(argv, timeout).await
     }
 
+    async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        self.commands.set_cleanup(&self.target, &self.topology, node, line).await
+    }
+
     fn breakpoints(&self) -> Option<&Breakpoints> {
         Some(&self.state.breakpoints)
     }

@@ -25,6 +25,8 @@ pub(crate) enum Request {
     Prepare { call: u64, spec: ProcessSpec },
     /// Let a prepared process exec its program. Answered by `Done` or `Failed`.
     Run { call: u64, pid: u32 },
+    /// Run a prepared process when the reaper ends. Answered by `Done` or `Failed`.
+    Defer { call: u64, pid: u32 },
     /// Send a signal to a child and its whole family. Answered by `Done` or `Failed`.
     Signal { call: u64, pid: u32, signal: i32 },
     /// Ask the process group of a child to shut down. Answered by `Done` or `Failed`.

@@ -218,6 +218,14 @@ impl PreparedProcess {
         connection.call(owner, "start", None, |call| Request::Run { call, pid }).await?;
         Ok(self.process)
     }
+
+    /// Lets a command execute its program when the reaper ends, even after SIGKILL of the harness.
+    /// Killing the returned process cancels that.
+    pub async fn defer(self) -> Result<Process, ProcessError> {
+        let (Process { owner, connection, .. }, pid) = (&self.process, self.pid());
+        connection.call(*owner, "defer", None, |call| Request::Defer { call, pid }).await?;
+        Ok(self.process)
+    }
 }
 
 /// A handle to a supervised process. Dropping it does not end the process.

@@ -1,9 +1,9 @@
 //! The reaper: a small single-threaded process that supervises every process of a run.
 //!
 //! It is the parent of all nodes and, as a subreaper, inherits their orphans. When its socket to
-//! the harness closes, for whatever reason, it kills and reaps all children and exits. As the
-//! parent, it is also the only process to which the kernel reports stops and exits. It has no
-//! policy: it never restarts, retries or times out.
+//! the harness closes, for whatever reason, it runs the deferred commands, kills and reaps all
+//! children, and exits. As the parent, it is also the only process to which the kernel reports stops
+//! and exits. It has no policy: it never restarts or retries.
 //!
 //! It must stay single-threaded, because a child's parent-death signal is tied to the thread that
 //! forked it (prctl(2), PR_SET_PDEATHSIG).
@@ -41,6 +41,9 @@ pub(crate) const COMMAND: &str = "__reaper";
 
 /// How long a wrapper may take to die from a signal that it does not handle.
 const WRAPPER_DIES: Duration = Duration::from_secs(1);
+
+/// How long the deferred commands may delay the end of the nodes.
+const DEFERRED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs a hidden subcommand (the reaper or one of its helpers), or returns `None` if this
 /// process is none of them. `main` must call it first, before any thread, runtime or open file
@@ -93,6 +96,7 @@ fn reap(socket: UnixStream) -> io::Result<()> {
     let mut supervisor =
         Supervisor { reports, children: BTreeMap::new(), since: SystemTime::now() };
     supervisor.serve(&mut BufReader::new(socket), &signals);
+    supervisor.run_deferred();
     supervisor.kill_all();
     // The harness may already be gone.
     let _ = supervisor.report(&Report::Empty);
@@ -112,6 +116,8 @@ struct Child {
     root: Root,
     /// The socket that releases the prepared process; `None` once it runs.
     release: Option<UnixStream>,
+    /// Whether the prepared process runs when the reaper ends.
+    is_deferred: bool,
     /// When the process was forked.
     since: SystemTime,
     /// Whether the process was sent SIGKILL.
@@ -188,6 +194,7 @@ impl Supervisor {
         let (call, result) = match request {
             Request::Prepare { call, spec } => (call, self.prepare(&spec)),
             Request::Run { call, pid } => (call, self.run(pid)),
+            Request::Defer { call, pid } => (call, self.defer(pid)),
             Request::Signal { call, pid, signal } => (call, self.signal(pid, signal)),
             Request::Stop { call, pid, stop } => (call, self.stop(pid, stop)),
             Request::Shutdown => return Ok(()),
@@ -221,8 +228,15 @@ impl Supervisor {
         // Dropping the standard library's handle neither kills nor waits.
         let pid = child.id();
         let root = spec.root(pid, std::process::id());
-        let child =
-            Child { release: Some(release), root, since, killed: false, stop: None, exit: None };
+        let child = Child {
+            release: Some(release),
+            is_deferred: false,
+            root,
+            since,
+            killed: false,
+            stop: None,
+            exit: None,
+        };
         self.children.insert(pid, child);
         Ok(pid)
     }
@@ -240,6 +254,30 @@ impl Supervisor {
             .and_then(|()| release.read_to_string(&mut error))
             .map_err(|error| format!("start process {pid}: {error}"))?;
         if error.is_empty() { Ok(pid) } else { Err(error) }
+    }
+
+    fn defer(&mut self, pid: u32) -> Result<u32, String> {
+        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+        child.is_deferred = true;
+        Ok(pid)
+    }
+
+    /// Runs the deferred commands in parallel, while the nodes to which they refer still exist.
+    fn run_deferred(&mut self) {
+        let commands = self.children.iter().filter(|(_, child)| child.root.reaper.is_none());
+        let commands = commands.map(|(pid, child)| (*pid, child.is_deferred && !child.killed));
+        let (deferred, others): (Vec<_>, Vec<_>) = commands.partition(|(_, runs)| *runs);
+        if deferred.is_empty() {
+            return;
+        }
+        // A command that is still running could undo the work of a deferred one.
+        others.iter().for_each(|(pid, _)| _ = self.signal(*pid, Signal::SIGKILL as i32));
+        deferred.iter().for_each(|(pid, _)| _ = self.run(*pid));
+        let deadline = Instant::now() + DEFERRED_TIMEOUT;
+        let runs = |pid| ProcessStat::read(pid).is_some_and(|process| !process.is_dead());
+        while deferred.iter().any(|(pid, _)| runs(*pid)) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(5));
+        }
     }
 
     /// Returns the process groups of all requested processes.
