@@ -13,7 +13,9 @@ use splitbrain_workloads::operation::{
 use tokio::time::Instant;
 
 use super::Run;
+use crate::results::secret;
 use crate::store::request::Request;
+use crate::testbed::Testbed as _;
 
 /// The time limit for all attempts. A cluster that reports no leader may still be electing one.
 const BOUND: Duration = Duration::from_secs(10);
@@ -32,6 +34,7 @@ impl Run<'_> {
         if let Some(diagnosis) = self.target.diagnose_status(&topology, false, BOUND).await {
             bail!("{diagnosis}\n  = help: docs/targets.md explains the keys of a description");
         }
+        self.try_process_command().await?;
         self.await_owners().await?;
         self.try_pointers().await?;
         let kinds = self.plan.workload.kinds();
@@ -86,6 +89,23 @@ impl Run<'_> {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Requires that the command `process` finds the nodes, which all serve now. During a fault, a
+    /// failure of this command only means that a node is down.
+    async fn try_process_command(&self) -> anyhow::Result<()> {
+        let Some(line) = &self.target.description().process else { return Ok(()) };
+        for node in self.target.client_nodes() {
+            if self.cluster.process(node).await.is_none() {
+                let (code, output) = self.cluster.run_for(node, line, BOUND).await?;
+                bail!(
+                    "`process: {line}` printed no ID for {node}, which is running (exit code {code}): {}\n  \
+                     = help: docs/targets.md explains the commands of an external cluster",
+                    secret::masked(&output)
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Updates a list, siblings or a counter, and reads that back. A pointer that finds nothing means
