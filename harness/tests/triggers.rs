@@ -1,6 +1,7 @@
 //! Faults that begin on events, against `toy_store.py`.
 
 use std::io::Write as _;
+use std::process::Command;
 
 use splitbrain::testbed::host::local::intercept;
 
@@ -44,6 +45,22 @@ fn a_trigger_that_never_fires_makes_the_run_undecided() {
         with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
             .ends(UNDECIDED, &["to begin on file-write `other`, but saw 0 matching events"]);
     }
+}
+
+#[test]
+fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay() {
+    let directory = tempfile::tempdir().unwrap();
+    let trigger =
+        "{ after: [{ event: acknowledged-write, nth: 9999 }], event: log-line, match: x }";
+    let faults = format!(
+        "{{ pause: {{ node: n1, at: 1s, for: 100ms }} }}, \
+         {{ pause: {{ node: n1, trigger: {trigger}, for: 100ms }} }}"
+    );
+    with_faults(&faults).ends_in(&directory, UNDECIDED, &["#2 pause never began", "in step 1"]);
+    let mut replay = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let output =
+        replay.current_dir(&directory).args(["replay", "runs/latest/only"]).output().unwrap();
+    assert_eq!(output.status.code(), Some(UNDECIDED), "{output:?}");
 }
 
 #[test]

@@ -282,6 +282,7 @@ impl FaultTask {
             form: fault.form().unwrap_or_default().to_string(),
             on_links: fault.needs().links.unwrap_or_default(),
             from_mix: self.fault.drawn,
+            has_trigger: matches!(start, Start::On { .. }),
             promotes: fault.needs().has(Feature::Promote),
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
@@ -335,19 +336,19 @@ impl FaultTask {
         let occurrences = Occurrences::begin(&shared.injector, trigger, &shared.kinds).await;
         let mut occurrences =
             occurrences.ok_or_else(|| SkipReason("system calls are not intercepted".into()))?;
-        let (mut seen, mut passed_over) = (0, String::new());
+        let mut passed_over = String::new();
         let fired = loop {
             let next = self.unless_load_ends(tokio::time::timeout_at(deadline, occurrences.next()));
             let Ok(Ok(Some(one))) = next.await else {
-                let times = splitbrain_reports::units::counted(seen, "matching event");
+                let (awaited, count) = occurrences.progress();
+                let mut times = splitbrain_reports::units::counted(count, "matching event");
+                if !trigger.after.is_empty() {
+                    times += &format!(" in step {}", trigger.sequence().count() - awaited + 1);
+                }
                 return Err(SkipReason(format!(
                     "it was to begin {trigger}, but saw {times}{passed_over}"
                 )));
             };
-            seen += 1;
-            if seen < trigger.nth.unwrap_or(1).into() {
-                continue;
-            }
             self.source = Some(one.record.node);
             if one.call.is_none() {
                 break one;
@@ -683,9 +684,7 @@ impl FaultTask {
     async fn wait_for_event(&self, trigger: &Trigger) -> Option<()> {
         let SharedState { injector, kinds, .. } = &*self.shared;
         let mut occurrences = Occurrences::begin(injector, trigger, kinds).await?;
-        for _ in 0..trigger.nth.unwrap_or(1) {
-            occurrences.next().await?;
-        }
+        occurrences.next().await?;
         drop(occurrences);
         self.delay(trigger).await.ok()
     }

@@ -4,6 +4,8 @@
 //! A role is seen at the next poll of the status, and a log line within [`POLL_INTERVAL`].
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use splitbrain_reports::record::{Event, FaultId, FaultStep, GroupId, Role, TriggerRecord};
@@ -41,12 +43,46 @@ pub(super) struct Occurrences<'a> {
     awaited: Awaited,
     /// The events that are awaited after it. The last one fires.
     later: VecDeque<Awaited>,
-    /// The node of the previous event.
-    source: Option<NodeId>,
+    counter: Arc<Counter>,
     /// The kinds of the planned faults.
     kinds: &'a BTreeMap<FaultId, &'static str>,
     observer: Observer,
     seen: VecDeque<Occurrence>,
+}
+
+/// Counts the events at the nodes that a trigger names, and lets the first `nth - 1` of them pass.
+struct Counter {
+    node: Option<Selector>,
+    /// The node of the previous event.
+    source: Option<NodeId>,
+    status: watch::Receiver<ClusterStatus>,
+    nth: u64,
+    count: AtomicU64,
+}
+
+impl Counter {
+    fn new(injector: &Injector, awaited: &Awaited, source: Option<NodeId>) -> Arc<Counter> {
+        Arc::new(Counter {
+            node: awaited.node.clone(),
+            source,
+            status: injector.status.clone(),
+            nth: awaited.nth.unwrap_or(1).into(),
+            count: AtomicU64::new(0),
+        })
+    }
+
+    /// Counts an event at a node, and returns whether it is the `nth` or a later one.
+    fn is_reached(&self, node: NodeId) -> bool {
+        let leads = || !self.status.borrow().led_by(node).is_empty();
+        let counts = match &self.node {
+            Some(Selector::Source) => Some(node) == self.source,
+            Some(Selector::Node(named)) => node == *named,
+            Some(Selector::Leader) => leads(),
+            Some(_) => !leads() && self.status.borrow().answers(node),
+            None => true,
+        };
+        counts && self.count.fetch_add(1, Ordering::Relaxed) + 1 >= self.nth
+    }
 }
 
 /// What is needed to tell a new event from an old one.
@@ -103,17 +139,23 @@ impl<'a> Occurrences<'a> {
     ) -> Option<Occurrences<'a>> {
         let mut later: VecDeque<Awaited> = trigger.sequence().collect();
         let awaited = later.pop_front().expect("a trigger has an event");
-        let observer = Occurrences::observer(injector, &awaited).await?;
-        let (source, seen) = (None, VecDeque::new());
-        Some(Occurrences { injector, awaited, later, source, kinds, observer, seen })
+        let counter = Counter::new(injector, &awaited, None);
+        let observer = Occurrences::observer(injector, &awaited, counter.clone()).await?;
+        let seen = VecDeque::new();
+        Some(Occurrences { injector, awaited, later, counter, kinds, observer, seen })
     }
 
-    async fn observer(injector: &Injector, awaited: &Awaited) -> Option<Observer> {
+    async fn observer(
+        injector: &Injector,
+        awaited: &Awaited,
+        counter: Arc<Counter>,
+    ) -> Option<Observer> {
         let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
         Some(match (awaited.event, awaited.event.call()) {
             (_, Some(call)) => {
                 let files = awaited.files().expect("the suite was validated");
-                Observer::Calls(injector.testbed.breakpoints()?.set(call, files))
+                let condition = move |node| counter.is_reached(node);
+                Observer::Calls(injector.testbed.breakpoints()?.set(call, files, condition))
             }
             (EventKind::LogLine, _) => {
                 let mut positions = BTreeMap::new();
@@ -136,13 +178,10 @@ impl<'a> Occurrences<'a> {
         })
     }
 
-    /// Waits for the events of `after` unless they have happened, and then for the next event that can
-    /// fire. Returns `None` if the cluster is gone.
+    /// Waits for the events of `after` unless they have happened, and then for the `nth` event or a
+    /// later one. Returns `None` if the cluster is gone.
     pub(super) async fn next(&mut self) -> Option<Occurrence> {
-        while let Some(following) = self.later.pop_front() {
-            for _ in 1..self.awaited.nth.unwrap_or(1) {
-                self.next_awaited().await?;
-            }
+        while let Some(following) = self.later.front().cloned() {
             // A held call continues only when the following event is observed, so that is never missed.
             let held = self.next_awaited().await?;
             self.seen.clear();
@@ -151,30 +190,31 @@ impl<'a> Occurrences<'a> {
                 self.observer = Observer::Logs(BTreeMap::new());
                 tokio::time::sleep(delay.duration()).await;
             }
-            self.observer = Occurrences::observer(self.injector, &following).await?;
-            (self.awaited, self.source) = (following, Some(held.record.node));
+            self.counter = Counter::new(self.injector, &following, Some(held.record.node));
+            self.observer =
+                Occurrences::observer(self.injector, &following, self.counter.clone()).await?;
+            self.awaited = following;
+            self.later.pop_front();
         }
         self.next_awaited().await
+    }
+
+    /// Returns how many events of `after` and the trigger itself are still awaited, and how often the
+    /// first of them has happened.
+    pub(super) fn progress(&self) -> (usize, u64) {
+        (self.later.len() + 1, self.counter.count.load(Ordering::Relaxed))
     }
 
     async fn next_awaited(&mut self) -> Option<Occurrence> {
         loop {
             match self.seen.pop_front() {
-                Some(one) if self.counts(one.record.node) => return Some(one),
+                // The breakpoint has already counted a call.
+                Some(one) if one.call.is_some() || self.counter.is_reached(one.record.node) => {
+                    return Some(one);
+                }
                 Some(_) => {}
                 None => self.observe().await?,
             }
-        }
-    }
-
-    fn counts(&self, node: NodeId) -> bool {
-        let leads = || !self.injector.status.borrow().led_by(node).is_empty();
-        match &self.awaited.node {
-            Some(Selector::Source) => Some(node) == self.source,
-            Some(Selector::Node(named)) => node == *named,
-            Some(Selector::Leader) => leads(),
-            Some(_) => !leads() && self.injector.status.borrow().answers(node),
-            None => true,
         }
     }
 

@@ -135,7 +135,8 @@ impl Run<'_> {
     fn trace_files(&self) {
         let Some(breakpoints) = self.cluster.breakpoints() else { return };
         for family in FileCall::ALL {
-            let (mut calls, events) = (breakpoints.set(family, None), self.events.clone());
+            let (mut calls, events) =
+                (breakpoints.set(family, None, |_| true), self.events.clone());
             tokio::spawn(async move {
                 while let Some(held) = calls.recv().await {
                     let files = held.files.iter().map(|file| file.display().to_string()).collect();

@@ -223,6 +223,7 @@ fn dominant_refusal(history: &History) -> Option<String> {
 }
 
 /// Requires that every injected fault took effect, and at least one of each kind that the suite lists.
+/// No other fault can replace one with a trigger, because that tests one exact moment.
 /// A skipped fault of a `mix` is only reported; `require` makes a kind of a mix mandatory.
 fn effects(faults: &[FaultRecord]) -> Check {
     let label = |fault: &FaultRecord| format!("#{} {}", fault.id.0, fault.kind);
@@ -253,6 +254,10 @@ fn effects(faults: &[FaultRecord]) -> Check {
             observed += &format!(", because {why}");
         }
     }
+    let unfired = skipped.iter().find(|(fault, _)| fault.has_trigger && !untested(fault));
+    if let Some((fault, why)) = unfired {
+        observed += &format!("; {} never began, because {why}", label(fault));
+    }
     let never = skipped.iter().map(|(fault, _)| *fault).filter(untested);
     let never = join(never.filter(|fault| fault.from_mix).map(label));
     if !never.is_empty() {
@@ -262,7 +267,8 @@ fn effects(faults: &[FaultRecord]) -> Check {
         true => "every injected fault, and at least one",
         false => "every injected fault, and one of each kind",
     };
-    let is_met = ineffective.is_empty() && missing.is_empty() && !effective.is_empty();
+    let is_met =
+        ineffective.is_empty() && missing.is_empty() && unfired.is_none() && !effective.is_empty();
     let mut check = Check::new(super::FAULTS_TOOK_EFFECT, rule, observed, is_met);
     if let Some((fault, why)) = ineffective.first() {
         check.shortfall = Some(format!("{} had no effect: {why}", wording::fault(fault)));
@@ -398,7 +404,10 @@ fn nodes_after_heal(silent: &[(NodeId, Reason)]) -> Check {
 fn backup(backup: Option<&Backup>) -> Check {
     let (observed, is_met) = match backup {
         Some(Backup::Restored { keys }) => (format!("{keys} keys"), *keys > 0),
-        Some(Backup::Failed(_)) | None => ("no copy".to_string(), false),
+        Some(Backup::Failed(_)) => ("no copy".to_string(), false),
+        None => {
+            ("no copy: the load ended first, or no write succeeded after its time".into(), false)
+        }
     };
     Check::new("backup", "a backup is restored, and the copy has keys", observed, is_met)
 }
@@ -446,6 +455,18 @@ mod tests {
             record.observed,
             "1 of 2, 1 skipped; no kill took effect, because no node leads"
         );
+    }
+
+    #[test]
+    fn a_trigger_must_fire_even_if_another_fault_of_its_kind_took_effect() {
+        let kill = |id, effect| FaultRecord { effect, ..FaultRecord::pending(FaultId(id), "kill") };
+        let mut faults =
+            [kill(1, Effect::Seen(String::new())), kill(2, Effect::Skipped("no event".into()))];
+        assert!(!effects(&faults).record.is_missed());
+        faults[1].has_trigger = true;
+        let record = effects(&faults).record;
+        assert!(record.is_missed());
+        assert_eq!(record.observed, "1 of 2, 1 skipped; #2 kill never began, because no event");
     }
 
     #[test]

@@ -53,6 +53,9 @@ pub struct FaultRecord {
     pub promotes: bool,
     /// Its planned start, from the start of the load; `None` if it waits for a condition.
     pub planned: Option<Micros>,
+    /// Whether it begins on an event.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_trigger: bool,
     /// The event that fired it, if it has a trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<TriggerRecord>,
@@ -101,6 +104,7 @@ impl FaultRecord {
             from_mix: false,
             promotes: false,
             planned: None,
+            has_trigger: false,
             trigger: None,
             requested: None,
             in_force: None,

@@ -16,8 +16,7 @@ use crate::suite::plan::{PlannedFault, PlannedRun, Start};
 /// Rewrites a plan with the recorded times. Without recorded events the plan stays unchanged.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     if timings.is_empty() {
-        let recorded_ids = plan.faults.iter().map(|fault| fault.id).collect();
-        return ReplayPlan { plan: plan.clone(), recorded_ids, notes: Vec::new() };
+        return ReplayPlan::unchanged(plan);
     }
     ReplayPlan::from_timings(plan, timings, |fault, timing, began, _| {
         let mut replayed = fault.clone();

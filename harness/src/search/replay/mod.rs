@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_reports::measure::rate::{self};
 use splitbrain_reports::measure::schedule::{self, FaultTiming};
-use splitbrain_reports::record::{FaultId, RunRecord, Symptom};
+use splitbrain_reports::record::{FaultId, RunRecord, RunResult, Symptom};
 use splitbrain_reports::text::ReplayedFault;
 use splitbrain_workloads::history::Micros;
 
@@ -40,6 +40,14 @@ pub struct ReplayPlan {
 impl ReplayPlan {
     /// Plans a replay. `by_name` needs a recorded run that has its events.
     pub fn new(recorded: &RecordedRun, by_name: bool) -> anyhow::Result<ReplayPlan> {
+        // Without the trigger that never fired, the replay of an undecided run could pass.
+        let undecided = recorded.record.iter().filter(|run| run.result == RunResult::Undecided);
+        let mut faults = undecided.flat_map(|run| &run.faults);
+        if let Some(fault) = faults.find(|fault| fault.has_trigger && fault.trigger.is_none()) {
+            let note =
+                format!("fault {} never began, so the plan is repeated unchanged", fault.id.0);
+            return Ok(ReplayPlan { notes: vec![note], ..ReplayPlan::unchanged(&recorded.plan) });
+        }
         if !by_name {
             return Ok(by_role::rewrite(&recorded.plan, &recorded.faults));
         }
@@ -52,6 +60,11 @@ impl ReplayPlan {
             )));
         }
         Ok(replay)
+    }
+
+    fn unchanged(plan: &PlannedRun) -> ReplayPlan {
+        let recorded_ids = plan.faults.iter().map(|fault| fault.id).collect();
+        ReplayPlan { plan: plan.clone(), recorded_ids, notes: Vec::new() }
     }
 
     /// Keeps the faults that were injected, in their recorded order. `rewrite` gets each with its

@@ -77,6 +77,7 @@ pub struct Breakpoints(Mutex<Vec<Breakpoint>>);
 struct Breakpoint {
     call: FileCall,
     files: Option<FilePattern>,
+    condition: Box<dyn Fn(NodeId) -> bool + Send>,
     hits: mpsc::UnboundedSender<HeldCall>,
 }
 
@@ -84,13 +85,17 @@ impl Breakpoints {
     /// Sets a breakpoint on all nodes, until the receiver is dropped. Without a pattern it matches all
     /// files of the data directory. Only nodes that were started with
     /// [`Instrument::Calls`](super::Instrument::Calls) reach it.
+    ///
+    /// `condition` gets the node of each matching call, and says whether to hold the call. It runs on the
+    /// intercepting thread, because waking the receiver would cost several times as much as the interception.
     pub fn set(
         &self,
         call: FileCall,
         files: Option<FilePattern>,
+        condition: impl Fn(NodeId) -> bool + Send + 'static,
     ) -> mpsc::UnboundedReceiver<HeldCall> {
         let (hits, receiver) = mpsc::unbounded_channel();
-        self.list().push(Breakpoint { call, files, hits });
+        self.list().push(Breakpoint { call, files, condition: Box::new(condition), hits });
         receiver
     }
 
@@ -108,9 +113,9 @@ impl Breakpoints {
 
     /// Passes a call to the receivers of all breakpoints that it matches.
     pub(crate) fn offer(&self, held: &HeldCall) {
-        for Breakpoint { call, files, hits } in self.list().iter() {
+        for Breakpoint { call, files, condition, hits } in self.list().iter() {
             let matches = |file: &PathBuf| files.as_ref().is_none_or(|files| files.matches(file));
-            if *call == held.call && held.files.iter().any(matches) {
+            if *call == held.call && held.files.iter().any(matches) && condition(held.node) {
                 hits.send(held.clone()).ok();
             }
         }

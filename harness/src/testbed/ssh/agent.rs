@@ -343,7 +343,7 @@ impl Agent {
             else {
                 continue;
             };
-            let (agent, mut calls) = (self.clone(), breakpoints.set(*family, None));
+            let (agent, mut calls) = (self.clone(), breakpoints.set(*family, None, |_| true));
             tokio::spawn(async move {
                 while let Some(held) = calls.recv().await {
                     let (node, call, files) = (held.node, held.call, held.files.clone());
