@@ -266,6 +266,25 @@ fn a_failed_backup_hides_no_violation() {
 }
 
 #[test]
+fn a_backup_waits_until_the_store_acknowledges_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    // The command reports whether n1 is stopped (state T in proc_pid_stat(5)).
+    let script = "cut -d ' ' -f 3 /proc/$(cat pid)/stat | sed 's/^[^T]$/running/'; exit 1";
+    fs::write(directory.path().join("backup.sh"), script).unwrap();
+    let pause = "inject: \"sh -c 'echo {pid} >pid; kill -STOP {pid}'\", heal: 'kill -CONT {pid}', \
+                 proof: 'grep -q stopped /proc/{pid}/status'";
+    Toy::new()
+        .target("backup: sh backup.sh")
+        .run("duration: 10s")
+        .run("backup: 3s")
+        .run(&format!("faults: [{{ command: {{ node: n1, at: 500ms, for: 4s, {pause} }} }}]"))
+        .ends_in(&directory, ENVIRONMENT, &["exit code 1: running"]);
+    let read_only = Toy::new().target("backup: 'false'").flaw("read-only-after=40");
+    let read_only = read_only.target("final-write: false").run("duration: 8s").run("backup: 7s");
+    read_only.ends(UNDECIDED, &["no write succeeded after its time"]);
+}
+
+#[test]
 fn a_store_that_promises_progress_and_becomes_read_only_fails_in_a_short_run() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").target("progress: true");
     toy.flaw("read-only-after=30").ends(FAIL, &["progress BROKEN", "final-write BROKEN"]);

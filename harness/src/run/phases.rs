@@ -190,10 +190,11 @@ impl Run<'_> {
         let backup = async {
             let Some(at) = plan.backup else { return };
             tokio::time::sleep(at.duration()).await;
-            // Each client may have an older write open. One more write must have begun after `at`.
-            let new_write = self.await_writes(u64::from(plan.clients) + 1);
+            // Without a write there is no backup under load, and the evidence says so.
             let rest_of_load = plan.duration.duration().saturating_sub(at.duration());
-            tokio::time::timeout(rest_of_load, new_write).await.ok();
+            let Ok(()) = tokio::time::timeout(rest_of_load, self.await_writes(1)).await else {
+                return;
+            };
             self.events.emit(Event::Backup(match self.back_up_and_restore().await {
                 Ok(keys) => Backup::Restored { keys },
                 Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
