@@ -239,6 +239,6 @@ mod tests {
         drop(mark);
         assert!(!in_use.join(RUNNING).exists());
         assert_eq!(sweep(out.path()).unwrap(), Vec::<PathBuf>::new());
-        assert!(data.exists(), "whoever ended by itself decided what to keep");
+        assert!(data.exists(), "a harness that ended normally decided what to keep");
     }
 }

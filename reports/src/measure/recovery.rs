@@ -643,7 +643,7 @@ mod tests {
         let history = builder.history();
         let kill = fault(1, "kill", &[1], 2_000_000, 3_000_000);
         let expected = never(&[3], 1_980_300);
-        assert_eq!(recovery(&history, &[], &kill), expected, "nobody knows what it has");
+        assert_eq!(recovery(&history, &[], &kill), expected, "its data is unknown");
         let events = [1, 2, 3].map(|node| EventRecord {
             us: Micros(3_000_100),
             event: Event::CaughtUp { fault: FaultId(1), node: NodeId(node) },

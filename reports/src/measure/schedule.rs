@@ -134,7 +134,7 @@ mod tests {
             us: Micros(us),
             event: Event::Fault { fault: FaultId(id), step },
         };
-        let skipped = || FaultStep::Skipped { reason: "nobody led".into() };
+        let skipped = || FaultStep::Skipped { reason: "no node led".into() };
         let victims = vec![NodeId(2)];
         let requested = || FaultStep::Requested { victims: victims.clone(), links: Vec::new() };
         let events = [

@@ -41,7 +41,7 @@ pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
     if let (Some(all), Some(acknowledged)) = (lost_by("linearizable"), lost_by("lost-write")) {
         let text = match all.cmp(&acknowledged) {
             Ordering::Greater => {
-                "linearizable also counts lost writes that nobody acknowledged but a client had read; \
+                "linearizable also counts lost writes that no node acknowledged but a client had read; \
                  lost-write counts only acknowledged writes"
             }
             Ordering::Less if all > 0 => {
@@ -157,8 +157,8 @@ mod tests {
         let all = judgement("linearizable", Verdict::Fail, "", &[lost_write(0, "s/")]);
         let acknowledged = judgement("lost-write", Verdict::Pass, "none is lost", &[]);
         let rendered = |judgements: &[Judgement]| checkers(judgements, false).join(" ");
-        assert!(rendered(&[all.clone(), acknowledged]).contains("that nobody acknowledged"));
+        assert!(rendered(&[all.clone(), acknowledged]).contains("that no node acknowledged"));
         let same = judgement("lost-write", Verdict::Fail, "one", &[lost_write(0, "s/")]);
-        assert!(!rendered(&[all, same]).contains("that nobody acknowledged"));
+        assert!(!rendered(&[all, same]).contains("that no node acknowledged"));
     }
 }

@@ -510,7 +510,7 @@ fn explain(history: &History, list: &List<'_>, candidate: &Candidate<KeyedViolat
         }
         ListViolation::Unwritten { read, value, failed: None } => (
             vec![read],
-            format!("{}, which includes {value}, but nobody ever appended it.", saw(read)),
+            format!("{}, which includes {value}, but no client ever appended it.", saw(read)),
         ),
         ListViolation::Unwritten { read, value, failed: Some(failed) } => (
             vec![read, failed],

@@ -525,7 +525,7 @@ fn explain(
     };
     let (operations, sentence) = match candidate.proof {
         QueueViolation::Unwritten { value, failed: None } => {
-            (vec![culprit], format!("{}: nobody ever added {value}.", describe(culprit)))
+            (vec![culprit], format!("{}: no client ever added {value}.", describe(culprit)))
         }
         QueueViolation::Unwritten { failed: Some(failed), .. } => {
             (vec![culprit, failed], format!("{}; {}.", describe(failed), describe(culprit)))
@@ -555,7 +555,7 @@ fn explain(
         QueueViolation::Skipped { by } => (
             [Some(by), Some(culprit), enqueue(culprit)].into_iter().flatten().collect(),
             format!(
-                "{}; {}, which was added only after it, and nobody got the first one.",
+                "{}; {}, which was added only after it, and no client got the first one.",
                 describe(by),
                 describe(culprit)
             ),
@@ -565,12 +565,12 @@ fn explain(
         }
         QueueViolation::Lost { seen } => (
             vec![culprit, seen],
-            format!("{}; nobody got it, and {} without it.", describe(culprit), describe(seen)),
+            format!("{}; no client got it, and {} without it.", describe(culprit), describe(seen)),
         ),
         QueueViolation::TooManyLost { gone, unknown, seen } => (
             vec![culprit, seen],
             format!(
-                "{}; it is one of {gone} elements that nobody got and that are not there at the \
+                "{}; it is one of {gone} elements that no client got and that are not there at the \
                  end ({}), but dequeues without an answer can have taken only {unknown}.",
                 describe(culprit),
                 describe(seen)
@@ -631,7 +631,7 @@ fn describe_presence(
             let begun = explanation::at(history.operation(unknown.by).invoked.at);
             format!("to {begun}, when the first dequeue began whose answer is not known")
         }
-        (None, _) => "until the end, because nobody took it".to_string(),
+        (None, _) => "until the end, because no client took it".to_string(),
     };
     format!(
         "{value} was there from {since}, when its enqueue by {client} was acknowledged, {until}"

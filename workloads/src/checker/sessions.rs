@@ -246,7 +246,7 @@ fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Ano
     let (operations, sentences) = match candidate.proof {
         None => (
             vec![read.id],
-            vec![format!("{}, a value that nobody wrote to {key}.", explanation::saw(read))],
+            vec![format!("{}, a value that no client wrote to {key}.", explanation::saw(read))],
         ),
         Some(MissedWrite { by, seen, write, older }) => {
             let [earlier, seen_write, missed] = [by, seen, write].map(|id| history.operation(id));

@@ -81,10 +81,10 @@ fn explain_invalid(versions: &Versions<'_>, invalid: InvalidObservation) -> Stri
     let changed = |id| explanation::changed(versions.operation(id));
     match invalid {
         InvalidObservation::Unwritten { seen_by, failed: None } => {
-            format!("{}, a value that nobody ever sent.", saw(seen_by))
+            format!("{}, a value that no client ever sent.", saw(seen_by))
         }
         InvalidObservation::Unwritten { seen_by, failed: Some(failed) } => {
-            format!("{}; {}, which nobody else sent.", changed(failed), saw(seen_by))
+            format!("{}; {}, which no other client sent.", changed(failed), saw(seen_by))
         }
         InvalidObservation::FromUnwritten { seen_by, swap } => format!(
             "{}; this value can only come from this operation: {}; but the value that it expected \

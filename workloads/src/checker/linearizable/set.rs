@@ -401,7 +401,7 @@ fn explain(history: &History, prefix: &Key, proof: SetViolation) -> Vec<String> 
     };
     let sentence = match proof {
         SetViolation::Unwritten { list, value, failed: None } => {
-            format!("{}, with {value}, which nobody ever added.", saw(list))
+            format!("{}, with {value}, which no client ever added.", saw(list))
         }
         SetViolation::Unwritten { list, value, failed: Some(failed) } => {
             format!("{}; {}, with {value}.", added(failed), saw(list))

@@ -285,7 +285,7 @@ fn explain(history: &History, found: &Candidate<LockViolation>) -> Anomaly {
         ),
         LockViolation::Refused => (
             Vec::new(),
-            vec![format!("{}; but nobody had sent a greater token before.", describe(culprit))],
+            vec![format!("{}; but no client had sent a greater token before.", describe(culprit))],
         ),
         LockViolation::DeniedOwnLock => {
             (Vec::new(), vec![format!("{}: it was denied its own lock.", describe(culprit))])

@@ -608,5 +608,5 @@ fn a_violation_reports_the_call_and_the_states_that_refuse_it() {
         dead_end.last.iter().map(|last| (last.state.as_str(), last.refuses.as_slice())).collect();
     assert_eq!(last, [("0", &[1][..]), ("4", &[1][..])]);
     let counterexample = minimize(&Register, &calls, &dead_end);
-    assert_eq!(counterexample.calls, [1], "nobody wrote what was read, whatever else happened");
+    assert_eq!(counterexample.calls, [1], "no client wrote what was read, whatever else happened");
 }

@@ -284,11 +284,11 @@ fn explain(versions: &Versions<'_>, candidate: &Candidate<KeyedLag>) -> Anomaly 
                 }
                 (None, Some(by)) => {
                     format!(
-                        "{}; {saw}, which nobody else sent.",
+                        "{}; {saw}, which no other client sent.",
                         explanation::changed(versions.operation(by))
                     )
                 }
-                (None, None) => format!("{saw}, which nobody sent."),
+                (None, None) => format!("{saw}, which no client sent."),
             };
             ([writer, failed].into_iter().flatten().chain([culprit.id]).collect(), vec![sentence])
         }

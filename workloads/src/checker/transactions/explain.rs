@@ -121,7 +121,7 @@ impl Transactions<'_> {
             }
             TxnEvidence::Phantom { object, value } => {
                 let key = self.key(object);
-                let text = format!("{}, but nobody ever wrote {value} to {key}.", whole(reader));
+                let text = format!("{}, but no client ever wrote {value} to {key}.", whole(reader));
                 (object, vec![reader], vec![text])
             }
             TxnEvidence::Twice { object, value, by } => {

@@ -178,7 +178,9 @@ pub fn check(operations: &[Operation]) -> Judgement {
     } else if undone > 0 {
         (
             Verdict::Unknown,
-            format!("{undone} of {number} may be undone or done twice: nobody looked afterwards"),
+            format!(
+                "{undone} of {number} may be undone or done twice: no client read the runs afterwards"
+            ),
         )
     } else {
         (Verdict::Pass, format!("{number}, each done once"))
@@ -226,7 +228,7 @@ fn explain(operations: &[Operation], candidate: &Candidate<(Value, JobViolation)
             format!("{actor} read two runs of job {job}: it was done twice.")
         }
         JobViolation::NotAdded { failed: None } => {
-            format!("{actor} {did} job {job}, which nobody added.")
+            format!("{actor} {did} job {job}, which no client added.")
         }
         JobViolation::NotAdded { failed: Some(failed) } => format!(
             "{actor} {did} job {job}, but {} was told that it had not been accepted.",

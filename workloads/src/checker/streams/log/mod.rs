@@ -172,10 +172,10 @@ pub fn check(history: &History) -> Judgement {
     let polled = offsets.slots.iter().filter(|slot| slot.reader.is_some()).count() as u64;
     let messages = |number| counted(number, "acknowledged message");
     let (verdict, summary) = if polled == 0 {
-        (Verdict::Unknown, "nobody polled a message, so nothing can be checked".to_string())
+        (Verdict::Unknown, "no client polled a message, so nothing can be checked".to_string())
     } else if undecided.unread > 0 {
         let what = format!(
-            "nobody got {}, and nobody is known to have passed over them: they may be lost",
+            "no client got {}, and no client is known to have passed over them: they may be lost",
             messages(undecided.unread)
         );
         (Verdict::Unknown, what)
