@@ -1,8 +1,9 @@
 # Faults that begin on events, against the built-in store with all protections on.
 suite: triggers
-target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 200 } } }
+target: { store: { nodes: 3, profile: raft, set: { snapshot-entries: 600 } } }
 defaults: { clients: 9, rate: 300, duration: 6s, timeout: 1s }
 runs:
+  # Each node renames its first snapshot after two seconds, when the trigger is already waiting.
   - name: power-cut-before-a-rename
     workload: set
     faults:
