@@ -132,7 +132,7 @@ runs:
         + "  duration: 6s\n  faults: [{ pause: { node: follower, at: 500ms, for: 200ms } }, \
            { kill: { node: follower, at: 2s, for: 200ms } }]\n";
     run(cluster.directory.path(), &by_command, 0, &["command `process`", "command `paused`"]);
-    // The standard error is no ID, and is shown if there is none.
+    // Text on stderr must not count as a process ID, but must appear in the error.
     let warns = by_command.replace("sh cluster.sh process {node}", "sh -c 'echo expired >&2'");
     run(cluster.directory.path(), &warns, 4, &["printed no ID for n1", "(exit code 0): expired"]);
     let refused = suite.replace("- pause: {", "- wipe: {").replace("fault: pause", "fault: wipe");

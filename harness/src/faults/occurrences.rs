@@ -199,8 +199,7 @@ impl<'a> Occurrences<'a> {
         self.next_awaited().await
     }
 
-    /// Returns how many events of `after` and the trigger itself are still awaited, and how often the
-    /// first of them has happened.
+    /// Returns the number of remaining steps of the trigger, and the event count of the current step.
     pub(super) fn progress(&self) -> (usize, u64) {
         (self.later.len() + 1, self.counter.count.load(Ordering::Relaxed))
     }
@@ -208,7 +207,7 @@ impl<'a> Occurrences<'a> {
     async fn next_awaited(&mut self) -> Option<Occurrence> {
         loop {
             match self.seen.pop_front() {
-                // The breakpoint has already counted a call.
+                // System calls are counted in the breakpoint's condition, so do not count them again.
                 Some(one) if one.call.is_some() || self.counter.is_reached(one.record.node) => {
                     return Some(one);
                 }

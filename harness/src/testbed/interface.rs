@@ -131,7 +131,7 @@ pub trait Testbed: Send + Sync {
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)>;
 
     /// Sets or removes a user's command that runs for a node when the run ends, even by SIGKILL of the
-    /// harness. A node has one at most.
+    /// harness. Replaces the node's previous command.
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()>;
 
     /// Tries one request of a task for a node, and returns its answer.

@@ -80,7 +80,7 @@ pub trait Host: Send + Sync {
     ) -> anyhow::Result<(u16, String)>;
 
     /// Sets or removes a command line that runs for a node when the run ends, even by SIGKILL of the
-    /// harness or a lost connection. A node has one at most.
+    /// harness or a lost connection. Replaces the node's previous command.
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()>;
 
     /// Returns the breakpoints on system calls, if this host can intercept them.

@@ -262,7 +262,7 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// Runs the deferred commands in parallel, while the nodes to which they refer still exist.
+    /// Runs the deferred commands in parallel. The nodes are killed later, so that `{pid}` is still valid.
     fn run_deferred(&mut self) {
         let commands = self.children.iter().filter(|(_, child)| child.root.reaper.is_none());
         let commands = commands.map(|(pid, child)| (*pid, child.is_deferred && !child.killed));
