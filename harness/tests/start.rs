@@ -144,7 +144,7 @@ fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let suite = "\
 suite: hangs
-target: store
+target: { like: store, timeouts: { start: 15s } }
 defaults: { clients: 3, rate: 100, duration: 4s, timeout: 500ms }
 runs:
   - name: it

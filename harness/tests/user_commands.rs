@@ -34,7 +34,9 @@ fn a_failing_injection_is_no_evidence_and_is_healed() {
 #[test]
 fn a_heal_that_fails_or_heals_nothing_is_not_the_fault_of_the_store() {
     with_fault(SET, "false", IS_SET).ends(ENVIRONMENT, &["`heal: false` failed for n1"]);
-    with_fault(SET, "true", IS_SET).ends(ENVIRONMENT, &["still succeeds"]);
+    with_fault(SET, "true", IS_SET)
+        .target("timeouts: { settle: 2s }")
+        .ends(ENVIRONMENT, &["still succeeds"]);
 }
 
 #[test]

@@ -39,11 +39,6 @@ use crate::testbed::status::ClusterStatus;
 /// notifications.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a fault may take to heal after the load has ended, in addition to twice the
-/// [`Injector::start_timeout`]. Each single wait for the target has a shorter timeout, so this one
-/// is only reached if several nodes are slow in turn.
-const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// Starts the faults of a run.
 pub struct Injector {
     /// The cluster.
@@ -58,8 +53,6 @@ pub struct Injector {
     pub events: Arc<EventLog>,
     /// The clock of the run.
     pub clock: Clock,
-    /// The `start-timeout` of the description, or zero if it has none.
-    pub start_timeout: Duration,
 }
 
 /// A handle to the running fault tasks.
@@ -247,7 +240,7 @@ impl FaultTask {
             }
         };
         let mut over = self.over.clone();
-        let timeout = HEAL_TIMEOUT + 2 * self.shared.injector.start_timeout;
+        let timeout = self.shared.injector.testbed.timeouts().heal();
         let too_late = async {
             over.wait_for(|over| *over).await.ok();
             tokio::time::sleep(timeout).await;

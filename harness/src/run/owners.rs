@@ -1,7 +1,6 @@
 //! The moments at which a run waits for the owners of keys in a sharded store.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use splitbrain_workloads::operation::{Key, Op};
@@ -12,9 +11,6 @@ use crate::testbed::status::ClusterStatus;
 
 /// The number of the workload's keys whose owners must be known before the load.
 const FIRST_KEYS: usize = 64;
-
-/// The time that a store has to name the owner of a key.
-const BOUND: Duration = Duration::from_secs(10);
 
 impl Run<'_> {
     /// Waits until the keys that faults name and the first keys of the workload have owners, and those are
@@ -29,7 +25,7 @@ impl Run<'_> {
         let keys: Vec<&Key> =
             reads.iter().flat_map(Op::keys).take(FIRST_KEYS).chain(named).collect();
         let help = "= help: docs/targets.md explains `group`, `replicas` and `owner`";
-        let bound = self.target.description().start_timeout_or(BOUND);
+        let bound = self.target.description().timeouts().start;
         owners.refresh(&keys, bound).await.map_err(|why| anyhow!("{why}\n  {help}"))?;
 
         let is_ready = |status: &ClusterStatus| {
@@ -56,6 +52,6 @@ impl Run<'_> {
     pub(super) async fn refresh_owners(&self, operations: &[Op]) {
         let Some(owners) = self.cluster.status().borrow().owners() else { return };
         let keys: Vec<&Key> = operations.iter().flat_map(Op::keys).collect();
-        owners.refresh(&keys, BOUND).await.ok();
+        owners.refresh(&keys, self.target.description().timeouts().settle).await.ok();
     }
 }

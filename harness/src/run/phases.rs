@@ -24,10 +24,6 @@ use crate::testbed::cluster::Frozen;
 use crate::testbed::host::local::cpu_time::CpuTime;
 use crate::testbed::status::ClusterStatus;
 
-/// The time that a started cluster has to agree on a leader. The slowest target takes two seconds on
-/// an idle machine.
-const READY_BOUND: Duration = Duration::from_secs(30);
-
 /// The time for which a status must persist to count as stable: several polls of every node.
 const STABLE_FOR: Duration = Duration::from_millis(300);
 
@@ -124,7 +120,7 @@ impl Run<'_> {
     /// Waits until all nodes answer and, if the store has one leader, follow it. Fails at once if a
     /// process exits, because nothing would restart it.
     pub(super) async fn await_ready(&self) -> anyhow::Result<()> {
-        let bound = self.target.description().start_timeout_or(READY_BOUND);
+        let bound = self.target.description().timeouts().start;
         let stable = tokio::select! {
             stable = self.await_stable(bound, ClusterStatus::is_ready) => stable,
             ended = self.cluster.exit_before_ready() => anyhow::bail!(ended),
@@ -312,7 +308,6 @@ impl Run<'_> {
     pub(super) fn inject_plan(&self, plan: &FaultPlan) -> Injection {
         let recorder = self.clients.recorder.clone();
         let injector = Injector {
-            start_timeout: self.target.description().start_timeout_or(Duration::ZERO),
             testbed: self.cluster.clone(),
             status: self.cluster.status(),
             acknowledged: Box::new(move |node| recorder.acknowledged(node)),

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::de::Error as _;
@@ -23,7 +22,7 @@ use super::node_kinds::{self, NodeKind};
 use super::request::{self, Check, Request};
 use super::task::Task;
 use super::unset::strip;
-use super::{Services, Sidecar, template};
+use super::{Services, Sidecar, TimeoutsSpec, template};
 use crate::config::units::Time;
 use crate::config::{Either, from_json};
 use crate::store::files::{FilePattern, FileRole, Snapshots};
@@ -99,10 +98,11 @@ pub struct Description {
     pub after_each: Vec<Request>,
     /// Whether a node's first start waits until the previous node is ready.
     pub one_by_one: bool,
-    /// The time that a node may take to become ready, if longer than the default.
+    /// The limits of all waits on the store.
+    pub timeouts: TimeoutsSpec,
+    /// Another spelling of `start` in `timeouts`, which can only extend the default.
     pub start_timeout: Option<Time>,
-    /// The time that the healed nodes of an eventually consistent store may take to hold the same
-    /// data; 30s by default.
+    /// Another spelling of `settle` in `timeouts`.
     pub convergence_timeout: Option<Time>,
     /// A fixed listen address. By default each run has its own loopback address.
     pub host: Option<Ipv4Addr>,
@@ -458,11 +458,6 @@ impl Description {
         self.addresses.is_empty() && self.compose.is_none()
     }
 
-    /// Returns `start_timeout`, but at least `usual`.
-    pub fn start_timeout_or(&self, usual: Duration) -> Duration {
-        self.start_timeout.map_or(usual, |timeout| timeout.duration().max(usual))
-    }
-
     /// Returns whether the nodes can run in network namespaces.
     pub fn allows_namespaces(&self) -> bool {
         match self.links {
@@ -612,17 +607,5 @@ mod tests {
         assert_eq!(checked(raft), Invariant::ALL);
         assert!(checked(&format!("{raft}invariants: []")).is_empty());
         assert!(checked("role: /r\napplied: /offset\ncommitted: /offset").is_empty());
-    }
-
-    #[test]
-    fn start_timeout_can_only_extend_the_default() {
-        let usual = Duration::from_secs(15);
-        let bound = |timeout: &str| {
-            let text = format!(r#"{{"start-timeout": "{timeout}"}}"#);
-            serde_json::from_str::<Description>(&text).unwrap().start_timeout_or(usual)
-        };
-        assert_eq!(bound("50s"), Duration::from_secs(50));
-        assert_eq!(bound("1s"), usual);
-        assert_eq!(Description::default().start_timeout_or(usual), usual);
     }
 }

@@ -36,6 +36,7 @@ mod stream;
 pub mod target;
 pub mod task;
 pub(crate) mod template;
+mod timeouts;
 mod topology;
 mod unset;
 
@@ -54,6 +55,7 @@ pub use services::Services;
 pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
+pub use timeouts::{Timeouts, TimeoutsSpec};
 pub use topology::{Endpoints, PASSWORD_VARIABLE, Port, Sidecar, Topology};
 
 /// A problem with this machine that prevents a run, such as a missing program. The exit code is 4.

@@ -21,7 +21,7 @@ use crate::store::disk::{DiskControl, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
 use crate::store::task::Task;
-use crate::store::{MemberChange, Members, RequestError};
+use crate::store::{MemberChange, Members, RequestError, Timeouts};
 
 /// A change to one node. Signals and starts include the node's sidecars.
 #[derive(Clone, Debug)]
@@ -201,6 +201,11 @@ pub trait Testbed: Send + Sync {
     }
 
     // The layout of the cluster.
+
+    /// Returns the limits for waits on the store.
+    fn timeouts(&self) -> Timeouts {
+        Timeouts::default()
+    }
 
     /// Returns how many leaders the store has.
     fn leaders(&self) -> Leaders {

@@ -336,7 +336,6 @@ pub(crate) async fn run_plan<F: Future<Output = ()> + Send + 'static>(
         acknowledgements: Arc::default(),
         events: events.clone(),
         clock,
-        start_timeout: Duration::ZERO,
     };
     let last = plan.faults.iter().map(|fault| fault.start.earliest().duration()).max().unwrap();
     let injection = injector.start(&plan.fault_plan());

@@ -17,10 +17,7 @@ use crate::faults::{
     Skip, VictimKinds,
 };
 
-/// How long `proof` may keep succeeding after `heal` has finished.
-const HEAL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How often `proof` is run during that time.
+/// How often `proof` is run while it still succeeds after `heal`.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The exit codes of a shell for a command that it cannot execute or find (POSIX, "Exit Status for
@@ -107,7 +104,9 @@ impl CommandAction {
     ) -> anyhow::Result<()> {
         let healed = run(ctx, node, "heal", heal).await;
         healed.and(ctx.set_cleanup(node, None).await)?;
-        let (proof, deadline) = (&self.command.proof, tokio::time::Instant::now() + HEAL_TIMEOUT);
+
+        let proof = &self.command.proof;
+        let deadline = tokio::time::Instant::now() + ctx.timeouts().settle;
         // A proof that failed to detect the fault cannot detect its end either.
         while self.contradiction.is_none() && ctx.probe(node, proof).await? == 0 {
             if tokio::time::Instant::now() > deadline {

@@ -24,12 +24,9 @@ use crate::testbed::{DataChange, DataDir, NodeChange};
 /// How often the voters are polled: a fraction of the duration of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// How long to try to read the original members. The leader may miss a request on a busy machine.
-const LIST_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How long the heal may take to restore the original members, which may have to start and to copy all
-/// data. It is below the injector's timeout.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(50);
+/// The time that the removals of `abandon` get to reach the store. Their answers are not awaited,
+/// because a node without a majority gives none.
+const SEND_TIME: Duration = Duration::from_millis(500);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -247,7 +244,7 @@ impl MembershipAction {
 #[async_trait]
 impl Action for MembershipAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let deadline = Instant::now() + LIST_TIMEOUT;
+        let deadline = Instant::now() + ctx.timeouts().status;
         self.before = loop {
             match self.members(ctx).await {
                 Some((_, members)) => break members.voters,
@@ -262,7 +259,7 @@ impl Action for MembershipAction {
         if let (ChangeKind::Abandon, Some(stays)) = (self.change, self.victim) {
             let others = self.before.iter().filter(|node| **node != stays);
             let asked = others.map(|node| ctx.change_members(stays, MemberChange::Remove(*node)));
-            join_all(asked).await;
+            tokio::time::timeout(SEND_TIME, join_all(asked)).await.ok();
         }
         Ok(())
     }
@@ -311,14 +308,16 @@ impl Action for MembershipAction {
             }
             anyhow::Ok(())
         };
-        let restored = tokio::time::timeout(RESTORE_TIMEOUT, restore).await;
+        // A member may have to start, and then to copy all data.
+        let timeout = ctx.timeouts().start + ctx.timeouts().settle;
+        let restored = tokio::time::timeout(timeout, restore).await;
         self.last = last;
         let Ok(restored) = restored else {
             if let Some(failed) = self.failed.take() {
                 return Err(failed.context("the original members could not be restored"));
             }
             let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
-            let (before, limit) = (before.join(" "), RESTORE_TIMEOUT.as_secs());
+            let (before, limit) = (before.join(" "), timeout.as_secs());
             let problem = self.last_problem();
             bail!(TargetFailure::new(format!(
                 "the original members {before} were not restored within {limit} s{problem}"

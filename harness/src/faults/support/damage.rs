@@ -18,9 +18,6 @@ use crate::faults::{Action, Evidence, FaultContext, Feature, Needs, Problem, Sel
 use crate::store::files::{FilePattern, FileRole, Files};
 use crate::testbed::{DataChange, DataDir, NodeChange};
 
-/// How long after the heal a node may take to become ready on its damaged data, or to exit.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The fewest non-zero bytes in a file that is damaged. In a shorter log, even the first half may be unsynced.
 const BYTES_MIN: usize = 1024;
 
@@ -72,8 +69,8 @@ pub(crate) struct DamageAction {
     byte: Option<StoredByte>,
     /// The observed differences from the undamaged copy, one per file.
     differences: Vec<String>,
-    /// A description of how the node reacted.
-    reaction: String,
+    /// A description of how the node reacted; `None` if it neither exited nor answered.
+    reaction: Option<String>,
 }
 
 impl DamageAction {
@@ -138,7 +135,7 @@ impl DamageAction {
 
     /// Waits a bounded time until the node is ready or has exited. Returns whether it is ready.
     async fn becomes_ready(&self, ctx: &FaultContext<'_>) -> bool {
-        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+        let deadline = tokio::time::Instant::now() + ctx.timeouts().start;
         while ctx.exit(self.node).await.is_none() && tokio::time::Instant::now() < deadline {
             if ctx.is_ready(self.node).await {
                 return true;
@@ -146,6 +143,16 @@ impl DamageAction {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         false
+    }
+
+    /// Describes what a node that is ready has done about the damage.
+    async fn describe_start(&self, ctx: &FaultContext<'_>) -> String {
+        let repair = match &self.byte {
+            None => "",
+            Some(byte) if byte.is_intact(ctx, self.node).await => " and has repaired it",
+            Some(_) => ", and the damage is still there",
+        };
+        format!("{} started on the damaged data{repair}", self.node)
     }
 
     /// Explains why no file was changed.
@@ -207,19 +214,14 @@ impl Action for DamageAction {
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
         let is_ready = self.becomes_ready(ctx).await;
-        self.reaction = match (ctx.exit(node).await, &self.byte) {
-            (Some(status), _) => {
-                format!("{node} ended with {status} when it was started on the damaged data")
+        self.reaction = match ctx.exit(node).await {
+            Some(status) => {
+                Some(format!("{node} ended with {status} when it was started on the damaged data"))
             }
-            _ if !is_ready => format!("{node} did not answer on the damaged data"),
-            (None, None) => format!("{node} started on the damaged data"),
-            (None, Some(byte)) => match byte.is_intact(ctx, node).await {
-                true => format!("{node} started on the damaged data and has repaired it"),
-                false => {
-                    format!("{node} started on the damaged data, and the damage is still there")
-                }
-            },
+            None if is_ready => Some(self.describe_start(ctx).await),
+            None => None,
         };
+
         if !is_ready {
             ctx.change(node, NodeChange::Kill).await?;
             self.change_data(ctx, DataChange::RestoreUndamaged).await?;
@@ -235,12 +237,21 @@ impl Action for DamageAction {
         if self.differences.is_empty() {
             return Err(self.why_unchanged(ctx).await);
         }
+        let Some(reaction) = &self.reaction else {
+            return Err(format!(
+                "{} neither answered nor exited on the damaged data within {:?}; if it is only \
+                 slow, raise `timeouts.start`",
+                self.node,
+                ctx.timeouts().start
+            ));
+        };
+
         let (shown, more) = self.differences.split_at(self.differences.len().min(FILES_SHOWN));
         let more = match more.len() {
             0 => String::new(),
             count => format!(", and {} changed", units::counted(count as u64, "more file")),
         };
-        Ok(format!("{}{more}; {}", shown.join(", "), self.reaction))
+        Ok(format!("{}{more}; {reaction}", shown.join(", ")))
     }
 }
 

@@ -11,38 +11,23 @@ use splitbrain_reports::record::{Link, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
 use super::launch::append;
-use super::{Cluster, REQUEST_TIMEOUT, lock};
+use super::{Cluster, lock};
 use crate::results::secret;
 use crate::store::clock::{ClockControl, ClockReading};
 use crate::store::disk::DiskReport;
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
 use crate::store::task::Task;
-use crate::store::{MemberChange, Members, RequestError};
+use crate::store::{MemberChange, Members, RequestError, Timeouts};
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
-use crate::testbed::host::{
-    EXIT_TIMEOUT, ExitStatus, ProcessInfo, Program, Signal, run_line, with_pid,
-};
+use crate::testbed::host::{ExitStatus, ProcessInfo, Program, Signal, run_line, with_pid};
 use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
 use crate::testbed::network::{HalfOpen, LinkEvidence};
 use crate::testbed::status::ClusterStatus;
 
 /// How long to wait for an exit that a disk error has already set in motion.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
-
-/// How long a promotion may take. The command may have to compare the other nodes and redirect them.
-const PROMOTE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a command that lists or changes the members may take. It has to start processes.
-const MEMBERS_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long one request or command of a task may take. It is shorter than the timeout of a heal.
-const TASK_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// How long the other nodes may take to settle before a wiped node rejoins. It is shorter than the timeout
-/// of a heal.
-const REPLICATION_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// How long a leader must have led before its commit index covers all that its predecessors acknowledged.
 /// It commits those entries together with its own first one, within milliseconds.
@@ -123,7 +108,7 @@ impl Testbed for Cluster {
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
-        let result = self.target.promote(&self.topology, node, PROMOTE_TIMEOUT).await;
+        let result = self.target.promote(&self.topology, node, self.timeouts().command).await;
         refusal("promote", self.target.description().promote.as_ref(), node, result)
     }
 
@@ -137,13 +122,13 @@ impl Testbed for Cluster {
             self.exits.expected().removes(node, &description.exits_when_removed);
         }
         let (key, request) = change.request(description);
-        let limit = members_timeout(request);
+        let limit = self.members_timeout(request);
         let result = self.target.change_members(&self.topology, via, change, limit).await;
         refusal(key, request, via, result)
     }
 
     async fn members(&self, node: NodeId) -> Result<Members, String> {
-        let limit = members_timeout(self.target.description().members.as_ref());
+        let limit = self.members_timeout(self.target.description().members.as_ref());
         self.target.members(&self.topology, node, limit).await
     }
 
@@ -158,7 +143,7 @@ impl Testbed for Cluster {
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
         let answer =
-            self.target.try_step(&self.topology, request, node, TASK_REQUEST_TIMEOUT).await;
+            self.target.try_step(&self.topology, request, node, self.timeouts().command).await;
         let result = match &answer {
             Ok(text) => format!("succeeded: {text}"),
             Err(why) => format!("failed: {}", String::from(why.clone())),
@@ -196,11 +181,11 @@ impl Testbed for Cluster {
             since.elapsed() >= STABLE_LEADER
                 && others.is_settled(goals.get_or_insert_with(|| others.commit_indices()))
         });
-        tokio::time::timeout(REPLICATION_TIMEOUT, settled).await.map(drop).map_err(|_| {
+        tokio::time::timeout(self.timeouts().settle, settled).await.map(drop).map_err(|_| {
             let message = format!(
                 "the other nodes did not apply all committed entries within {} s, so {node} cannot \
                  be started without its data",
-                REPLICATION_TIMEOUT.as_secs()
+                self.timeouts().settle.as_secs()
             );
             // A store that promises no progress may wait for an operator, or for the wiped leader.
             match self.target.promises_progress() {
@@ -211,13 +196,14 @@ impl Testbed for Cluster {
     }
 
     async fn is_ready(&self, node: NodeId) -> bool {
-        self.target.ready(&self.topology, node, REQUEST_TIMEOUT).await.is_ok()
+        self.target.ready(&self.topology, node, self.timeouts().status).await.is_ok()
     }
 
     async fn clock(&self, node: NodeId) -> Option<ClockReading> {
         for _ in 0..CLOCK_ATTEMPTS {
             let asked = Instant::now();
-            if let Some(mut clock) = self.target.clock(&self.topology, node, REQUEST_TIMEOUT).await
+            if let Some(mut clock) =
+                self.target.clock(&self.topology, node, self.timeouts().status).await
             {
                 // The error of the host's own clock is no evidence of a fault.
                 clock.wall -= self.hosts.as_ref().map_or(0, |hosts| hosts.clock_offset(node));
@@ -291,6 +277,10 @@ impl Testbed for Cluster {
         self.host.breakpoints()
     }
 
+    fn timeouts(&self) -> Timeouts {
+        self.target.description().timeouts()
+    }
+
     fn leaders(&self) -> Leaders {
         self.target.description().leaders
     }
@@ -318,6 +308,13 @@ impl Testbed for Cluster {
 }
 
 impl Cluster {
+    /// Returns the limit for listing or changing the members. A request is repeated until the list is
+    /// right, so it can be abandoned early. A command must not be killed halfway.
+    fn members_timeout(&self, request: Option<&Request>) -> Duration {
+        let is_command = request.is_some_and(|request| request.command.is_some());
+        if is_command { self.timeouts().command } else { self.timeouts().status }
+    }
+
     /// Signals a node and its sidecars concurrently.
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         drop(self.first_start.lock().await);
@@ -336,7 +333,7 @@ impl Cluster {
             ensure!(
                 self.exit(sidecar).await.is_some(),
                 "{node} was only partly stopped: its sidecar {sidecar} did not end within {} s of {signal}",
-                EXIT_TIMEOUT.as_secs()
+                self.timeouts().stop.as_secs()
             );
         }
         // A second server next to the old one would fail to start, through no fault of the store.
@@ -362,7 +359,7 @@ impl Cluster {
         if self.wait_until_ready(node).await? {
             return Ok(());
         }
-        let status = self.host.exit_status(node, EXIT_TIMEOUT).await;
+        let status = self.host.exit_status(node, self.timeouts().stop).await;
         let status =
             status.with_context(|| format!("{node} has no process after it was started again"))?;
         bail!(self.describe_exit(node, status, "when it was started again").await)
@@ -413,13 +410,6 @@ impl Cluster {
             self.target.clock_file_contents(clock)
         };
         self.host.files().write(node, NodeFile::Clock, contents.as_bytes()).await
-    }
-}
-
-fn members_timeout(request: Option<&Request>) -> Duration {
-    match request.is_some_and(|request| request.command.is_some()) {
-        true => MEMBERS_COMMAND_TIMEOUT,
-        false => REQUEST_TIMEOUT,
     }
 }
 

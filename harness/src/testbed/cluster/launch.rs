@@ -8,25 +8,20 @@ use anyhow::{Context as _, bail};
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::Instant;
 
-use super::{Cluster, REQUEST_TIMEOUT, lock};
+use super::{Cluster, lock};
 use crate::results::nofollow::{self, Access};
 use crate::results::secret;
 use crate::store::RequestError;
 use crate::store::description::Description;
+use crate::store::request::Request;
 use crate::testbed::host::files::NodeFile;
 use crate::testbed::host::log_tail::log_tail;
 use crate::testbed::host::{Instrument, POLL_INTERVAL};
 use crate::testbed::interface::Testbed as _;
 
-/// How long a started node may take to become ready. A healthy one needs milliseconds, or seconds on a
-/// machine that is also compiling.
-const READY_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// How long a `before` command or an `after` step may take.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// How long one attempt of an `after` step may take. A cluster may hold a request during an election.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time after which an unanswered request of `after` is first sent again. A cluster may hold a
+/// request for ever if it arrives during an election.
+const FIRST_RESEND: Duration = Duration::from_secs(5);
 
 /// The time after which the user is warned that a step still fails.
 const STEP_WARNING: Duration = Duration::from_secs(15);
@@ -72,7 +67,7 @@ impl Cluster {
     /// Runs the steps of `after` for the first node, and then each step of `after-each` for every
     /// node. A step is repeated until it succeeds.
     async fn run_after_steps(&self) -> anyhow::Result<()> {
-        let timeout = self.target.description().start_timeout_or(STEP_TIMEOUT);
+        let timeout = self.timeouts().start.max(self.timeouts().command);
         let log = self.directory.path().join("after.log");
         let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
         let Description { after, after_each, .. } = self.target.description();
@@ -89,9 +84,11 @@ impl Cluster {
         for (title, step, node) in steps {
             let mut deadline = Instant::now() + timeout;
             let (mut warning, mut last) = (Some(Instant::now() + STEP_WARNING), String::new());
+            let began = Instant::now();
             loop {
+                let limit = self.attempt_timeout(step, began.elapsed());
                 let (why, is_final) =
-                    match self.target.try_step(&self.topology, step, node, ATTEMPT_TIMEOUT).await {
+                    match self.target.try_step(&self.topology, step, node, limit).await {
                         Ok(answer) => {
                             break append(&log, &format!("{title} succeeded: {answer}"))?;
                         }
@@ -130,13 +127,20 @@ impl Cluster {
         Ok(())
     }
 
+    /// Returns the limit for the next attempt of a step. That of a request grows with the time already
+    /// spent. A command gets its whole time at once, because it must not be killed halfway.
+    fn attempt_timeout(&self, step: &Request, spent: Duration) -> Duration {
+        let whole = self.timeouts().command;
+        if step.command.is_some() { whole } else { whole.min(FIRST_RESEND + 2 * spent) }
+    }
+
     /// Describes the result of a node's readiness check, with the end of its logs.
     pub async fn why_not_ready(&self, node: NodeId) -> String {
         self.readiness(node).await + &self.host.files().log_tail(node).await.quoted
     }
 
     async fn readiness(&self, node: NodeId) -> String {
-        let answer = self.target.ready(&self.topology, node, REQUEST_TIMEOUT).await;
+        let answer = self.target.ready(&self.topology, node, self.timeouts().status).await;
         match answer {
             Ok(()) => format!("{node} is ready"),
             Err(why) => format!("{node} failed {why}{}", self.preload_note()),
@@ -158,7 +162,7 @@ impl Cluster {
         for line in &self.target.description().before {
             let failed = || format!("`before` of {node} failed: `{line}`");
             let (code, output) =
-                self.run_for(node, line, STEP_TIMEOUT).await.with_context(failed)?;
+                self.run_for(node, line, self.timeouts().command).await.with_context(failed)?;
             let log = self.directory.node(node).join("before.log");
             append(&log, &output)?;
             if code != 0 {
@@ -187,7 +191,7 @@ impl Cluster {
 
     /// Waits until a node is ready. Returns `false` if its process exits instead.
     pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
-        let timeout = self.target.description().start_timeout_or(READY_TIMEOUT);
+        let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
         while !self.is_ready(node).await {
             if self.host.main_process(node).await.is_none() {

@@ -44,9 +44,6 @@ use crate::store::clock::ClockControl;
 use crate::store::driver::Driver;
 use crate::store::{Target, Topology};
 
-/// The timeout of a readiness check, a clock reading or a membership request.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
-
 /// The parts of a run's plan that decide how its cluster is set up.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterSpec {
@@ -227,13 +224,14 @@ impl Cluster {
                 Box::new(ExternalHost { target, topology, files, commands })
             }
         };
+        let poller = StatusPoller::new(awaits_roles, target.description().timeouts().status);
         Ok(Cluster {
             target,
             topology,
             host,
             network,
             hosts,
-            poller: StatusPoller::new(awaits_roles),
+            poller,
             containers,
             directory,
             events,

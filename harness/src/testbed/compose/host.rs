@@ -31,15 +31,16 @@ use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::files::LocalFiles;
 use crate::testbed::host::local::process::{Exit, Owner, exit_cause};
 use crate::testbed::host::local::stopping::StopRequest;
-use crate::testbed::host::{
-    EXIT_TIMEOUT, ExitStatus, Host, ProcessInfo, Program, Replacement, Signal,
-};
+use crate::testbed::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
 
 /// How long `docker compose up` may take. It may pull or build images.
 const UP_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// How long the engine may take to start a container, or to report its end.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long the kernel may take to confirm a signal that a process cannot handle.
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longer than any run.
 const FOREVER: Duration = Duration::from_secs(365 * 86_400);
@@ -265,7 +266,7 @@ impl ComposeHost {
     ) -> anyhow::Result<bool> {
         let request = Request::SignalAll(signal as i32);
         let was_alive = self.call(node, request.clone()).await?.main.is_some();
-        let (deadline, mut confirmed) = (Instant::now() + EXIT_TIMEOUT, 0);
+        let (deadline, mut confirmed) = (Instant::now() + SIGNAL_TIMEOUT, 0);
         while confirmed < 2 {
             if self.call(node, request.clone()).await?.all.iter().all(is_done) {
                 confirmed += 1;
@@ -349,19 +350,17 @@ impl Host for ComposeHost {
                     // The engine would report it much later than it happened.
                     process.exited(KILLED);
                 }
-                value_of(&process.exit, EXIT_TIMEOUT).await;
+                value_of(&process.exit, SIGNAL_TIMEOUT).await;
                 return Ok(());
             }
             Signal::Terminate => {
+                let within = self.target.description().timeouts().stop;
                 let (signal, exits) =
                     (self.stop_signal(node).await?, self.target.description().exits.clone());
-                process
-                    .stop
-                    .set((StopRequest { signal, exits, within: EXIT_TIMEOUT }, Instant::now()))
-                    .ok();
+                process.stop.set((StopRequest { signal, exits, within }, Instant::now())).ok();
                 self.call(node, Request::SignalMain(signal)).await?;
                 // A slow engine must not make it seem that the node ignored the signal.
-                if value_of(&process.exit, EXIT_TIMEOUT).await.is_none()
+                if value_of(&process.exit, within).await.is_none()
                     && self.main_process(node).await.is_none()
                 {
                     value_of(&process.exit, ENGINE_TIMEOUT).await;
@@ -437,7 +436,7 @@ impl Host for ComposeHost {
         let processes: Vec<_> = lock(&self.latest).values().cloned().collect();
         // An error of an agent is kept in `lost`.
         join_all(processes.iter().map(|process| self.signal(process.node, Signal::Kill))).await;
-        join_all(processes.iter().map(|process| value_of(&process.finished, EXIT_TIMEOUT))).await;
+        join_all(processes.iter().map(|process| value_of(&process.finished, SIGNAL_TIMEOUT))).await;
         // After a failed `up`, no log was followed.
         if !self.others.is_empty() || processes.is_empty() {
             let mut arguments = vec!["logs", "--no-color"];

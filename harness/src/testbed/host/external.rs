@@ -16,10 +16,7 @@ use super::files::NodeFiles;
 use super::local::command::Commands;
 use super::local::files::LocalFiles;
 use super::local::process_table::{ProcessStat, ProcessTable, listening_at};
-use super::{
-    EXIT_TIMEOUT, ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Replacement, Signal,
-    run_line,
-};
+use super::{ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Replacement, Signal, run_line};
 use crate::store::{Launcher as _, Target, Topology};
 
 /// The error for operations that validation refuses for such a cluster.
@@ -147,7 +144,8 @@ impl ExternalHost {
     /// Returns the standard output of a command, if it succeeds.
     async fn output_of(&self, node: NodeId, line: &str) -> Option<String> {
         let argv = self.target.argv(line, node, &self.topology).ok()?;
-        let (code, output) = self.commands.query(&argv, EXIT_TIMEOUT).await.ok()?;
+        let timeout = self.target.description().timeouts().command;
+        let (code, output) = self.commands.query(&argv, timeout).await.ok()?;
         (code == 0).then_some(output)
     }
 
@@ -165,7 +163,7 @@ impl ExternalHost {
         }
         let (code, output) = run_line(self, &self.target, &self.topology, node, line).await?;
         ensure!(code == 0, "`{line}` failed for {node} with exit code {code}: {output}");
-        let deadline = Instant::now() + self.target.description().start_timeout_or(EXIT_TIMEOUT);
+        let deadline = Instant::now() + self.target.description().timeouts().start;
         while !is_done(self.main_process(node).await) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -23,10 +23,6 @@ use crate::results::secret;
 use crate::store::{Target, Topology};
 use files::NodeFiles;
 
-/// How long a node may take to exit after its stop signal, and a user's command to finish. Stores that
-/// flush or hand over leadership need a few seconds.
-pub(super) const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The time between two checks while waiting for a node to change its state.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -109,7 +105,8 @@ pub(super) async fn run_line(
     line: &str,
 ) -> anyhow::Result<(u16, String)> {
     let line = with_pid(host, node, line).await;
-    let (code, output) = run_template(host, target, topology, node, &line, EXIT_TIMEOUT).await?;
+    let timeout = target.description().timeouts().command;
+    let (code, output) = run_template(host, target, topology, node, &line, timeout).await?;
     Ok((code, secret::masked(&output)))
 }
 

@@ -7,6 +7,7 @@ mod invariants;
 mod lag;
 mod owners;
 mod poller;
+mod response_times;
 pub mod states;
 
 use std::collections::{BTreeMap, BTreeSet};

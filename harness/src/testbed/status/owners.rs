@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::{Key, NodeId};
 use tokio::sync::watch;
 
 use super::ClusterStatus;
-use super::poller::{INTERVAL, TIMEOUT};
+use super::poller::INTERVAL;
 use crate::store::{GroupId, Target, Topology};
 use crate::testbed::events::EventLog;
 
@@ -94,9 +94,10 @@ impl Owners {
         self: Arc<Self>,
         target: Arc<Target>,
         topology: Arc<Topology>,
-        status: watch::Receiver<ClusterStatus>,
+        mut status: watch::Receiver<ClusterStatus>,
         events: Arc<EventLog>,
     ) {
+        let timeout = target.description().timeouts().status;
         let mut failures = BTreeMap::<Key, usize>::new();
         loop {
             let due = {
@@ -111,7 +112,11 @@ impl Owners {
                     break;
                 };
                 let asked = Instant::now();
-                let answer = target.owner(&topology, node, &key, TIMEOUT).await;
+                // A node that has just been paused must not hold up the questions about all other keys.
+                let answer = tokio::select! {
+                    answer = target.owner(&topology, node, &key, timeout) => answer,
+                    _ = status.wait_for(|status| !status.answers(node)) => Err("no answer".to_string()),
+                };
                 let mut state = self.state();
                 match answer {
                     Ok(group) => {

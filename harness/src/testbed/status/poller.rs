@@ -1,19 +1,22 @@
 //! The only code that asks nodes for their status. It uses their real ports, bypassing the proxies.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use splitbrain_reports::record::{Event, ReplicaRecord, Role};
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::invariants::InvariantTracker;
 use super::lag::LagTracker;
+use super::response_times::ResponseTimes;
 use super::states::StateTracker;
 use super::{ClusterStatus, Owners, Sample};
-use crate::store::{GroupId, Replica, Target, Topology};
+use crate::store::{GroupId, NodeStatus, Replica, Target, Topology};
 use crate::testbed::events::EventLog;
 
 /// The time between two samples of a node. Ten samples fit into the shortest election timeout that
@@ -24,12 +27,8 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(50);
 /// is left alone for as long.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
-/// How long a node may take to answer before it counts as silent. A healthy node needs a few
-/// milliseconds, or some tens on a busy machine.
-pub(super) const TIMEOUT: Duration = Duration::from_millis(300);
-
-/// How long to wait for fresh samples. Only a status command that cannot be killed takes this long.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time that a wait for fresh samples allows for killing a status command that has timed out.
+const KILL_GRACE: Duration = Duration::from_secs(4);
 
 /// Polls all nodes, publishes their status, and emits events for changes of role, lag and state.
 #[derive(Default)]
@@ -41,12 +40,14 @@ pub(crate) struct StatusPoller {
     tasks: tokio::sync::Mutex<JoinSet<()>>,
     /// Whether a fault waits for a role.
     awaits_roles: bool,
+    /// The limit of one request.
+    timeout: Duration,
 }
 
 impl StatusPoller {
     /// Returns a poller that asks more often if a fault waits for a role.
-    pub(crate) fn new(awaits_roles: bool) -> StatusPoller {
-        StatusPoller { awaits_roles, ..StatusPoller::default() }
+    pub(crate) fn new(awaits_roles: bool, timeout: Duration) -> StatusPoller {
+        StatusPoller { awaits_roles, timeout, ..StatusPoller::default() }
     }
 
     /// Starts polling the members and the spares.
@@ -82,55 +83,20 @@ impl StatusPoller {
             ));
         }
         for node in nodes() {
-            let (target, topology, events) = (target.clone(), topology.clone(), events.clone());
-            let (status, trackers) = (self.status.clone(), trackers.clone());
-            let mut refresh = self.refresh.subscribe();
-            tasks.spawn(async move {
-                let is_spare = node.0 > target.nodes();
-                let mut last_role = is_spare.then(|| role_event(&ClusterStatus::default(), node));
-                let mut last_replicas = None;
-                let mut invariants =
-                    (!target.invariants().is_empty()).then(|| InvariantTracker::new(node));
-                loop {
-                    refresh.mark_unchanged();
-                    let (asked, asked_at) = (Instant::now(), events.now());
-                    let answer = target.status(&topology, node, TIMEOUT).await;
-                    if let Some(tracker) = &mut invariants {
-                        let observed = tracker.observe(answer.as_ref(), asked_at);
-                        observed.into_iter().for_each(|event| events.emit(event));
-                    }
-                    // Inside the closure, so that the events precede any reaction to the new status.
-                    status.send_modify(|status| {
-                        let replicas = answer.iter().flat_map(|answer| &answer.replicas);
-                        let groups: Vec<GroupId> = replicas.map(|replica| replica.group).collect();
-                        if answer.is_some() {
-                            status.hosted.insert(node, groups.clone());
-                        }
-                        status.samples.insert(node, Sample { asked, status: answer, is_spare });
-                        let role = role_event(status, node);
-                        if last_role.as_ref() != Some(&role) {
-                            events.emit(last_role.insert(role).clone());
-                        }
-                        let replicas = replicas_event(status, node);
-                        if replicas != last_replicas {
-                            replicas.iter().for_each(|event| events.emit(event.clone()));
-                            last_replicas = replicas;
-                        }
-                        let (states, lags) =
-                            &mut *trackers.lock().expect("no holder of this lock panics");
-                        let state = states.observe(status).map(Event::State);
-                        let lag = groups.into_iter().filter_map(|group| {
-                            let lags = lags.entry(group).or_insert_with(|| LagTracker::of(group));
-                            lags.observe(status, node, asked_at, events.now())
-                        });
-                        state.into_iter().chain(lag).for_each(|event| events.emit(event));
-                    });
-                    if !invariants.as_ref().is_some_and(InvariantTracker::awaits_confirmation) {
-                        let interval = asked.elapsed().clamp(shortest, INTERVAL);
-                        tokio::time::timeout(interval, refresh.changed()).await.ok();
-                    }
-                }
-            });
+            let is_spare = node.0 > target.nodes();
+            let poller = NodePoller {
+                node,
+                is_spare,
+                events: events.clone(),
+                status: self.status.clone(),
+                trackers: trackers.clone(),
+                invariants: (!target.invariants().is_empty()).then(|| InvariantTracker::new(node)),
+                response_times: ResponseTimes::default(),
+                last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
+                last_replicas: None,
+            };
+            let refresh = self.refresh.subscribe();
+            tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, shortest));
         }
     }
 
@@ -150,8 +116,108 @@ impl StatusPoller {
         self.refresh.send_replace(());
         let is_fresh =
             |status: &ClusterStatus| status.samples.values().all(|sample| sample.asked >= now);
-        tokio::time::timeout(REFRESH_TIMEOUT, self.watch().wait_for(is_fresh)).await.ok();
+        // A request that is in flight must end before the next one is sent.
+        let limit = 2 * self.timeout + KILL_GRACE;
+        tokio::time::timeout(limit, self.watch().wait_for(is_fresh)).await.ok();
         self.status.borrow().since(now)
+    }
+}
+
+/// The task that polls one node.
+struct NodePoller {
+    node: NodeId,
+    is_spare: bool,
+    events: Arc<EventLog>,
+    status: watch::Sender<ClusterStatus>,
+    trackers: Arc<Mutex<(StateTracker, BTreeMap<GroupId, LagTracker>)>>,
+    invariants: Option<InvariantTracker>,
+    response_times: ResponseTimes,
+    last_role: Option<Event>,
+    last_replicas: Option<Event>,
+}
+
+impl NodePoller {
+    async fn run(
+        mut self,
+        target: Arc<Target>,
+        topology: Arc<Topology>,
+        mut refresh: watch::Receiver<()>,
+        shortest_interval: Duration,
+    ) {
+        let timeout = target.description().timeouts().status;
+        loop {
+            refresh.mark_unchanged();
+            let asked = Instant::now();
+            let asked_at = self.events.now();
+            let answer = self.await_answer(target.status(&topology, self.node, timeout)).await;
+
+            if answer.is_some() {
+                self.response_times.record(asked.elapsed());
+            }
+            self.publish(answer, asked, asked_at);
+
+            if !self.invariants.as_ref().is_some_and(InvariantTracker::awaits_confirmation) {
+                let interval = asked.elapsed().clamp(shortest_interval, INTERVAL);
+                tokio::time::timeout(interval, refresh.changed()).await.ok();
+            }
+        }
+    }
+
+    /// Awaits a request, and publishes the node as silent for as long as the answer is overdue.
+    async fn await_answer(
+        &mut self,
+        request: impl Future<Output = Option<NodeStatus>>,
+    ) -> Option<NodeStatus> {
+        let mut request = pin!(request);
+        loop {
+            let since = Instant::now();
+            let since_at = self.events.now();
+            match tokio::time::timeout(self.response_times.overdue_after(), &mut request).await {
+                Ok(answer) => return answer,
+                Err(_) => self.publish(None, since, since_at),
+            }
+        }
+    }
+
+    fn publish(&mut self, answer: Option<NodeStatus>, asked: Instant, asked_at: Micros) {
+        if let Some(tracker) = &mut self.invariants {
+            let observed = tracker.observe(answer.as_ref(), asked_at);
+            observed.into_iter().for_each(|event| self.events.emit(event));
+        }
+
+        let replicas = answer.iter().flat_map(|answer| &answer.replicas);
+        let groups: Vec<GroupId> = replicas.map(|replica| replica.group).collect();
+        self.status.clone().send_modify(|status| {
+            if answer.is_some() {
+                status.hosted.insert(self.node, groups.clone());
+            }
+            let sample = Sample { asked, status: answer, is_spare: self.is_spare };
+            status.samples.insert(self.node, sample);
+
+            // Inside the closure, so that the events precede any reaction to the new status.
+            self.emit_changes(status, &groups, asked_at);
+        });
+    }
+
+    fn emit_changes(&mut self, status: &ClusterStatus, groups: &[GroupId], asked_at: Micros) {
+        let role = role_event(status, self.node);
+        if self.last_role.as_ref() != Some(&role) {
+            self.events.emit(self.last_role.insert(role).clone());
+        }
+
+        let replicas = replicas_event(status, self.node);
+        if replicas != self.last_replicas {
+            replicas.iter().for_each(|event| self.events.emit(event.clone()));
+            self.last_replicas = replicas;
+        }
+
+        let (states, lags) = &mut *self.trackers.lock().expect("no holder of this lock panics");
+        let state = states.observe(status).map(Event::State);
+        let lag = groups.iter().filter_map(|&group| {
+            let lags = lags.entry(group).or_insert_with(|| LagTracker::of(group));
+            lags.observe(status, self.node, asked_at, self.events.now())
+        });
+        state.into_iter().chain(lag).for_each(|event| self.events.emit(event));
     }
 }
 

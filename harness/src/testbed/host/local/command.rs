@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use splitbrain_workloads::operation::NodeId;
 
-use super::process::{Owner, PreparedProcess, Process, ProcessSpec, Processes};
+use super::process::{Owner, PreparedProcess, Process, ProcessError, ProcessSpec, Processes};
 use super::reaper_client::lock;
 use crate::results::secret;
 use crate::store::{Child, Launcher, Target, Topology};
@@ -18,9 +18,10 @@ use crate::testbed::host::ExitStatus;
 
 /// The error that a command did not end in time, and was killed. Secrets are masked.
 #[derive(Debug, thiserror::Error)]
-#[error("`{command}` did not end; it printed: {output}")]
+#[error("`{command}` did not end within {limit:?}; it printed: {output}")]
 pub struct TimedOut {
     command: String,
+    limit: Duration,
     /// The output until then.
     pub output: String,
 }
@@ -138,10 +139,13 @@ impl Commands {
         std::fs::remove_file(&log).ok();
         std::fs::remove_file(&stderr).ok();
         let output = String::from_utf8_lossy(&output).trim().to_string();
-        let status = exit.with_context(|| TimedOut {
-            command: secret::masked(&argv.join(" ")),
-            output: secret::masked(&output),
-        })?;
+        let status = match exit {
+            Err(ProcessError::Unconfirmed { .. }) => {
+                let command = secret::masked(&argv.join(" "));
+                return Err(TimedOut { command, limit, output: secret::masked(&output) }.into());
+            }
+            exit => exit?,
+        };
         Ok(match status {
             ExitStatus::Code(code) => (u16::try_from(code).unwrap_or(u16::MAX), output),
             ExitStatus::Signal(signal) => (128 + u16::try_from(signal).unwrap_or(0), output),

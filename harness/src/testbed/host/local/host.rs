@@ -25,7 +25,7 @@ use crate::testbed::events::EventLog;
 use crate::testbed::host::breakpoints::{Breakpoints, FileCall};
 use crate::testbed::host::files::NodeFiles;
 use crate::testbed::host::{
-    EXIT_TIMEOUT, ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal,
+    ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal,
 };
 
 /// A callback that runs before a node executes its program. It gets the node, its process ID, and the roots
@@ -110,7 +110,8 @@ impl Host for LocalHost {
                 let description = self.target.description();
                 let name = description.stop.as_deref().unwrap_or("SIGTERM");
                 let signal = name.parse().with_context(|| format!("there is no signal {name}"))?;
-                return match process.terminate(signal, &description.exits, EXIT_TIMEOUT).await {
+                let timeout = description.timeouts().stop;
+                return match process.terminate(signal, &description.exits, timeout).await {
                     Ok(_) | Err(ProcessError::Unconfirmed { .. }) => Ok(()),
                     Err(error) => Err(error.into()),
                 };
