@@ -261,6 +261,14 @@ pub enum OpError {
     Redirect { to: String, reason: String },
 }
 
+impl OpError {
+    /// Returns the failure of a delete at a node that does not have the key. Another node may have
+    /// it and keep it, so an acknowledgement would make its value look resurrected.
+    pub fn absent() -> OpError {
+        OpError::Failed("absent".to_string())
+    }
+}
+
 /// `?` makes the outcome unknown. A driver must report definite failures explicitly.
 impl<E: Error> From<E> for OpError {
     fn from(error: E) -> OpError {

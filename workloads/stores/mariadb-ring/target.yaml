@@ -30,7 +30,7 @@ refuses:
   wipe: an operator would have to copy the data of another server
 
 ready: { driver: status }
-driver: splitbrain-mariadb
+driver: splitbrain-mariadb --server mariadb-ring
 can: [compare-and-set, delete, atomic-list, local-read, bounded-read]
 
 include: [server.sh, my.cnf, tables.sql]

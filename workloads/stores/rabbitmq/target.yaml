@@ -38,7 +38,7 @@ version: sh {folder}/version.sh
 install: "install it: scripts/install-targets.sh rabbitmq"
 
 driver: splitbrain-rabbitmq --queue {queue} --messages {messages}
-can: [atomic-list]
+can: [atomic-list, list-append]
 
 include: [prepare.sh, server.sh, joined.sh, version.sh, rabbitmq.conf, peers.erl]
 files: { plugins: "[]." }

@@ -93,7 +93,7 @@ impl Store for CouchDb {
                 self.replace(node, &key, revisions, json!({ "value": value })).await
             }
             Operation::Delete { key } => match self.revisions(node, &key).await? {
-                revisions if revisions.is_empty() => Ok(json!({})),
+                revisions if revisions.is_empty() => Err(OpError::absent()),
                 revisions => self.replace(node, &key, revisions, json!({ "_deleted": true })).await,
             },
             _ => Err(OpError::Failed("unsupported".to_string())),

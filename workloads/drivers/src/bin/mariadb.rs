@@ -1,18 +1,21 @@
 //! A driver for MariaDB and MySQL. The store's SQL files create the tables `pairs`, `lists` and
 //! `promotions`. Transactions use the server's isolation level.
 
+use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
 use mysql_async::prelude::{FromRow, Queryable, StatementLike};
 use mysql_async::{Conn, Error, OptsBuilder, Params, Row, TxOpts, params};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{
-    Consistency, OpError, Operation, Step, Store, Transaction, result, serve, usage,
+    Consistency, OpError, Operation, Step, Store, Transaction, integer, result, serve, usage,
 };
+
+const DUPLICATE_KEY: u16 = 1062;
 
 /// Errors that the server returns before any change, or after a rollback: too many connections,
 /// duplicate key, record changed, deadlock, read-only.
-const DEFINITE_ERRORS: [u16; 5] = [1040, 1062, 1020, 1213, 1290];
+const DEFINITE_ERRORS: [u16; 5] = [1040, DUPLICATE_KEY, 1020, 1213, 1290];
 
 /// The query for all keys with a prefix. It returns one row per key or, if there is none, a single
 /// row with a null value, so that `@@read_only` is always reported.
@@ -25,6 +28,8 @@ const READ_LIST: &str = "SELECT @@read_only, (SELECT items FROM lists WHERE name
 
 const WRITE: &str =
     "INSERT INTO pairs VALUES (:name, :value) ON DUPLICATE KEY UPDATE value = :value";
+
+const CREATE: &str = "INSERT INTO pairs VALUES (:name, :value)";
 
 const APPEND: &str = "INSERT INTO lists VALUES (:name, :value)
     ON DUPLICATE KEY UPDATE items = CONCAT(items, ',', :value)";
@@ -50,17 +55,18 @@ const GROUP_STATUS: &str = "SELECT @@read_only, @@global.gtid_executed,
     (SELECT view_id FROM performance_schema.replication_group_member_stats
         WHERE member_id = @@server_uuid)";
 
-const USAGE: &str = "splitbrain-mariadb [--server mariadb|mysql|mysql-group] \
+const USAGE: &str = "splitbrain-mariadb [--server mariadb|mariadb-ring|mysql|mysql-group] \
     [--transaction-reads plain|for-update] [--reads primary|any] [--writes plain|now|sysdate]";
 
 /// How long the condition of a write with a deadline stays true.
 const WRITE_DEADLINE: Duration = Duration::from_secs(1);
 
-/// The kinds of servers, which differ in how they report their status.
+/// The kinds of servers, which differ in their replication and their status.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Server {
     #[default]
     MariaDb,
+    MariaDbRing,
     MySql,
     MySqlGroup,
 }
@@ -117,7 +123,15 @@ impl Store for Driver {
                 None => self.step(server, Step::Write(key, value)).await?,
             },
             Operation::Append { key, value } => self.step(server, Step::Append(key, value)).await?,
-            Operation::Delete { key } => self.step(server, Step::Delete(key)).await?,
+            Operation::Delete { key } => {
+                let answer = self.step(server, Step::Delete(key)).await?;
+                // Another server of the ring may have the row. Whether the statement deletes it
+                // there depends on the format of the binary log.
+                if self.server == Server::MariaDbRing && server.affected_rows() == 0 {
+                    return Err(OpError::Unknown("no row was changed".to_string()));
+                }
+                answer
+            }
             Operation::Increment { key, by } => {
                 let mut txn =
                     server.start_transaction(TxOpts::default()).await.map_err(classify)?;
@@ -126,19 +140,11 @@ impl Store for Driver {
                 sum
             }
             Operation::CompareAndSet { key, expect, value } => {
-                let mut txn =
-                    server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-                let current = txn.exec_first(HOLD, params! { "name" => &key }).await;
-                let current: Option<i64> = current.map_err(classify)?;
-                if current == expect {
-                    change(&mut txn, WRITE, params! { "name" => key, "value" => value }).await?;
-                }
-                txn.commit().await.map_err(classify)?;
-                json!({ "done": current == expect, "value": current })
+                compare_and_set(server, key, expect, value).await?
             }
             Operation::Transaction(transaction) => self.transact(server, transaction).await?,
             Operation::Status {} => match self.server {
-                Server::MariaDb => mariadb_status(server).await?,
+                Server::MariaDb | Server::MariaDbRing => mariadb_status(server).await?,
                 Server::MySql => mysql_status(server).await?,
                 Server::MySqlGroup => group_status(server).await?,
             },
@@ -156,14 +162,31 @@ impl Driver {
         if read_only == Some(true) {
             return Err(OpError::Failed("this node is read-only".to_string()));
         }
+
         let mut done = true;
+        let mut absent = HashSet::new();
         for (key, expected) in request.conditions {
-            done &= self.step(&mut txn, Step::Read(key)).await? == json!({ "value": expected });
+            let current = result(self.step(&mut txn, Step::Read(key.clone())).await?);
+            done &= current == json!(expected);
+            if current.is_null() {
+                absent.insert(key);
+            }
         }
+
         let mut results = Vec::new();
-        for one in if done { request.then } else { request.otherwise } {
-            results.push(result(self.step(&mut txn, one).await?));
+        for step in if done { request.then } else { request.otherwise } {
+            match step {
+                Step::Write(key, value) if absent.remove(&key) => {
+                    if !create(&mut txn, key, value).await? {
+                        txn.rollback().await?;
+                        return Err(OpError::Failed("created-meanwhile".to_string()));
+                    }
+                    results.push(Json::Null);
+                }
+                step => results.push(result(self.step(&mut txn, step).await?)),
+            }
         }
+
         txn.commit().await.map_err(classify)?;
         Ok(json!({ "done": done, "results": results }))
     }
@@ -202,7 +225,42 @@ impl Driver {
 
 /// Parses a list, which is stored as comma-separated numbers.
 fn list(items: Option<String>) -> Result<Json, OpError> {
-    Ok(serde_json::from_str(&format!("{{\"values\":[{}]}}", items.unwrap_or_default()))?)
+    let items = items.iter().flat_map(|items| items.split(','));
+    let values: Result<Vec<i64>, _> = items.map(|item| integer(item.as_bytes())).collect();
+    Ok(json!({ "values": values? }))
+}
+
+async fn compare_and_set(
+    server: &mut Conn,
+    name: String,
+    expect: Option<i64>,
+    value: i64,
+) -> Result<Json, OpError> {
+    let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
+    let current = txn.exec_first(HOLD, params! { "name" => &name }).await;
+    let current: Option<i64> = current.map_err(classify)?;
+
+    let answer = if current != expect {
+        json!({ "done": false, "value": current })
+    } else if current.is_none() {
+        json!({ "done": create(&mut txn, name, value).await? })
+    } else {
+        change(&mut txn, WRITE, params! { name, value }).await?;
+        json!({ "done": true })
+    };
+
+    txn.commit().await.map_err(classify)?;
+    Ok(answer)
+}
+
+/// Inserts a row that was read as absent, and returns `false` if it exists by now. Below
+/// `REPEATABLE-READ`, `FOR UPDATE` does not lock an absent row, so only the primary key can decide.
+async fn create(server: &mut impl Queryable, name: String, value: i64) -> Result<bool, OpError> {
+    match server.exec_drop(CREATE, params! { name, value }).await {
+        Ok(()) => Ok(true),
+        Err(Error::Server(refusal)) if refusal.code == DUPLICATE_KEY => Ok(false),
+        Err(error) => Err(classify(error)),
+    }
 }
 
 async fn change(
@@ -335,6 +393,7 @@ async fn main() {
     for option in args.chunks(2) {
         match option {
             ["--server", "mariadb"] => driver.server = Server::MariaDb,
+            ["--server", "mariadb-ring"] => driver.server = Server::MariaDbRing,
             ["--server", "mysql"] => driver.server = Server::MySql,
             ["--server", "mysql-group"] => driver.server = Server::MySqlGroup,
             ["--transaction-reads", "plain"] => driver.locks = "",

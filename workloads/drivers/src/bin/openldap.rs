@@ -60,7 +60,9 @@ impl Store for OpenLdap {
                 json!({})
             }
             Operation::Delete { key } => {
-                succeeded(ldap.delete(&dn(&key)).await?, NO_SUCH_OBJECT)?;
+                if !succeeded(ldap.delete(&dn(&key)).await?, NO_SUCH_OBJECT)? {
+                    return Err(OpError::absent());
+                }
                 json!({})
             }
             Operation::List { prefix, .. } => {

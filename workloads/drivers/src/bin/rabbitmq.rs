@@ -1,7 +1,7 @@
-//! A driver for a RabbitMQ queue. A write publishes a message and waits for the confirm. A read
-//! drains the queue and returns all values consumed so far.
+//! A driver for a RabbitMQ queue. A write or an append publishes the message `KEY=VALUE` and waits
+//! for the confirm. A read drains the queue, and returns the values consumed so far in their order
+//! of delivery.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lapin::message::DeliveryResult;
@@ -29,7 +29,7 @@ struct RabbitMq {
     /// writes both to disk.
     delivery_mode: u8,
     /// All messages consumed so far. Locked while a consumer runs.
-    received: Mutex<BTreeMap<String, i64>>,
+    received: Mutex<Vec<String>>,
 }
 
 struct Connection {
@@ -57,15 +57,15 @@ impl Store for RabbitMq {
         operation: Operation,
     ) -> Result<Json, OpError> {
         Ok(match operation {
-            Operation::Write { key, value } => {
+            Operation::Write { key, value } | Operation::Append { key, value } => {
                 self.publish(&connection.channel, &format!("{key}={value}")).await?;
                 json!({})
             }
             Operation::List { prefix, .. } => {
-                let mut received = self.received.lock().await;
-                consume(&connection.amqp, &mut received).await?;
-                let wanted = received.iter().filter(|(key, _)| key.starts_with(&prefix));
-                json!({ "values": wanted.map(|(_, value)| value).collect::<Vec<_>>() })
+                self.values(&connection.amqp, |key| key.starts_with(&prefix)).await?
+            }
+            Operation::ReadList { key: list, .. } => {
+                self.values(&connection.amqp, |key| key == list).await?
             }
             Operation::Prepare {} => {
                 let mut arguments = FieldTable::default();
@@ -81,6 +81,22 @@ impl Store for RabbitMq {
 }
 
 impl RabbitMq {
+    /// Drains the queue, and answers with the values of all messages whose key `is_wanted`.
+    async fn values(&self, amqp: &Amqp, is_wanted: impl Fn(&str) -> bool) -> Result<Json, OpError> {
+        let mut received = self.received.lock().await;
+        consume(amqp, &mut received).await?;
+
+        let mut values = Vec::new();
+        for message in received.iter() {
+            let damaged = || OpError::Malformed(message.clone());
+            let (key, value) = message.split_once('=').ok_or_else(damaged)?;
+            if is_wanted(key) {
+                values.push(integer(value.as_bytes())?);
+            }
+        }
+        Ok(json!({ "values": values }))
+    }
+
     /// Publishes a message and waits for the confirm.
     async fn publish(&self, channel: &Channel, text: &str) -> Result<(), OpError> {
         // With `mandatory`, a message for a missing queue is returned before its confirm.
@@ -100,7 +116,7 @@ impl RabbitMq {
 }
 
 /// Drains the queue.
-async fn consume(amqp: &Amqp, received: &mut BTreeMap<String, i64>) -> Result<(), OpError> {
+async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError> {
     let channel = amqp.create_channel().await?;
     let consumer = channel
         .basic_consume(
@@ -118,9 +134,12 @@ async fn consume(amqp: &Amqp, received: &mut BTreeMap<String, i64>) -> Result<()
     loop {
         match timeout(QUIET, deliveries.recv()).await {
             Ok(Some(Ok(Some(delivery)))) => {
-                let text = std::str::from_utf8(&delivery.data)?;
-                let (key, value) = text.split_once('=').expect("this driver has published it");
-                received.insert(key.to_string(), integer(value.as_bytes())?);
+                let message = String::from_utf8_lossy(&delivery.data).into_owned();
+                // The broker may repeat a message whose acknowledgement it lost, if it says so.
+                let is_allowed_repetition = delivery.redelivered && received.contains(&message);
+                if !is_allowed_repetition {
+                    received.push(message);
+                }
                 delivery.ack(BasicAckOptions::default()).await?;
             }
             Err(_) => {
