@@ -1,7 +1,9 @@
 //! Turns each of the user's checks into a gate.
 //!
-//! Exit code 0 holds, and 1 is broken. Any other end says nothing about the store.
+//! Exit code 0 holds, and 1 is broken. Any other end says nothing about the store, and neither
+//! does a crash of the check.
 
+use super::check_crash::is_crash_report;
 use super::facts::Facts;
 use super::gates::{ENDED_BEFORE, implicit, not_measured};
 use crate::record::GateOutcome::{Broken, Held};
@@ -11,7 +13,11 @@ use crate::record::{CheckEnd, GateRecord, Quantity, check_gate};
 pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
     let gate = |name: &String| {
         let check = run.checks.iter().find(|check| check.name == *name);
+        let has_crashed = check.is_some_and(|check| is_crash_report(&check.output));
         let reading = match check.map(|check| &check.end) {
+            Some(CheckEnd::Exited(1)) if has_crashed => {
+                not_measured(format!("the check itself crashed; see check-{name}.log"))
+            }
             Some(CheckEnd::Exited(code @ (0 | 1))) => {
                 let outcome = if *code == 0 { Held } else { Broken };
                 (outcome, format!("exit code {code}"), Some(Quantity::Count((*code).into())))

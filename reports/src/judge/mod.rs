@@ -12,6 +12,7 @@
 
 mod baseline;
 mod bypass;
+mod check_crash;
 mod checks;
 mod controls;
 mod evidence;
