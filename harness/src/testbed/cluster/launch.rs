@@ -8,6 +8,7 @@ use anyhow::{Context as _, bail};
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::Instant;
 
+use super::seed::SEED;
 use super::{Cluster, lock};
 use crate::results::nofollow::{self, Access};
 use crate::results::secret;
@@ -51,6 +52,9 @@ impl Cluster {
                 if exit.is_ok() {
                     bail!(self.exit_before_ready().await);
                 }
+            }
+            if node == SEED {
+                self.await_seed().await;
             }
         }
         for spare in self.spares() {

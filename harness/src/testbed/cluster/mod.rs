@@ -8,6 +8,7 @@ mod freeze;
 mod launch;
 mod monitor;
 mod preview;
+mod seed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
