@@ -21,14 +21,14 @@ pub fn table(suites: &[SuiteRecord]) -> String {
     let mut stores: BTreeMap<&str, BTreeMap<(&str, &str), Pair<'_>>> = BTreeMap::new();
     for suite in suites {
         for run in suite.runs.iter().filter(|run| is_of_defaults(run)) {
-            let safe =
+            let protected =
                 answer::alternatives(suite, run).into_iter().find(|other| answer::is_clean(other));
             let key = (suite.suite.as_str(), run.name.trim_start_matches("canary-"));
-            stores.entry(&run.target.name).or_default().insert(key, (run, safe));
+            stores.entry(&run.target.name).or_default().insert(key, (run, protected));
         }
     }
     let mut table = String::from(
-        "| store | default settings | what they lose | safe setting | median write latency | no \
+        "| store | default settings | what they lose | prevented in that run by | median write latency | no \
          anomaly under | other load |\n|---|---|---|---|---|---|---|\n",
     );
     for pairs in stores.into_values() {
@@ -57,30 +57,30 @@ fn loss(run: &RunRecord) -> Option<String> {
     main.map(|(kind, count)| words::anomalies(count, kind)).or(discarded)
 }
 
-/// Joins the cells of a store. The four cells about losses have a line for each safe setting.
+/// Joins the cells of a store. The four cells about losses have a line for each protective setting.
 fn row(pairs: &[Pair<'_>]) -> String {
     let mut by_setting: BTreeMap<[String; 2], Vec<Pair<'_>>> = BTreeMap::new();
     let mut clean = BTreeSet::new();
-    for &(run, safe) in pairs {
+    for &(run, protected) in pairs {
         if loss(run).is_none() {
             clean.extend(run.faults.first().map(|_| answer::faults(run)));
             continue;
         }
-        let settings = match safe {
-            Some(safe) => [settings(safe, run), settings(run, safe)],
+        let settings = match protected {
+            Some(protected) => [settings(protected, run), settings(run, protected)],
             None => ["all".to_string(), "none shown".to_string()],
         };
-        by_setting.entry(settings).or_default().push((run, safe));
+        by_setting.entry(settings).or_default().push((run, protected));
     }
     let mut lines: Vec<[String; 4]> = Vec::new();
-    for ([default, safe], pairs) in by_setting {
+    for ([default, protected], pairs) in by_setting {
         let lost = pairs
             .iter()
             .filter_map(|(run, _)| Some(format!("{} ({})", loss(run)?, answer::faults(run))));
-        lines.push([default, lost.collect::<Vec<_>>().join("; "), safe, latencies(&pairs)]);
+        lines.push([default, lost.collect::<Vec<_>>().join("; "), protected, latencies(&pairs)]);
     }
     if lines.is_empty() {
-        lines.push(["all", "nothing", "the defaults", "-"].map(str::to_string));
+        lines.push(["all", "nothing", "-", "-"].map(str::to_string));
     }
     let column = |index: usize| {
         lines.iter().map(|line| line[index].as_str()).collect::<Vec<_>>().join("<br>")
@@ -106,26 +106,26 @@ fn settings(from: &RunRecord, to: &RunRecord) -> String {
     changes.chain(nodes.map(|nodes| code(&format!("nodes={nodes}")))).collect::<Vec<_>>().join(" ")
 }
 
-/// Formats the mean of the median latencies with the default and with the safe setting.
+/// Formats the mean of the median latencies with the default and with the protective setting.
 fn latencies(pairs: &[Pair<'_>]) -> String {
-    let both = |(run, safe): &Pair<'_>| {
-        Some((answer::write_latency(run)?.0, answer::write_latency((*safe)?)?.0))
+    let both = |(run, protected): &Pair<'_>| {
+        Some((answer::write_latency(run)?.0, answer::write_latency((*protected)?)?.0))
     };
-    let (default, safe): (Vec<u64>, Vec<u64>) = pairs.iter().filter_map(both).unzip();
+    let (default, protected): (Vec<u64>, Vec<u64>) = pairs.iter().filter_map(both).unzip();
     let mean = |times: &[u64]| {
         let mean = times.iter().sum::<u64>().checked_div(times.len() as u64)?;
         Some(units::duration(Micros(mean)))
     };
-    match (mean(&default), mean(&safe)) {
-        (Some(default), Some(safe)) => format!("{default} → {safe}"),
-        _ if pairs.iter().all(|(_, safe)| safe.is_none()) => "-".to_string(),
+    match (mean(&default), mean(&protected)) {
+        (Some(default), Some(protected)) => format!("{default} → {protected}"),
+        _ if pairs.iter().all(|(_, protected)| protected.is_none()) => "-".to_string(),
         _ => "not measured".to_string(),
     }
 }
 
 /// Formats the largest share of the CPUs that other programs used during one of the runs.
 fn other_load(pairs: &[Pair<'_>]) -> String {
-    let runs = pairs.iter().flat_map(|(run, safe)| std::iter::once(*run).chain(*safe));
+    let runs = pairs.iter().flat_map(|(run, protected)| std::iter::once(*run).chain(*protected));
     let most = runs.filter_map(|run| run.background_cpu).reduce(f64::max);
     most.map_or("not measured".to_string(), |share| format!("{:.0} %", share * 100.0))
 }
