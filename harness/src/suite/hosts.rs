@@ -41,6 +41,10 @@ impl PlannedRun {
         let commands = self.faults.iter().flat_map(|planned| planned.fault.needs().commands);
         let mut texts: Vec<String> = commands.map(|(_, line)| line).collect();
         texts.extend(self.target.all_settings().into_values());
+        let promotes =
+            self.faults.iter().any(|planned| planned.fault.needs().has(Feature::Promote));
+        let promote = if promotes { description.promote.clone() } else { None };
+        let description = &Description { promote, ..description.clone() };
         let mentions = |is_wanted: &dyn Fn(&str) -> bool| {
             let mut names = texts.iter().flat_map(|text| template::names(text));
             description.mentions(is_wanted) || names.any(is_wanted)
@@ -79,6 +83,16 @@ mod tests {
         let suite = suite::parse("s.yaml", &text, &[]).unwrap();
         let run = &plan::expand(&suite, &[], Seed(1), None).unwrap()[0];
         run.refusal_of_hosts(run.target.kind_in(&[]).unwrap())
+    }
+
+    #[test]
+    fn a_promotion_through_other_directories_is_refused_only_in_a_run_that_promotes() {
+        let target =
+            "run: kv, status: { GET: / }, role: /role, promote: { command: 'lead {n1.folder}' }";
+        let promotion = "faults: [{ promote: { node: follower, at: 1s, for: 1s } }]";
+
+        assert_eq!(refusal("a, b", target, "clients: 1"), None);
+        assert!(refusal("a, b", target, promotion).unwrap().contains("another node"));
     }
 
     #[test]
