@@ -243,12 +243,16 @@ fn empty_bodies_pass_if_the_description_reads_no_field_from_them() {
 fn a_pointer_that_never_finds_its_field_is_not_charged_to_the_store() {
     let toy = Toy::new().workload("counter");
     toy.instead_of(r#""{by}" }, value: /value"#, r#""{by}" }, value: /sum"#)
-        .ends(UNDECIDED, &["only: answers: no answer to `increment` was understood"]);
+        .target("timeouts: { settle: 2s }")
+        .ends(ENVIRONMENT, &["before any fault", "malformed-answer"]);
 }
 
 #[test]
 fn a_description_that_misreads_absent_keys_is_not_charged_to_the_store() {
-    Toy::new().flaw("absent=no such key").ends(ENVIRONMENT, &["its description is wrong"]);
+    Toy::new()
+        .flaw("absent=no such key")
+        .target("timeouts: { settle: 2s }")
+        .ends(ENVIRONMENT, &["its description is wrong"]);
 }
 
 #[test]
@@ -388,15 +392,10 @@ fn a_broken_chunk_is_a_malformed_answer_and_a_cut_chunk_is_not() {
 
 #[test]
 fn a_typo_in_the_pointer_of_a_list_is_no_loss_of_writes() {
-    // Each run waits ten seconds for the element to appear, so they run in parallel.
-    std::thread::scope(|scope| {
-        for workload in ["set", "append"] {
-            scope.spawn(move || {
-                let toy = Toy::new().workload(workload).instead_of("/values", "/valeus");
-                toy.ends(ENVIRONMENT, &["`values` finds no element"]);
-            });
-        }
-    });
+    for workload in ["set", "append"] {
+        let toy = Toy::new().workload(workload).instead_of("/values", "/valeus");
+        toy.target("timeouts: { settle: 2s }").ends(ENVIRONMENT, &["expected the value 7001"]);
+    }
 }
 
 #[test]

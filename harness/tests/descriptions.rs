@@ -139,7 +139,7 @@ fn like_changes_exactly_the_keys_that_are_written() {
     project.write("more/middle.yaml", "like: base.yaml\nabout: middle\n");
     project.write(
         "more/base.yaml",
-        "run: kv {all.peer}\nlinks: namespaces\nnodes: 5\nprogress: true\nstatus: { GET: / }\n\
+        "run: kv {all.peer} {sync}\nlinks: namespaces\nnodes: 5\nprogress: true\nstatus: { GET: / }\n\
          set: { sync: { default: '1', about: when to sync } }\n\
          http: { read: { GET: / }, write: { POST: /old, body: x }, delete: { DELETE: / } }\n",
     );
@@ -183,7 +183,7 @@ fn included_files_are_read_from_the_directory_of_the_description_only() {
 #[test]
 fn settings_and_switches_can_be_written_under_set_in_every_form_of_target() {
     let project = Project::with_target("{ kv.yaml: { set: { bug: none } } }");
-    project.write("kv.yaml", &format!("{{ {MINIMAL}, set: {{ bug: some }} }}"));
+    project.write("kv.yaml", &format!("{{ {MINIMAL}, set: {{ bug: some }}, first: '{{bug}}' }}"));
     assert_eq!(project.parse().unwrap().target.unwrap().settings["bug"], "none");
     // A saved plan has this form.
     let switched = Project::with_target("{ like: store, check: null, set: { election: lease } }");
@@ -332,7 +332,7 @@ fn a_time_in_another_format_and_a_driver_without_writes_are_explained_before_the
     let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
     driver.write("refusing.sh", REFUSING);
     let expected =
-        ["the driver answered `write", "unknown variable", "must carry out `read` and `write`"];
+        ["the driver answered `write", "unknown variable", "the run needs read and write"];
     assert_contains(&driver.call(&["run", "suite.yaml"], &[], 4), &expected);
 }
 

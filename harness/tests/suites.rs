@@ -7,7 +7,8 @@ use std::process::Command;
 use splitbrain::config::units::Time;
 use splitbrain::store::description::Description;
 use splitbrain::store::kinds_of;
-use splitbrain::suite::plan;
+use splitbrain::store::spec::TargetSpec;
+use splitbrain::suite::{conformance, plan, scenarios, settings};
 use splitbrain_workloads::seed::Seed;
 
 /// Returns the kinds of target of the program under test.
@@ -196,5 +197,41 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
         let embedded = kinds.iter().find(|kind| kind.name() == name).expect(name);
         assert_eq!(embedded.files, on_disk.files, "{name}");
         assert!(splitbrain::suite::named(name).is_some(), "{name} has no suite of that name");
+    }
+}
+
+#[test]
+fn the_answer_knows_the_other_suites_of_a_store_and_their_weak_settings() {
+    let kinds = kinds();
+    let (file, text) = splitbrain::suite::named("redis").unwrap();
+    let suite = splitbrain::suite::parse(file, text, &kinds).unwrap();
+    let (suite, _) = settings::apply(suite, &["wait=1".parse().unwrap()], &kinds).unwrap();
+
+    let scenarios = scenarios::of(&suite, &kinds);
+    for scenario in &scenarios {
+        assert_eq!(scenario.is_left_out, scenario.suite != "redis", "{scenario:?}");
+    }
+
+    let wait = scenarios.into_iter().find(|scenario| scenario.suite == "redis-wait");
+    let weakness = wait.unwrap().weakness.unwrap();
+    assert_eq!([weakness.setting, weakness.value], ["wait", "1"]);
+}
+
+#[test]
+fn every_store_with_a_driver_has_a_valid_conformance_test() {
+    let kinds = kinds();
+    for kind in kinds.iter().filter(|kind| kind.driver.is_some()) {
+        let suite = conformance::suite(&TargetSpec::of_kind(kind.name()), &kinds);
+        assert_eq!(suite.err(), None, "{}", kind.name());
+    }
+}
+
+#[test]
+fn ci_runs_the_conformance_test_of_every_driver() {
+    for driver in fs::read_dir(suites().join("../drivers/src/bin")).unwrap() {
+        let driver = driver.unwrap().path();
+        let store = suites().join("../stores").join(driver.file_stem().unwrap());
+        let lines = fs::read_to_string(store.join("ci.txt")).unwrap();
+        assert!(lines.contains(": driver conform "), "{}", driver.display());
     }
 }

@@ -234,6 +234,20 @@ fn driver_test_checks_a_driver_without_a_cluster() {
 }
 
 #[test]
+fn validate_accepts_a_description_and_reports_its_errors_at_their_lines() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("base.yml"), "run: kv\ndriver: d\n").unwrap();
+    fs::write(directory.path().join("kv.yaml"), "like: base.yml\nbefore: [a && b]\n").unwrap();
+
+    let (code, text) = splitbrain(directory.path(), &["validate", "base.yml", "kv.yaml"]);
+
+    assert_eq!(code, 2, "{text}");
+    for expected in ["ok: base.yml, a description", "kv.yaml:2", "`&&` needs a shell"] {
+        assert!(text.contains(expected), "no {expected:?} in\n{text}");
+    }
+}
+
+#[test]
 fn init_writes_a_valid_suite() {
     let directory = tempfile::tempdir().unwrap();
     let run = "{splitbrain} node --id {node} --cluster {cluster} --data-dir {data} --client-listen \

@@ -3,6 +3,7 @@
 #
 # Usage: scripts/dev/try-stores.sh DIRECTORY SUITE...
 # A suite is what follows `splitbrain run`, such as `redis` or `'nats --only leader-killed'`.
+# `'driver conform redis'` is the conformance test of a driver.
 # TIMES=N runs each suite N times (1), JOBS=N runs N suites at a time (3: they wait most of the time).
 # SPLITBRAIN=FILE uses that binary instead of building one. scripts/install-targets.sh installs the stores.
 # The runs stay in DIRECTORY, for update-store-pages.py. Exit 1 when a suite did not pass.
@@ -21,7 +22,8 @@ trap 'rm "$results"' EXIT
 run() {
   local began=$SECONDS code=0 report words
   read -ra words <<<"$1"
-  report=$("$SPLITBRAIN" run "${words[@]}" --quiet --out "$out" 2>&1) || code=$?
+  [ "${words[0]}" = driver ] || words=(run "${words[@]}")
+  report=$("$SPLITBRAIN" "${words[@]}" --quiet --out "$out" 2>&1) || code=$?
   [ "$code" = 0 ] || printf '\n== %s ended with exit %s\n%s\n' "$1" "$code" "$report" >&2
   printf '%s\t%s\t%s\n' "$1" "$code" $((SECONDS - began))
 }

@@ -11,6 +11,8 @@ use crate::run::probe::driver;
 pub(super) enum Command {
     /// Start a driver and check its responses (see docs/drivers.md)
     Test(Args),
+    /// Run every operation under contention on one healthy node, and check the histories
+    Conform(super::conform::Args),
 }
 
 #[derive(clap::Args)]

@@ -5,6 +5,7 @@
 
 mod check;
 mod cluster;
+mod conform;
 mod crash_points;
 mod driver;
 mod explain;
@@ -307,6 +308,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
             Ok(ExitCode::Pass)
         }
         Command::Driver(driver::Command::Test(args)) => driver::main(&args),
+        Command::Driver(driver::Command::Conform(args)) => conform::main(&args, verbose > 0),
         Command::Report(args) => report::main(&args),
         Command::Replay(args) => replay::main(&args),
         Command::Shrink(args) => shrink::main(&args),

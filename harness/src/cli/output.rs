@@ -61,6 +61,7 @@ impl Output {
             repeat,
             has_answer: false,
             given_settings: Vec::new(),
+            scenarios: Vec::new(),
         };
         Ok(Batch { pool, targets, directory, origin, keep_data: false, began: Instant::now() })
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::anyhow;
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{PartRecord, Purpose, RunResult, SuiteRecord};
+use splitbrain_reports::record::{PartRecord, Purpose, RunResult, Scenario, SuiteRecord};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::Verdict;
@@ -17,11 +17,11 @@ use crate::run::batch::{Batch, Targets};
 use crate::run::pool::{Aborted, Pool};
 use crate::store;
 use crate::store::description::Description;
-use crate::suite::Suite;
 use crate::suite::alternatives::{Alternatives, TRIES_MAX};
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::settings::{self, Assignment};
 use crate::suite::stop::Stop;
+use crate::suite::{Suite, scenarios};
 use crate::testbed::ssh::HostName;
 
 /// The size in bytes of `--out` above which the command suggests `prune`. It never removes results
@@ -75,6 +75,8 @@ struct PlannedSuite {
     targets: Targets,
     /// The settings to try if a run fails; `None` if the report has no answer.
     alternatives: Option<Alternatives>,
+    /// The shipped scenarios of the store, for the answer.
+    scenarios: Vec<Scenario>,
 }
 
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
@@ -130,6 +132,9 @@ fn prepare(
     if !args.set.is_empty() {
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
+    // The release gate shows how a failure is explained, also under `--set`.
+    let has_answer = !args.set.is_empty() && !args.suite.is_empty();
+    let scenarios = if has_answer { scenarios::of(&suite, kinds) } else { Vec::new() };
     let mut record = None;
     if let Some(part) = args.part {
         let selected = part.select(&suite)?;
@@ -148,9 +153,17 @@ fn prepare(
     }
     let runs = expand(&suite)?;
     let targets = Targets::open(&runs, 1)?;
-    // The release gate shows how a failure is explained, also under `--set`.
-    let alternatives = (!args.set.is_empty() && !args.suite.is_empty()).then_some(alternatives);
-    Ok(PlannedSuite { name: suite.suite, sha256, seed, part: record, runs, targets, alternatives })
+    let alternatives = has_answer.then_some(alternatives);
+    Ok(PlannedSuite {
+        name: suite.suite,
+        sha256,
+        seed,
+        part: record,
+        runs,
+        targets,
+        alternatives,
+        scenarios,
+    })
 }
 
 fn run(
@@ -160,12 +173,13 @@ fn run(
     pool: &Pool,
     kinds: &[Description],
 ) -> anyhow::Result<RunResult> {
-    let PlannedSuite { name, sha256, seed, part, runs, targets, alternatives } = suite;
+    let PlannedSuite { name, sha256, seed, part, runs, targets, alternatives, scenarios } = suite;
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;
     batch.keep_data = args.keep_data;
     (batch.origin.suite_sha256, batch.origin.part) = (Some(sha256), part);
     batch.origin.repeat = (args.repeat > 1).then_some(args.repeat);
     batch.origin.has_answer = alternatives.is_some();
+    batch.origin.scenarios = scenarios;
     batch.origin.given_settings = args.set.iter().map(|given| given.name().to_string()).collect();
     // Otherwise `splitbrain report runs/latest` would show other results than these.
     if let Err(error) = batch.directory.be_latest() {

@@ -1,4 +1,4 @@
-//! `splitbrain validate`: prints all errors of suite files without running them.
+//! `splitbrain validate`: prints all errors of suites and descriptions without running them.
 
 use std::path::PathBuf;
 
@@ -6,15 +6,15 @@ use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::{text, units};
 use splitbrain_workloads::seed::Seed;
 
-use super::{CommandResult, Failure, print, sources};
+use super::{CommandResult, Failure, print, sources, style};
 use crate::run::machine;
-use crate::store;
+use crate::store::{self, standalone};
 use crate::suite::plan;
 use crate::testbed::ssh::HostName;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Suite files, or `-` for stdin; by default the built-in release suite
+    /// Files with suites or descriptions, or `-` for a suite on stdin; by default the built-in release suite
     suite: Vec<PathBuf>,
     /// Validate the suites for these machines, as in `run --hosts`, without connecting to them
     #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
@@ -23,8 +23,23 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let kinds = store::kinds()?;
-    let (suites, mut failure) = sources::load_valid(&args.suite)?;
     let mut lines = String::new();
+    let mut errors = Vec::new();
+
+    let mut paths = Vec::new();
+    for path in &args.suite {
+        match standalone::text_of(path).map(|text| standalone::parse(path, &text, &kinds)) {
+            Some(Ok(_)) => lines.push_str(&format!("ok: {}, a description\n", path.display())),
+            Some(Err(error)) => errors.push(error.render(style::stderr_color())),
+            None => paths.push(path.clone()),
+        }
+    }
+
+    let has_only_descriptions = paths.is_empty() && !args.suite.is_empty();
+    let (suites, failure) =
+        if has_only_descriptions { (Vec::new(), None) } else { sources::load_valid(&paths)? };
+    errors.extend(failure.map(|failure| failure.text));
+
     for (mut suite, _) in suites {
         if !args.hosts.is_empty() {
             suite.hosts = args.hosts.clone();
@@ -38,10 +53,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         if let Some(why) = refusal {
             let refusal =
                 Failure::usage(format!("{}: {why}\n  = help: see docs/hosts.md", suite.suite));
-            match &mut failure {
-                Some(earlier) => earlier.text += &format!("\n{}", refusal.text),
-                None => failure = Some(refusal),
-            }
+            errors.push(refusal.text);
             continue;
         }
         let has_controls = planned.len() > suite.runs.len();
@@ -55,5 +67,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
         }
     }
     print(&text::fitted(&lines));
-    failure.map_or(Ok(ExitCode::Pass), Err)
+    if !errors.is_empty() {
+        return Err(Failure::new(ExitCode::Usage, errors.join("\n")));
+    }
+    Ok(ExitCode::Pass)
 }

@@ -20,3 +20,14 @@ pub(crate) fn file(store: &str, name: &str) -> Option<&'static str> {
         .find(|(path, _)| path.split_once('/') == Some((store, name)))
         .map(|(_, text)| *text)
 }
+
+/// Returns the file name and the text of each suite in the directory that has the suite `name`.
+pub(crate) fn suites_beside(name: &str) -> Vec<(&'static str, &'static str)> {
+    let suffix = format!("/suites/{name}.yaml");
+    let Some(store) = FILES.iter().find_map(|(path, _)| path.strip_suffix(&suffix)) else {
+        return Vec::new();
+    };
+
+    let prefix = format!("{store}/suites/");
+    FILES.iter().filter_map(|(path, text)| Some((path.strip_prefix(&prefix)?, *text))).collect()
+}

@@ -76,6 +76,7 @@ pub(crate) fn empty(result: splitbrain_reports::record::RunResult) -> SuiteRecor
         repeat: None,
         has_answer: false,
         given_settings: Vec::new(),
+        scenarios: Vec::new(),
         result,
         exit_code: splitbrain_reports::judge::ExitCode::of(result) as u8,
         exit_reason: String::new(),

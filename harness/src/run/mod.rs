@@ -37,6 +37,7 @@ mod setup;
 pub mod signals;
 mod silent_nodes;
 mod starvation;
+mod trials;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -67,6 +67,12 @@ enum Invalid {
 }
 
 impl Answer {
+    /// Returns the answer to a list, a watch or a poll that found nothing.
+    pub(super) fn empty_collection() -> Answer {
+        let empty = || Some(Json::Array(Vec::new()));
+        Answer { values: empty(), events: empty(), messages: empty(), ..Answer::default() }
+    }
+
     /// Returns the outcome of `op`. `text` is the whole answer, for messages. A queue operation
     /// must have been sent as [`queue::encoded`].
     pub(super) fn outcome(&self, op: &Op, text: &str) -> Outcome {

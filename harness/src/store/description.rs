@@ -16,6 +16,7 @@ use serde_json::Value as Json;
 use splitbrain_reports::record::{Invariant, Leaders};
 use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
 
+use super::conformance::Configuration;
 use super::keys::{self, Scope};
 use super::merge::merge;
 use super::node_kinds::{self, NodeKind};
@@ -263,6 +264,8 @@ pub struct Description {
     pub driver: Option<String>,
     /// The driver's capabilities in addition to reads and writes.
     pub can: Vec<Capability>,
+    /// The configurations that `splitbrain driver conform` tests; see docs/drivers.md.
+    pub conformance: Vec<Configuration>,
 
     /// The switches of the built-in store, which it reports itself; `None` for other stores.
     #[serde(skip)]
@@ -425,7 +428,7 @@ impl Description {
     }
 
     /// Returns whether a template or a patch depends on a setting.
-    pub(super) fn uses_setting(&self, setting: &str) -> bool {
+    pub(crate) fn uses_setting(&self, setting: &str) -> bool {
         self.when.contains_key(setting) || self.mentions(|name| name == setting)
     }
 

@@ -118,6 +118,21 @@ impl Driver {
         Ok(driver)
     }
 
+    /// Returns a client of the node at `address` that follows no redirects. `limit` is the timeout
+    /// of an operation.
+    pub fn client(self: &Arc<Self>, address: SocketAddr, limit: Duration) -> Box<dyn Client> {
+        let driver = self.clone();
+        Box::new(DriverClient {
+            driver,
+            address,
+            nodes: None,
+            limit,
+            last: None,
+            by: None,
+            seen: 0,
+        })
+    }
+
     /// Returns the process ID, by which the proxies recognize the driver's connections.
     pub fn pid(&self) -> u32 {
         self.process.pid()

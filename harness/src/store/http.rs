@@ -21,7 +21,7 @@ use splitbrain_workloads::operation::{
 
 use super::answer::{Answer, malformed};
 use super::description::{Description, REDIRECT_BY_LOCATION};
-use super::request::{self, Check, Request, Response, find, pointer};
+use super::request::{self, Check, NO_CONTENT, Request, Response, find, pointer};
 use super::{Client, Topology, stream, template};
 use crate::results::secret;
 
@@ -284,6 +284,17 @@ impl HttpClient {
         if !is_refused && self.has_failed(request, answer) {
             return Err(Outcome::Fail(self.reason(answer)));
         }
+        // Another node may have the key, and the answer does not say whether it is deleted there.
+        if op.kind() == OpKind::Delete && is_absent && !self.description.leaders.is_one() {
+            return Err(Outcome::Info(Reason::new(Reason::ABSENT)));
+        }
+        // A bare 404 is not enough for a collection, because a wrong path has that status too.
+        let is_empty = answer.status == NO_CONTENT || (request.absent.is_given() && is_absent);
+        if is_empty
+            && matches!(op.kind(), OpKind::List | OpKind::ReadList | OpKind::Watch | OpKind::Poll)
+        {
+            return Ok(Answer::empty_collection());
+        }
         // Deleting an absent key succeeds.
         if (is_read || op.kind() == OpKind::Delete) && is_absent {
             return Ok(Answer { value: Some(Json::Null), ..Answer::default() });
@@ -306,9 +317,7 @@ impl HttpClient {
             if let Some(outcome) = unparsable(request, ok, op, answer) {
                 return Err(outcome);
             }
-            let is_success = (ok.0.contains_key("status") || (200..300).contains(&answer.status))
-                && ok.holds(answer)
-                && (ok.0.keys().any(|key| key != "status") || !answer.is_an_error());
+            let is_success = ok.accepts(answer);
             let is_conflict = op.kind() == OpKind::CompareAndSet
                 && !request.refused.is_given()
                 && [409, 412].contains(&answer.status);
@@ -558,7 +567,7 @@ fn encoded(text: &str) -> String {
 }
 
 /// Returns the description's request for an operation, if it has one.
-fn request_of<'d>(description: &'d Description, op: &Op) -> Option<&'d Request> {
+pub(super) fn request_of<'d>(description: &'d Description, op: &Op) -> Option<&'d Request> {
     let kind = match op.kind() {
         OpKind::ReadTransaction => OpKind::Transaction,
         kind => kind,

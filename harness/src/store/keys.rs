@@ -56,6 +56,7 @@ fn scope(path: &[&str]) -> Scope {
     };
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
+        | ["conformance", ..]
         | ["set", _, "about"] => Scope::Prose,
         ["set", ..] => Scope::Setting,
         ["version" | "check"] => Scope::BeforeCluster,
@@ -97,6 +98,13 @@ fn scope_of_keys(path: &[&str]) -> Scope {
         scope if path.iter().any(is_json) => scope,
         _ => Scope::Constant(&[]),
     }
+}
+
+/// Returns whether the string at a path, which has this scope, is a command line.
+pub(super) fn is_command_line(path: &[&str], scope: Scope) -> bool {
+    let is_data = matches!(path, ["env" | "vars" | "files", ..] | [.., "log"])
+        || path.iter().any(|key| is_sent(key));
+    matches!(scope, Scope::Node(_) | Scope::BeforeCluster) && !is_data
 }
 
 /// Calls `visit` for every string of a description, including the keys of maps.

@@ -132,13 +132,18 @@ fn keep_clients_only(base: &mut Json, heir: &Description) {
     }
 }
 
+/// Returns whether a name has the extension of a YAML file.
+pub(crate) fn is_yaml(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+}
+
 /// Reads and resolves the description in a file; `None` if there is no such file.
 pub(crate) fn in_file(
     file: &Path,
     kinds: &[Description],
     including: &[PathBuf],
 ) -> Result<Option<Description>, DocumentError> {
-    if file.extension().is_none_or(|extension| extension != "yaml") || !file.is_file() {
+    if !is_yaml(file) || !file.is_file() {
         return Ok(None);
     }
     let text = std::fs::read_to_string(file).unwrap_or_default();

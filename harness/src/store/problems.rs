@@ -11,7 +11,7 @@ use super::description::{
 };
 use super::keys::{self, Scope};
 use super::request::Request;
-use super::{node_kinds, shell, template};
+use super::{node_kinds, operators, shell, template};
 use crate::config::{self, Problem, nearest};
 use crate::results::nofollow;
 use crate::store::spec::TargetSpec;
@@ -98,6 +98,13 @@ impl NameChecker<'_> {
         self.check_answers(&mut add);
         keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
             self.unknown_in(text, scope).into_iter().for_each(|what| add(path, what));
+        });
+        keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
+            if keys::is_command_line(path, scope)
+                && let Some(found) = operators::problem(text)
+            {
+                problems.push(Problem { help: found.help, ..problem(path, found.message) });
+            }
         });
         problems
     }

@@ -31,6 +31,9 @@ use crate::results::secret;
 pub(super) const KINDS: [&str; 8] =
     ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
 
+/// The HTTP status of a success without a body.
+pub(super) const NO_CONTENT: u16 = 204;
+
 /// A request to a node. Its strings are templates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -140,7 +143,7 @@ pub(super) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request
 
 /// Conditions on an answer, which must all hold. `status` is a status or a list of them, `text`
 /// must appear in the body, and a JSON pointer (RFC 6901) must lead to the given value, to any
-/// value (`*`), or to none (an empty string).
+/// non-empty value (`*`), or to none (an empty string).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Check(pub BTreeMap<String, Json>);
@@ -162,6 +165,17 @@ impl Check {
         self.0.iter().any(|(key, wanted)| wanted.is_boolean() && is_wrong(answer.find(key)))
     }
 
+    /// Returns whether an HTTP response is a success, with this check as `ok`. Conditions on the
+    /// status replace the default of 2xx, and those on the body replace the search for an error.
+    pub(super) fn accepts(&self, answer: &Response) -> bool {
+        let checks_status = self.0.contains_key("status");
+        let checks_body = self.0.keys().any(|key| key != "status");
+
+        self.holds(answer)
+            && (checks_status || (200..300).contains(&answer.status))
+            && (checks_body || !answer.is_an_error())
+    }
+
     /// Returns whether the answer meets all conditions.
     pub(super) fn holds(&self, answer: &Response) -> bool {
         self.0.iter().all(|(key, wanted)| match (key.as_str(), wanted) {
@@ -171,7 +185,7 @@ impl Check {
             (pointer, wanted) => {
                 let found = answer.find(pointer);
                 match wanted.as_str() {
-                    Some("*") => !found.is_null(),
+                    Some("*") => !template::plain(&found).is_empty(),
                     _ => template::plain(&found) == template::plain(wanted),
                 }
             }
@@ -266,11 +280,10 @@ fn decoded(json: Json) -> Json {
 
 /// Expands a pointer template such as `/{key}`, escaping the values.
 pub(super) fn pointer(template: &str, values: Values<'_>) -> String {
-    let escaped = |name: &str| {
-        let value = template::plain(&values(name)?);
-        Some(Json::String(value.replace('~', "~0").replace('/', "~1")))
-    };
-    template::text(template, &escaped)
+    // Escaping comes after the filter, whose result is the name of the field.
+    template::replace(template, |placeholder| {
+        template::plain(&placeholder.value(values)).replace('~', "~0").replace('/', "~1")
+    })
 }
 
 impl Request {
@@ -408,6 +421,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_key_in_a_pointer_is_encoded_before_it_is_escaped() {
+        let key = |_: &str| Some(Json::from("s/?"));
+
+        assert_eq!(pointer("/{key}", &key), "/s~1?");
+        assert_eq!(pointer("/{key:base64}", &key), "/cy8~1");
+    }
+
+    #[test]
+    fn a_star_does_not_match_an_empty_string() {
+        let check = Check([("/leader".to_string(), Json::from("*"))].into());
+
+        assert!(check.holds(&Response::new(200, r#"{"leader":"n1"}"#.into())));
+        assert!(!check.holds(&Response::new(200, r#"{"leader":""}"#.into())));
+    }
 
     fn check(check: Json, answer: &Response) -> bool {
         serde_json::from_value::<Check>(check).unwrap().holds(answer)

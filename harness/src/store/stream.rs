@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::{Outcome, Reason};
 use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
-use super::request::{Response, indefinite};
+use super::request::{NO_CONTENT, Response, indefinite};
 
 /// Sends a request, and reads its response until it ends, or for `wait` after its first document. The
 /// documents that arrived before a stream broke are a valid response.
@@ -19,6 +19,10 @@ use super::request::{Response, indefinite};
 /// An indefinite outcome if the response broke before its first document.
 pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
+    if response.status() == NO_CONTENT {
+        return Ok(Response::new(NO_CONTENT, String::new()));
+    }
+
     let (mut bytes, mut complete, mut deadline) = (Vec::new(), 0, None);
     loop {
         let chunk = match deadline {

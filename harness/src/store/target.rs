@@ -660,6 +660,15 @@ impl Target {
         limit: Duration,
     ) -> Result<String, RequestError> {
         let answer = self.ask(step, topology, node, None, limit).await?;
+
+        // A full URL names another server, whose answers have another form.
+        let is_for_the_store = step.line().is_some_and(|(_, path)| !path.starts_with("http"));
+        if is_for_the_store && !step.ok.is_given() && !self.description.ok.accepts(&answer) {
+            let why =
+                format!("status {}, but no success by `ok`: {}", answer.status, answer.excerpt());
+            return Err(RequestError::Transient(why));
+        }
+
         Ok(match &step.value {
             Some(pointer) => template::plain(&answer.find(pointer)),
             None => answer.text,

@@ -13,6 +13,7 @@
 mod advice;
 pub mod alternatives;
 pub mod checks;
+pub mod conformance;
 pub mod fault;
 pub mod gates;
 mod hosts;
@@ -22,6 +23,7 @@ pub(crate) mod manual;
 pub mod mix;
 pub mod plan;
 pub mod regions;
+pub mod scenarios;
 pub mod schema;
 pub mod settings;
 pub mod stop;
@@ -280,11 +282,13 @@ pub fn parse(file: &str, text: &str, kinds: &[Description]) -> Result<Suite, Doc
     let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
     let mut suite = document.read::<Suite>(&format);
     if let Some(suite) = &mut suite {
+        let written = suite.target.clone();
         match complete_targets(suite, &document, kinds) {
             Err(error) if !document.has_problems() => return Err(error),
             Err(_) => {}
             Ok(()) => {
                 let mut problems = validate::validate(suite, kinds);
+                problems.extend(validate::unused::of_declared(written.as_ref(), suite));
                 problems.retain(|problem| is_certain(&document.root, &problem.path));
                 problems.into_iter().for_each(|problem| document.report(problem));
             }

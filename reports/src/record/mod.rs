@@ -32,6 +32,7 @@ mod invariant;
 pub mod json;
 mod link;
 mod run;
+mod scenario;
 mod setup;
 mod suite;
 
@@ -46,6 +47,7 @@ pub use group::*;
 pub use invariant::*;
 pub use link::*;
 pub use run::*;
+pub use scenario::*;
 pub use setup::*;
 pub use suite::*;
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use super::{RunRecord, RunResult};
+use super::{RunRecord, RunResult, Scenario};
 
 /// The results of a suite.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,6 +49,9 @@ pub struct SuiteRecord {
     /// The names of the settings that `--set` gave, including `nodes`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_settings: Vec<String>,
+    /// With `has_answer`, the runs of all suites that ship with the store.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scenarios: Vec<Scenario>,
     /// The worst result of all runs.
     pub result: RunResult,
     /// The exit code of the command.

@@ -411,6 +411,7 @@ fn suite(name: &str, runs: Vec<(RunRecord, RunDetail)>, code: u8, reason: &str) 
         repeat: None,
         has_answer: false,
         given_settings: Vec::new(),
+        scenarios: Vec::new(),
         exit_code: code,
         exit_reason: reason.into(),
     };

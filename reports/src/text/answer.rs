@@ -12,7 +12,7 @@ use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::operation::OpKind;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::{RunDetail, table, words};
+use super::{RunDetail, scenarios, table, words};
 use crate::measure::groups::Groups;
 use crate::measure::recovery::{self, Service};
 use crate::record::{
@@ -68,10 +68,8 @@ pub(super) fn section(
             ]
         })
         .collect();
-    let planned: BTreeSet<&str> =
-        runs.iter().flat_map(|run| &run.faults).map(|fault| fault.kind.as_str()).collect();
-    for kind in COMMON_FAULTS.into_iter().filter(|kind| !planned.contains(kind)) {
-        let cells = [fault_name(kind), NOT_MEASURED, NOT_MEASURED, "-", NOT_MEASURED, "-"];
+    for fault in COMMON_FAULTS.into_iter().filter_map(|kind| untested(kind, &runs)) {
+        let cells = [fault.as_str(), NOT_MEASURED, NOT_MEASURED, "-", NOT_MEASURED, "-"];
         rows.push(cells.map(str::to_string).into());
     }
     let mut header =
@@ -88,11 +86,26 @@ pub(super) fn section(
     lines.extend(table::folded(&header, &rows));
     if rows.iter().flatten().any(|cell| cell == NOT_MEASURED) {
         let why = "no run has this fault, its workload cannot show this, or it has too little \
-                   evidence. `splitbrain list suites` may have a suite for it.";
+                   evidence.";
         lines.extend(table::wrapped(&format!("  {NOT_MEASURED}: "), why));
     }
     lines.extend(runs.iter().flat_map(|run| prevention(suite, run, detail)));
+    lines.extend(scenarios::left_out(&suite.scenarios, &runs[0].target));
     lines
+}
+
+/// Names a kind of fault that no run injected, or none at the leader. A fault at a follower says
+/// little about the same fault at the leader.
+fn untested(kind: &str, runs: &[&RunRecord]) -> Option<String> {
+    let faults = runs.iter().flat_map(|run| &run.faults);
+    let of_kind: Vec<&FaultRecord> = faults.filter(|fault| fault.kind == kind).collect();
+    if of_kind.is_empty() {
+        return Some(fault_name(kind).to_string());
+    }
+
+    let has_leader = runs.iter().any(|run| run.leaders.is_one() && run.target.nodes > 1);
+    let spared_leader = of_kind.iter().all(|fault| fault.leaders.is_empty());
+    (has_leader && spared_leader).then(|| format!("{} of leader", fault_name(kind)))
 }
 
 /// Returns the first run's target with only the settings that all runs share.
@@ -317,6 +330,7 @@ fn prevention(
         };
         lines.extend(table::wrapped("    ", &text));
         if is_clean(other) {
+            lines.extend(scenarios::objections(&suite.scenarios, &run.target, &other.target));
             lines.extend(table::wrapped("      ", &cost(run, other, detail)));
         }
     }
@@ -353,7 +367,7 @@ fn cost(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Sufficiency;
+    use crate::record::{Scenario, Sufficiency, Weakness};
     use crate::samples::release_gate;
 
     /// Returns a suite as `--set` leaves it: a run that lost writes, and its passing alternative.
@@ -381,6 +395,26 @@ mod tests {
         suite.runs[1].result = RunResult::Undecided;
         assert!(!text(&suite).contains("none with"), "{}", text(&suite));
         assert!(text(&suite).contains("no run has shown a setting"), "{}", text(&suite));
+    }
+
+    #[test]
+    fn a_setting_that_another_scenario_breaks_is_not_called_safe() {
+        let breaks = |value: &str| Scenario {
+            suite: "more".into(),
+            run: format!("breaks-{value}"),
+            is_left_out: true,
+            weakness: Some(Weakness {
+                anomaly: AnomalyKind::LostWrite,
+                setting: "wait".into(),
+                value: value.into(),
+            }),
+        };
+        let text = text(&SuiteRecord { scenarios: ["0", "1", "2"].map(breaks).into(), ..failed() });
+
+        assert!(text.contains("wait=1 but not safe: wait=1 in more, breaks-1"), "{text}");
+        assert!(text.contains("known to fail: wait=0 in more, breaks-0"), "{text}");
+        assert!(text.contains("more: breaks-0, breaks-1, breaks-2"), "{text}");
+        assert!(!text.contains("wait=2"), "{text}");
     }
 
     #[test]

@@ -27,6 +27,7 @@ mod regions;
 mod regression;
 mod replay;
 mod run;
+mod scenarios;
 mod selftest;
 mod shrink;
 mod stored_runs;

@@ -626,7 +626,7 @@ impl Outcome {
                     | Reply::StaleToken
                     | Reply::WasHeld(false)
             ),
-            Outcome::Fail(reason) => &*reason.0 == Reason::MISMATCH,
+            Outcome::Fail(reason) => matches!(&*reason.0, Reason::MISMATCH | Reason::ABSENT),
             Outcome::Info(_) => false,
         }
     }
@@ -652,6 +652,9 @@ impl Reason {
     /// A compare-and-set did not match, and the store did not return the current value. Unlike
     /// other failures, this tells something about the key's value.
     pub const MISMATCH: &str = "mismatch";
+
+    /// A delete went to a node that does not have the key, although another node may have it.
+    pub const ABSENT: &str = "absent";
 
     /// A local read went to a node that is not a replica of the key. This is an answer: the node is
     /// not asked again, and not compared for that key.

@@ -53,6 +53,10 @@ driver: >-
   splitbrain-cassandra --replicas {nodes} --reads {reads} --writes {writes} --lwt {lwt}
   --timestamps {timestamps} --read-repair {read-repair} --gc-grace {gc-grace}
 can: [delete, local-read]
+conformance:
+  - { loads: [deletes] }
+  - { set: { reads: quorum, writes: quorum, timestamps: client, read-repair: none }, loads: [deletes] }
+  - { set: { reads: all, writes: all, lwt: "true" }, loads: [compare-and-set] }
 when:
   lwt:
     "true": { can: [compare-and-set, delete, local-read] }

@@ -44,3 +44,7 @@ committed: /Stats/raft/commit_index
 driver: >-
   splitbrain-consul --reads {reads} --session-checks {session-checks} --lock-delay {lock-delay} --tokens {tokens}
 can: [compare-and-set, delete, atomic-list, local-read, lock, fencing-token]
+conformance:
+  - { set: { lock-delay: 0s }, loads: [deletes, set, fencing] }
+  - { set: { reads: consistent, session-checks: none, tokens: ignored, lock-delay: 0s }, loads: [lock] }
+  - { set: { reads: stale }, loads: [compare-and-set] }

@@ -5,7 +5,7 @@ set -eu
 cd "$DIR"
 # The cookie allows running any command as the server's user.
 (umask 377; echo "$PASSWORD" >.erlang.cookie)
-[ "$NODE" = n1 ] || exec cp ../n1/peers.beam .
+[ "$NODE" = n1 ] || exec cp "$FIRST_DIR/peers.beam" .
 # CouchDB contains the Erlang compiler, but not the command erlc.
 root=$(dirname "$(readlink -f "$PROGRAM")")/..
 read -r erts release <"$root/releases/start_erl.data"

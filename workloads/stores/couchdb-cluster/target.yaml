@@ -30,4 +30,4 @@ files:
     n = {copies}
     seedlist = {all.node}@127.0.0.1,...
     reconnect_interval_sec = 1
-vars: { DIR: "{folder}", NODE: "{node}" }
+vars: { DIR: "{folder}", FIRST_DIR: "{n1.folder}", NODE: "{node}" }

@@ -32,6 +32,9 @@ install: "install it: scripts/install-targets.sh couchdb"
 ready: { GET: /_up }
 driver: splitbrain-couchdb --conflicts {conflicts}
 can: [delete, atomic-list, local-read, siblings]
+conformance:
+  - { set: { conflicts: resolve }, loads: [set, siblings] }
+  - { loads: [deletes] }
 
 include: [start.sh, join.sh, requests.sh, version.sh, vm.args, server.ini]
 files:

@@ -35,6 +35,9 @@ install: "install it: scripts/install-targets.sh galera"
 ready: { driver: status }
 driver: splitbrain-mariadb --transaction-reads {transaction-reads}
 can: [compare-and-set, delete, atomic-list, local-read, increment, list-append, transaction]
+conformance:
+  - { set: { transaction-reads: for-update } }
+  - { consistency: read-committed, loads: [transactions] }
 
 include: [prepare.sh, start.sh, my.cnf, init.sql]
 vars: { DIR: "{folder}", NODE: "{node}", MEMBERS: "{all.peer}" }

@@ -53,3 +53,7 @@ driver: >-
   min.insync.replicas={min-in-sync} unclean.leader.election.enable={unclean-election} [flush.messages={flush-messages}]
 redirect: driver
 can: [log]
+conformance:
+  # One broker and the controller.
+  - { nodes: 2, loads: [log] }
+  - { nodes: 2, set: { acks: "1", retries: "false", idempotence: "false" }, loads: [log] }

@@ -19,7 +19,7 @@ prepare)
         # A starting server deletes all temporary tables in TMPDIR, including those of other servers.
         TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --datadir="$DIR/new" --skip-test-db --innodb-log-file-size=16M
     fi
-    cp -r ../n1/new data
+    cp -r "$FIRST_DIR/new" data
     case $PRIMARY_KEY in
     name) key="PRIMARY KEY (name)" ;;
     # The driver's statements stay the same, because they need not name an invisible column.

@@ -36,6 +36,7 @@ can: [compare-and-set, delete, atomic-list, local-read, bounded-read]
 include: [server.sh, my.cnf, tables.sql]
 vars:
   DIR: "{folder}"
+  FIRST_DIR: "{n1.folder}"
   NODE: "{node}"
   PASSWORD: "{cluster.password}"
   HOST: "{client.host}"

@@ -17,7 +17,7 @@ initialize() {
         # A starting server deletes all temporary tables in TMPDIR, including those of other servers.
         TMPDIR=$DIR/tmp mariadb-install-db --no-defaults --datadir="$DIR/new" --skip-test-db
     else
-        cp -r ../n1/new new
+        cp -r "$FIRST_DIR/new" new
     fi
 }
 

@@ -79,7 +79,8 @@ join)
     ;;
 promote)
     touch promotion
-    cd ..
+    # The parent of all nodes' directories, so this works only on one machine.
+    cd "$2"
     new=
     trap rejoin EXIT
     # In parallel, because a replica with an unreachable primary takes seconds to stop.

@@ -33,17 +33,23 @@ committed: /received
 # No consensus: an operator promotes, and a replica can drop what it has received.
 invariants: []
 seconds-behind: /behind
-promote: { command: "sh {folder}/operator.sh promote" }
+promote: { command: "sh {folder}/operator.sh promote {n1.folder}/.." }
 backup: sh {folder}/backup.sh
 refuses:
   wipe: an operator would have to copy the data of the primary again
 
 driver: splitbrain-mariadb --transaction-reads {transaction-reads}
 can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, transaction]
+conformance:
+  - set: { transaction-reads: for-update }
+    loads: [compare-and-set, deletes, set, increment, append, bounded-reads]
+  - { set: { transaction-reads: for-update, options: --transaction-isolation=READ-COMMITTED }, loads: [compare-and-set, bank] }
+  - { consistency: read-committed, loads: [transactions] }
 
 include: [operator.sh, dialect.sh, backup.sh, check.sh, my.cnf, tables.sql, grants.sql, lead.sql]
 vars:
   DIR: "{folder}"
+  FIRST_DIR: "{n1.folder}"
   PROGRAM: mariadbd
   NODE: "{node}"
   PASSWORD: "{cluster.password}"

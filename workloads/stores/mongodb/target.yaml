@@ -68,6 +68,15 @@ driver: >-
   splitbrain-mongodb --write-concern {write-concern} --journal {journal} --read-concern {read-concern}
   --read-preference {read-preference} --causal {causal}
 can: [compare-and-set, delete, atomic-list, local-read, session-read, increment, list-append, transaction]
+conformance:
+  - { set: { read-concern: linearizable }, loads: [deletes, increment, append] }
+  - { set: { read-concern: snapshot }, consistency: snapshot-isolation, loads: [transactions] }
+  - { set: { write-concern: "1", journal: "false" }, loads: [compare-and-set] }
+  - { set: { write-concern: majority, journal: "true", read-concern: snapshot }, loads: [bank] }
+  - nodes: 2
+    set: { write-concern: "2", read-concern: majority, read-preference: nearest, causal: "true" }
+    loads: [session-reads]
+  - { nodes: 3, set: { write-concern: "3" }, loads: [set] }
 
 when:
   program:

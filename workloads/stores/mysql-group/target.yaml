@@ -32,6 +32,9 @@ seconds-behind: null
 promote: null
 
 driver: splitbrain-mariadb --server mysql-group --transaction-reads {transaction-reads} --reads {reads}
+conformance:
+  - { set: { transaction-reads: for-update } }
+  - { set: { reads: any }, loads: [compare-and-set] }
 
 include: [member.sh, replication.cnf]
 files: { operator.sh: null, check.sh: null, lead.sql: null }

@@ -34,12 +34,17 @@ committed: /applied
 backup: null
 
 driver: splitbrain-mariadb --server mysql --transaction-reads {transaction-reads} --writes {writes}
+conformance:
+  - { set: { isolation: SERIALIZABLE } }
+  - { set: { isolation: READ-COMMITTED, transaction-reads: for-update, writes: now }, loads: [compare-and-set] }
+  - { set: { writes: sysdate }, loads: [compare-and-set] }
 
 include: [dialect.sh, my.cnf, replication.cnf, grants.sql, lead.sql]
 files: { backup.sh: null }
 vars:
   PROGRAM: "{program}"
   CACHE: "{installed}/mysql-empty-data"
+  FIRST_DIR: null
   BACKUP_OF: null
   REPLICA_HOST: null
   REPLICA_PORT: null

@@ -27,3 +27,7 @@ invariants: []
 applied: /applied
 driver: splitbrain-nats --reads {reads}
 can: [compare-and-set, delete]
+conformance:
+  # The bucket has three replicas. Version 2.9 loses compare-and-sets itself (nats-compare-and-set).
+  - { nodes: 3, set: { program: nats-2.10, reads: leader }, loads: [compare-and-set, deletes] }
+  - { nodes: 3, set: { program: nats-2.10 }, consistency: read-committed, loads: [register] }

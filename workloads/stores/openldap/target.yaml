@@ -34,3 +34,6 @@ status: { driver: status }
 
 driver: splitbrain-openldap --sets {sets}
 can: [delete, atomic-list, local-read]
+conformance:
+  - { nodes: 1 }
+  - { set: { sets: values }, loads: [set] }

@@ -51,6 +51,9 @@ promote: { command: "sh {folder}/promote.sh" }
 
 driver: splitbrain-postgres
 can: [compare-and-set, delete, atomic-list, local-read, increment, list-append, transaction]
+conformance:
+  - { consistency: read-committed, loads: [transactions] }
+  - { loads: [compare-and-set, deletes, set, increment, append] }
 
 include: [protect-etcd.sh, agent.sh, create-tables.sh, promote.sh, patroni.yml]
 vars:

@@ -114,7 +114,8 @@ join)
     ;;
 promote)
     touch promotion
-    cd ..
+    # The parent of all nodes' directories, so this works only on one machine.
+    cd "$2"
     new=
     trap rejoin EXIT
     standbys=

@@ -41,13 +41,17 @@ committed: /received
 # No consensus: an old primary starts again in its old timeline, and a standby can be rewound.
 invariants: []
 seconds-behind: /behind
-promote: { command: "sh {folder}/operator.sh promote" }
+promote: { command: "sh {folder}/operator.sh promote {n1.folder}/.." }
 backup: sh {folder}/operator.sh backup
 refuses:
   wipe: an operator would have to copy the data of the primary again
 
 driver: splitbrain-postgres --isolation {isolation}
 can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, transaction]
+conformance:
+  - { set: { isolation: serializable }, loads: [transactions] }
+  - { set: { isolation: repeatable-read }, loads: [bank] }
+  - { loads: [compare-and-set, deletes, set, increment, append, bounded-reads] }
 
 include: [operator.sh, version.sh, postgresql.conf]
 vars:

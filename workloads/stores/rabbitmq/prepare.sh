@@ -5,5 +5,5 @@ set -eu
 cd "$DIR"
 # The cookie allows running any command as the server's user.
 (umask 377; echo "$COOKIE" >.erlang.cookie)
-[ "$NODE" = n1 ] || exec cp ../n1/peers.beam .
+[ "$NODE" = n1 ] || exec cp "$FIRST_DIR/peers.beam" .
 erlc peers.erl

@@ -39,7 +39,11 @@ install: "install it: scripts/install-targets.sh rabbitmq"
 
 driver: splitbrain-rabbitmq --queue {queue} --messages {messages}
 can: [atomic-list, list-append]
+conformance:
+  # A queue has no registers, and can be read only after the load.
+  - { loads: [append-only] }
+  - { set: { queue: classic, messages: transient }, loads: [append-only] }
 
 include: [prepare.sh, server.sh, joined.sh, version.sh, rabbitmq.conf, peers.erl]
 files: { plugins: "[]." }
-vars: { DIR: "{folder}", NODE: "{node}", COOKIE: "{cluster.password}" }
+vars: { DIR: "{folder}", FIRST_DIR: "{n1.folder}", NODE: "{node}", COOKIE: "{cluster.password}" }

@@ -57,3 +57,6 @@ tasks:
 driver: splitbrain-redis --wait {wait} --cluster
 redirect: driver
 can: [compare-and-set, delete, local-read, increment, list-append, log]
+conformance:
+  - { nodes: 6 }
+  - { nodes: 6, set: { wait: "1" }, loads: [compare-and-set] }

@@ -55,3 +55,6 @@ promote: { command: "sh {folder}/promote.sh" }
 
 driver: splitbrain-redis --wait {wait}
 can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment, list-append, log]
+conformance:
+  - { nodes: 1 }
+  - { nodes: 2, set: { wait: "1" }, loads: [compare-and-set] }

@@ -35,3 +35,6 @@ invariants: []
 
 driver: splitbrain-zookeeper --reads {reads}
 can: [compare-and-set, local-read]
+conformance:
+  - { set: { reads: sync }, loads: [compare-and-set] }
+  - { consistency: sequential, loads: [register] }

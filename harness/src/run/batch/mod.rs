@@ -10,7 +10,8 @@ use std::time::Instant;
 
 use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{
-    Event, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, TargetRecord,
+    Event, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario, SuiteRecord,
+    TargetRecord,
 };
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::seed::Seed;
@@ -61,6 +62,8 @@ pub struct Origin {
     pub has_answer: bool,
     /// The names of the settings that `--set` gave.
     pub given_settings: Vec<String>,
+    /// The shipped scenarios of the store, if the report has an answer.
+    pub scenarios: Vec<Scenario>,
 }
 
 /// The context that the runs of one command share.
@@ -222,6 +225,7 @@ impl Batch<'_> {
             repeat,
             has_answer,
             given_settings: self.origin.given_settings.clone(),
+            scenarios: self.origin.scenarios.clone(),
             result,
             exit_code: code as u8,
             exit_reason,

@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use splitbrain_workloads::operation::{
-    Consistency, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value,
-};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome, Value};
 
 use crate::run::pool::Pool;
+use crate::run::trials::{Runner, TRIALS, Usage};
 use crate::store::driver::Driver;
 use crate::store::keys::file_named;
 use crate::testbed::host::local::command::Commands;
@@ -69,10 +69,6 @@ fn write(key: &str, value: i64) -> Op {
     Op::Write { key: Key::new(key), value: Value(value) }
 }
 
-fn json(outcome: &Outcome) -> String {
-    serde_json::to_string(outcome).unwrap_or_default()
-}
-
 /// Sends one operation. The driver must respond, even if the operation fails.
 async fn call(driver: &Driver, node: SocketAddr, op: &Op) -> Result<Outcome, String> {
     match driver.ask(node, op, false, TIMEOUT).await {
@@ -108,107 +104,45 @@ async fn without_node(driver: &Driver) -> Result<Vec<String>, String> {
     ])
 }
 
-/// Sends an operation that must get this reply.
-async fn expect(
-    driver: &Driver,
-    node: SocketAddr,
-    op: &Op,
-    reply: Reply,
-    lines: &mut Vec<String>,
-) -> Result<(), String> {
-    let (expected, got) = (Outcome::Ok(reply), call(driver, node, op).await?);
-    if got != expected {
-        return Err(format!("`{op}`: expected {}, got {}", json(&expected), json(&got)));
+/// Runs every trial once, and measures the latency. A driver need not support every operation, so
+/// an error is a defect only if nothing works.
+async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>, String> {
+    let usage = Usage::unknown();
+    let connect = |_| driver.client(node, TIMEOUT);
+    let nodes = vec![NodeId(1)];
+    // The node may still have the keys of an earlier test.
+    let first_attempt = std::process::id() * TRIALS.len() as u32;
+    let mut runner = Runner::new(&connect, nodes.clone(), nodes, &usage, first_attempt);
+
+    let mut passed = Vec::new();
+    let mut unsupported = Vec::new();
+    for trial in TRIALS {
+        match runner.run(trial, Duration::ZERO).await {
+            Ok(()) => passed.push(format!("ok: {}", trial.name)),
+            Err(rejection) if rejection.is_error() => {
+                unsupported.push(format!("not compared: {}", rejection.describe("it")));
+            }
+            Err(rejection) => return Err(rejection.describe("it")),
+        }
     }
-    lines.push(format!("ok: {op}"));
-    Ok(())
+    if passed.is_empty() {
+        return Err(format!("no operation worked; {}", unsupported[0]));
+    }
+
+    let median = read_latency(driver, node).await.as_micros();
+    let latency = format!("a read takes {median} us (median of {TIMED_READS})");
+    Ok([passed, unsupported, vec![latency]].concat())
 }
 
-/// Sends an update that a driver need not support, and returns whether it succeeded.
-async fn is_offered(
-    driver: &Driver,
-    node: SocketAddr,
-    op: &Op,
-    lines: &mut Vec<String>,
-) -> Result<bool, String> {
-    let got = call(driver, node, op).await?;
-    let is_offered = matches!(got, Outcome::Ok(_));
-    lines.push(match is_offered {
-        true => format!("ok: {op}"),
-        false => format!("not compared: {op}: {}", json(&got)),
-    });
-    Ok(is_offered)
-}
-
-/// Checks that a write with a context replaces the values of that read, and a blind write none.
-async fn try_siblings(
-    driver: &Driver,
-    node: SocketAddr,
-    key: Key,
-    lines: &mut Vec<String>,
-) -> Result<(), String> {
-    let write = |value, seen| Op::WriteSiblings { key: key.clone(), value: Value(value), seen };
-    let read = Op::ReadSiblings { key: key.clone(), consistency: Consistency::Linearizable };
-    let holds = async |values: &[i64]| match call(driver, node, &read).await? {
-        Outcome::Ok(Reply::Siblings(got)) if got.values.iter().map(|one| &one.0).eq(values) => {
-            Ok(got)
-        }
-        got => Err(format!("`{read}`: expected the siblings {values:?}, got {}", json(&got))),
-    };
-    if is_offered(driver, node, &write(1, Box::default()), lines).await? {
-        let seen = holds(&[1]).await?;
-        expect(driver, node, &write(2, Box::default()), Reply::Written, lines).await?;
-        expect(driver, node, &write(3, seen), Reply::Written, lines).await?;
-        lines.push(format!("ok: {read}={}", holds(&[2, 3]).await?));
-    }
-    Ok(())
-}
-
-/// Checks that the driver reads the values that it wrote, and measures its latency.
-async fn with_node(driver: &Driver, node: SocketAddr) -> Result<Vec<String>, String> {
-    let value = i64::from(std::process::id());
-    let key = format!("splitbrain-{value}");
-    let mut lines = Vec::new();
-    for (op, reply) in [
-        (read(&key), Reply::Read(None)),
-        (write(&key, value), Reply::Written),
-        (read(&key), Reply::Read(Some(Value(value)))),
-    ] {
-        expect(driver, node, &op, reply, &mut lines).await?;
-    }
-    let list = Key::new(format!("{key}-list"));
-    let op = Op::Transaction(Box::new(Transaction {
-        conditions: Vec::new(),
-        then: vec![Step::Append(list.clone(), Value(value)), Step::ReadList(list)],
-        otherwise: Vec::new(),
-    }));
-    let expected = [StepReply::Done, StepReply::Listed(vec![Value(value)])];
-    match call(driver, node, &op).await? {
-        Outcome::Ok(Reply::Transacted { succeeded: true, results }) if results == expected => {
-            lines.push(format!("ok: {op}"));
-        }
-        // Most stores have no transactions on lists.
-        got @ (Outcome::Fail(_) | Outcome::Info(_))
-            if driver.fault().is_none() && got.as_invalid().is_none() =>
-        {
-            lines.push(format!("not compared: {op}: {}", json(&got)));
-        }
-        got => return Err(format!("`{op}`: got {}", json(&got))),
-    }
-    let counter = format!("{key}-counter");
-    let add = Op::Add { key: Key::new(&counter), by: 2 };
-    if is_offered(driver, node, &add, &mut lines).await? {
-        expect(driver, node, &read(&counter), Reply::Read(Some(Value(2))), &mut lines).await?;
-    }
-    try_siblings(driver, node, Key::new(format!("{key}-siblings")), &mut lines).await?;
+/// Returns the median time of a read.
+async fn read_latency(driver: &Driver, node: SocketAddr) -> Duration {
     let mut latencies = Vec::new();
     for _ in 0..TIMED_READS {
         let began = Instant::now();
-        driver.ask(node, &read(&key), false, TIMEOUT).await;
+        driver.ask(node, &read("r0"), false, TIMEOUT).await;
         latencies.push(began.elapsed());
     }
+
     latencies.sort();
-    let median = latencies[TIMED_READS / 2].as_micros();
-    lines.push(format!("a read takes {median} us (median of {TIMED_READS})"));
-    Ok(lines)
+    latencies[TIMED_READS / 2]
 }

@@ -18,7 +18,7 @@ pub(crate) fn kinds() -> Vec<Description> {
     let described = |text: &str| Description::parse(text).unwrap();
     let store = r#"
         name: store
-        run: kv {node}
+        run: kv {node} {profile}
         set:
           profile: { default: raft, values: [raft, async] }
           spares: { values: ["1"] }
@@ -53,7 +53,7 @@ pub(crate) fn kinds() -> Vec<Description> {
     store.switches = Some(["election", "fencing", "fsync"].map(str::to_string).to_vec());
     let cache = r#"
         name: cache
-        run: cache
+        run: cache {copies} {prefer}
         set:
           copies: { default: "0", counts: others, about: how many nodes must have a write }
           prefer: { about: which nodes serve first }

@@ -4,8 +4,8 @@ use splitbrain_reports::record::Expectation;
 
 use super::check_name;
 use crate::config::{Path, Problems};
-use crate::store::keys;
 use crate::store::problems::NameChecker;
+use crate::store::{keys, operators};
 use crate::suite::checks::CheckSpec;
 use crate::suite::{Run, Suite, limits};
 
@@ -31,6 +31,7 @@ pub(super) fn check(
                 .label("expected a program and its arguments, with every quote closed")
                 .help("write for example `python3 check.py {run} {all.client}`");
         }
+        problems.add_under(&path, Vec::from_iter(operators::problem(&check.command)));
         for problem in known.unknown_in(&check.command, keys::CHECK) {
             problems.add(path.clone(), problem).help("docs/targets.md lists the names");
         }

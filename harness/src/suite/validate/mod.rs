@@ -7,6 +7,7 @@ mod regions;
 mod require;
 mod schedule;
 mod target;
+pub(super) mod unused;
 
 use std::collections::BTreeSet;
 
@@ -65,6 +66,7 @@ pub(crate) fn validate(suite: &Suite, kinds: &[Description]) -> Vec<Problem> {
         check_unique_name(&mut problems, &path, run, &mut names);
         check_run(&mut problems, &path, suite, run, kinds);
     }
+    unused::check_changed(&mut problems, suite, kinds);
     problems.0
 }
 

@@ -9,7 +9,7 @@ use crate::store::description::{Description, Quantity, Setting};
 use crate::store::keys::{self, Scope};
 use crate::store::problems::{self, NameChecker};
 use crate::store::spec::{SPARES, TargetSpec};
-use crate::store::target;
+use crate::store::{like, operators, target};
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
@@ -22,7 +22,7 @@ pub(super) fn check(
 ) {
     let Some(kind) = spec.kind_in(kinds) else {
         let names: Vec<String> = kinds.iter().map(Description::name).collect();
-        if spec.kind.is_empty() || spec.kind.ends_with(".yaml") {
+        if spec.kind.is_empty() || like::is_yaml(spec.kind.as_ref()) {
             let (message, help) = match spec.kind.as_str() {
                 "" => (
                     "the target has no name".to_string(),
@@ -221,6 +221,7 @@ pub(super) fn check_commands(
 ) {
     for (path, spec) in all_faults(path, run) {
         for (key, line) in &spec.fault.needs().commands {
+            problems.add_under(&path.key(key), Vec::from_iter(operators::problem(line)));
             for problem in known.unknown_in(line, keys::FAULT) {
                 problems.add(path.key(key), problem).help("docs/targets.md lists the names");
             }

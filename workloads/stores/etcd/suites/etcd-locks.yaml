@@ -9,6 +9,7 @@ target:
     tokens: { default: checked, values: [checked, ignored], about: whether a resource refuses older fencing tokens }
   driver: splitbrain-etcd --tokens {tokens}
   can: [lock, fencing-token, local-read]
+  conformance: [{ loads: [lock, fencing] }, { set: { tokens: ignored }, loads: [fencing] }]
   install: "install it: scripts/install-targets.sh etcd-locks"
 defaults: { clients: 12, rate: 60, duration: 14s, timeout: 1500ms }
 runs:

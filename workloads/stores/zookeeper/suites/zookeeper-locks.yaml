@@ -9,6 +9,7 @@ target:
     tokens: { default: checked, values: [checked, ignored], about: whether a resource refuses older fencing tokens }
   driver: splitbrain-zookeeper --reads {reads} --tokens {tokens}
   can: [lock, fencing-token, local-read]
+  conformance: [{ loads: [lock, fencing] }, { set: { tokens: ignored, reads: plain }, loads: [fencing] }]
 defaults: { clients: 12, rate: 40, duration: 22s, timeout: 3s }
 runs:
   # Some holders sleep until their session has expired, and then write anyway. Their tokens are refused.

@@ -1,0 +1,69 @@
+//! `splitbrain driver conform`: runs the conformance test of a store's driver.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_workloads::seed::Seed;
+
+use super::output::Output;
+use super::{CommandResult, Failure, sources, style, with_pool};
+use crate::run::batch::Targets;
+use crate::store::description::Description;
+use crate::store::spec::TargetSpec;
+use crate::store::{self, standalone};
+use crate::suite::{conformance, plan};
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Name of a target, file with a description, or suite whose target to test
+    target: PathBuf,
+    /// Run only the runs whose name matches; `*` matches any text
+    #[arg(long, value_name = "GLOB")]
+    only: Option<String>,
+    /// Seed of the plans, such as 42 or 0x5eed; by default a random one
+    #[arg(long, value_name = "SEED")]
+    seed: Option<Seed>,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
+    let kinds = store::kinds()?;
+    let target = load_target(&args.target, &kinds)?;
+    let suite = conformance::suite(&target, &kinds).map_err(|why| {
+        Failure::usage(format!(
+            "the conformance test of `{}` is invalid: {why}\n  \
+             = help: docs/drivers.md explains the key `conformance`",
+            target.kind
+        ))
+    })?;
+
+    let seed = args.seed.unwrap_or_else(sources::random_seed);
+    let runs = plan::expand(&suite, &kinds, seed, args.only.as_deref()).map_err(Failure::usage)?;
+
+    with_pool(1, &|pool| {
+        let targets = Targets::open(&runs, 1)?;
+        let batch = args.output.batch(pool, targets, suite.suite.clone(), seed, None)?;
+        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+
+        let summary = batch.run(&runs, args.output.progress())?;
+        args.output.publish_suite(&batch.directory, &summary, verbose)?;
+        Ok(ExitCode::of(summary.result))
+    })
+}
+
+/// A target wins over a shipped suite of the same name.
+fn load_target(path: &Path, kinds: &[Description]) -> Result<TargetSpec, Failure> {
+    if let Some(kind) = kinds.iter().find(|kind| Path::new(&kind.name()) == path) {
+        return Ok(TargetSpec::of_kind(kind.name()));
+    }
+    if let Some(text) = standalone::text_of(path) {
+        return standalone::parse(path, &text, kinds)
+            .map_err(|error| Failure::new(ExitCode::Usage, error.render(style::stderr_color())));
+    }
+
+    let (mut suite, _) = sources::load_one(Some(path), None)?;
+    let target = suite.target.or(suite.runs.swap_remove(0).target);
+    Ok(target.expect("every run of a valid suite has a target"))
+}

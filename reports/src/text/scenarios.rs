@@ -1,0 +1,48 @@
+//! The limits of the section ANSWER: the store's scenarios that were not run, and those that are
+//! known to break a setting.
+
+use super::{table, words};
+use crate::record::{Scenario, TargetRecord};
+
+/// Lists the scenarios that were left out, beginning with an empty line and with those that break a
+/// setting of `target`. Empty if all were run.
+pub(super) fn left_out(scenarios: &[Scenario], target: &TargetRecord) -> Vec<String> {
+    let left_out: Vec<&Scenario> =
+        scenarios.iter().filter(|scenario| scenario.is_left_out).collect();
+    if left_out.is_empty() {
+        return Vec::new();
+    }
+
+    let mut lines = vec![String::new()];
+    for warning in left_out.iter().filter_map(|scenario| warning(scenario, target)) {
+        lines.extend(table::wrapped("  known to fail: ", &warning));
+    }
+
+    let advice = "these scenarios; run their suites with the same --set";
+    lines.extend(table::wrapped("  left out: ", advice));
+    for of_suite in left_out.chunk_by(|one, next| one.suite == next.suite) {
+        let runs: Vec<&str> = of_suite.iter().map(|scenario| scenario.run.as_str()).collect();
+        lines.extend(table::wrapped(&format!("    {}: ", of_suite[0].suite), &runs.join(", ")));
+    }
+    lines
+}
+
+/// Names the scenarios that break a setting which `recommended` has and `original` lacks.
+pub(super) fn objections(
+    scenarios: &[Scenario],
+    original: &TargetRecord,
+    recommended: &TargetRecord,
+) -> Vec<String> {
+    let others = scenarios.iter().filter(|scenario| warning(scenario, original).is_none());
+    let warnings = others.filter_map(|scenario| warning(scenario, recommended));
+    warnings.flat_map(|warning| table::wrapped("      but not safe: ", &warning)).collect()
+}
+
+/// Says what a scenario shows, if `target` has its weak setting.
+fn warning(scenario: &Scenario, target: &TargetRecord) -> Option<String> {
+    let Scenario { suite, run, weakness, .. } = scenario;
+    let weakness = weakness.as_ref().filter(|weakness| weakness.applies_to(target))?;
+
+    let setting = format!("{}={}", weakness.setting, words::quoted(&weakness.value));
+    Some(format!("{setting} in {suite}, {run} ({})", words::anomaly(weakness.anomaly)))
+}
