@@ -8,6 +8,7 @@ use splitbrain_workloads::history::level::Level;
 
 use super::description::Description;
 use super::template;
+use crate::config::units::Time;
 
 /// A configuration in which a healthy store shows no anomaly, unless its driver is wrong.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -21,6 +22,8 @@ pub struct Configuration {
     pub consistency: Option<Level>,
     /// The names of the loads to run; by default all that the driver supports.
     pub loads: Vec<String>,
+    /// The length of each load, for a store that serves too few operations in the usual time.
+    pub duration: Option<Time>,
 }
 
 impl Description {

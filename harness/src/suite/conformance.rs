@@ -36,6 +36,7 @@ pub fn suite(target: &TargetSpec, kinds: &[Description]) -> Result<Suite, String
                 name: format!("{number}-{}", load.name),
                 target: Some(target.clone()),
                 consistency: load.consistency.or(configuration.consistency),
+                duration: configuration.duration.or(load.duration),
                 ..load.clone()
             });
         }

@@ -56,7 +56,7 @@ can: [delete, local-read]
 conformance:
   - { loads: [deletes] }
   - { set: { reads: quorum, writes: quorum, timestamps: client, read-repair: none }, loads: [deletes] }
-  - { set: { reads: all, writes: all, lwt: "true" }, loads: [compare-and-set] }
+  - { set: { reads: all, writes: all, lwt: "true" }, loads: [compare-and-set], duration: 10s }
 when:
   lwt:
     "true": { can: [compare-and-set, delete, local-read] }

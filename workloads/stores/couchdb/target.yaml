@@ -34,7 +34,7 @@ driver: splitbrain-couchdb --conflicts {conflicts}
 can: [delete, atomic-list, local-read, siblings]
 conformance:
   - { set: { conflicts: resolve }, loads: [set, siblings] }
-  - { loads: [deletes] }
+  - { loads: [deletes], duration: 4s }
 
 include: [start.sh, join.sh, requests.sh, version.sh, vm.args, server.ini]
 files:

@@ -56,4 +56,6 @@ can: [log]
 conformance:
   # One broker and the controller.
   - { nodes: 2, loads: [log] }
-  - { nodes: 2, set: { acks: "1", retries: "false", idempotence: "false" }, loads: [log] }
+  - nodes: 2
+    set: { acks: "1", retries: "false", idempotence: "false", unclean-election: "true" }
+    loads: [log]
