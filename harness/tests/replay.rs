@@ -80,42 +80,30 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
     assert!(recorded.contains("duration: 12s"), "{recorded}");
     fs::write(&plan, recorded.replace("duration: 12s", "duration: 17s")).unwrap();
 
-    for options in [&["--quiet"][..], &["--quiet", "--by-name"]] {
-        let arguments = [&["replay", "first/latest/many", "--out", "again"][..], options].concat();
-        let report = run(directory, &arguments);
-        let now = fault_timings(&newest(&directory.join("again")), "many");
-        let replay_ids: Vec<FaultId> = (1..).map(FaultId).take(recorded_ids.len()).collect();
-        assert_eq!(order(&now), replay_ids, "{options:?}: {report}");
-        let order_row = row(&report, "order");
-        assert!(
-            order_row.contains(&format!("the same, {} faults", replay_ids.len())),
-            "{order_row}"
-        );
+    let arguments = ["replay", "first/latest/many", "--out", "again", "--quiet"];
+    let report = run(directory, &arguments);
+    let now = fault_timings(&newest(&directory.join("again")), "many");
+    let replay_ids: Vec<FaultId> = (1..).map(FaultId).take(recorded_ids.len()).collect();
+    assert_eq!(order(&now), replay_ids, "{report}");
+    let order_row = row(&report, "order");
+    assert!(order_row.contains(&format!("the same, {} faults", replay_ids.len())), "{order_row}");
 
-        let offset = |now_id: &FaultId, recorded_id: &FaultId| {
-            let (now, then) =
-                (now[now_id].requested.unwrap(), then[recorded_id].requested.unwrap());
-            Micros(now.0.abs_diff(then.0))
-        };
-        let offsets: Vec<Micros> = replay_ids
-            .iter()
-            .zip(&recorded_ids)
-            .map(|(now, recorded_id)| offset(now, recorded_id))
-            .collect();
-        let on_time = offsets.iter().filter(|offset| offset.0 <= 50_000).count();
-        let times = row(&report, "times");
-        let (largest, all) = (units::duration(*offsets.iter().max().unwrap()), offsets.len());
-        assert!(
-            times.contains(&format!("{on_time} of {all} faults began within 50 ms")),
-            "{times}"
-        );
-        assert!(times.contains(&format!("largest {largest} (fault ")), "{times}: {offsets:?}");
-        for (id, offset) in replay_ids.iter().zip(&offsets) {
-            let line = row(&report, &format!("{} ", id.0));
-            assert!(
-                line.contains(&format!(" {} ", units::duration(*offset))),
-                "{line}: {offset:?}"
-            );
-        }
+    let offset = |now_id: &FaultId, recorded_id: &FaultId| {
+        let (now, then) = (now[now_id].requested.unwrap(), then[recorded_id].requested.unwrap());
+        Micros(now.0.abs_diff(then.0))
+    };
+    let offsets: Vec<Micros> = replay_ids
+        .iter()
+        .zip(&recorded_ids)
+        .map(|(now, recorded_id)| offset(now, recorded_id))
+        .collect();
+    let on_time = offsets.iter().filter(|offset| offset.0 <= 50_000).count();
+    let times = row(&report, "times");
+    let (largest, all) = (units::duration(*offsets.iter().max().unwrap()), offsets.len());
+    assert!(times.contains(&format!("{on_time} of {all} faults began within 50 ms")), "{times}");
+    assert!(times.contains(&format!("largest {largest} (fault ")), "{times}: {offsets:?}");
+    for (id, offset) in replay_ids.iter().zip(&offsets) {
+        let line = row(&report, &format!("{} ", id.0));
+        assert!(line.contains(&format!(" {} ", units::duration(*offset))), "{line}: {offset:?}");
     }
 }

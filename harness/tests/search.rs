@@ -81,7 +81,7 @@ fn a_replay_by_role_has_the_recorded_order_and_the_same_binary() {
 }
 
 #[test]
-fn a_replay_by_name_hits_the_recorded_victims_and_needs_no_summary() {
+fn a_replay_needs_no_summary() {
     // Copy only two files of the run, as if they came from another machine.
     let copy = tempfile::tempdir().unwrap();
     let run = directory().join("first/latest/cut-off");
@@ -89,14 +89,10 @@ fn a_replay_by_name_hits_the_recorded_victims_and_needs_no_summary() {
         fs::copy(run.join(file), copy.path().join(file)).unwrap();
     }
     let path = copy.path().to_str().unwrap();
-    let arguments = ["replay", path, "--by-name", "--out", "by-name", "--quiet"];
+    let arguments = ["replay", path, "--out", "copied", "--quiet"];
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert!([0, 1, 3].contains(&code), "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("is not known"), "{stdout}");
-    assert!(line(&stdout, "victims").contains("the same in 2 of 2 faults"), "{stdout}");
-    let replayed = newest(&directory().join("by-name"));
-    let plan = fs::read_to_string(replayed.join("cut-off/plan.yaml")).unwrap();
-    assert!(!plan.contains("leader") && !plan.contains("follower"), "{plan}");
 }
 
 #[test]
@@ -188,7 +184,7 @@ fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(
-        line(&stdout, "REPLAY").contains("-unsafe/cut-off, by role, 2 at a time, a fresh seed"),
+        line(&stdout, "REPLAY").contains("-unsafe/cut-off, 2 at a time, a fresh seed"),
         "{stdout}"
     );
     // A busy machine can leave a run undecided, and that one is not counted.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the timing accuracy of replays: records a run with about thirty random faults, replays it TIMES
-# times by role and by name, and prints the order and times of the faults.
+# times, and prints the order and times of the faults.
 # Usage: scripts/bench/replay.sh [TIMES] [SEED]      (3 times, seed 1; about a minute and a half each)
 # Exit 1 if the order differs or a fault is off by more than 50 ms. Needs an idle machine.
 # SPLITBRAIN=FILE uses that binary instead of building one.
@@ -35,19 +35,15 @@ runs:
 SUITE
 "$splitbrain" run many.yaml --seed "$seed" --quiet --out first >/dev/null 2>&1 || true
 missed=0
-for way in '' --by-name; do
-  for _ in $(seq "$times"); do
-    # shellcheck disable=SC2086
-    "$splitbrain" replay first/latest $way --quiet --out again >report 2>/dev/null || true
-    printf '%s\n' "${way:---by-role}"
-    sed -n '/^  order/,/^  victims/p' report
-    grep -q '^  order *the same' report || missed=1
-    # `30 of 30 faults began within 50 ms of ...`
-    sed -n 's/^  times *\([0-9]*\) of \([0-9]*\) faults.*/\1 \2/p' report | {
-      read -r kept all && [ "$kept" = "$all" ]
-    } || missed=1
-    rm -rf again
-  done
+for _ in $(seq "$times"); do
+  "$splitbrain" replay first/latest --quiet --out again >report 2>/dev/null || true
+  sed -n '/^  order/,/^  victims/p' report
+  grep -q '^  order *the same' report || missed=1
+  # `30 of 30 faults began within 50 ms of ...`
+  sed -n 's/^  times *\([0-9]*\) of \([0-9]*\) faults.*/\1 \2/p' report | {
+    read -r kept all && [ "$kept" = "$all" ]
+  } || missed=1
+  rm -rf again
 done
 [ "$missed" = 0 ] && echo 'every order the same, every fault within 50 ms' || echo 'MISSED'
 exit "$missed"

@@ -30,10 +30,6 @@ pub(super) struct Args {
     runs: u32,
     #[command(flatten)]
     parallel: JobsArg,
-    /// Inject the faults into the same nodes as in the recorded run. By default they follow roles,
-    /// so `leader` is the node that leads this time
-    #[arg(long)]
-    by_name: bool,
     /// Give each replay a new seed: the same faults, but other operations at other times
     #[arg(long)]
     fresh: bool,
@@ -48,7 +44,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let (output, jobs) = (&args.output, args.parallel.jobs.min(args.runs));
     with_pool(jobs, &|pool| {
         let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
-        let (replay, symptom) = (ReplayPlan::new(&recorded, args.by_name)?, recorded.symptom());
+        let replay = ReplayPlan::new(&recorded);
+        let symptom = recorded.symptom();
         let runs = replay.runs(args.runs, args.fresh, &symptom);
         let (name, seed) = (format!("{}-replay", replay.plan.name), replay.plan.seed);
         let mut batch = output.batch(pool, Targets::open(&runs, jobs)?, name, seed, None)?;
@@ -62,13 +59,12 @@ pub(super) fn main(args: &Args) -> CommandResult {
         };
         let summary = batch.run(&runs, progress)?;
         let (directory, of) = (&batch.directory, &recorded.directory.path().display().to_string());
-        let (by_name, notes) = (args.by_name, &replay.notes[..]);
+        let notes = &replay.notes[..];
         if args.runs > 1 {
             let first =
                 |run: &RunRecord| first_anomaly(run, &directory.run(&run.directory), &symptom);
             let rate = FailureRate {
                 of,
-                by_name,
                 symptom: &symptom,
                 planned: args.runs.into(),
                 jobs: jobs.into(),
@@ -82,8 +78,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             // The comparison comes first, so that the last line is the one with the exit code.
             if let Some(now) = summary.runs.first() {
                 let faults = replay.compare(&recorded, &directory.run(&now.directory));
-                let comparison =
-                    Replay { of, by_name, then: recorded.record.as_ref(), now, faults, notes };
+                let comparison = Replay { of, then: recorded.record.as_ref(), now, faults, notes };
                 output.publish(&directory.replay(), &|style| text::replay(&comparison, style))?;
                 print("\n");
             }

@@ -12,17 +12,20 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rand::RngExt as _;
-use splitbrain_reports::record::{Effect, Event, FaultId, FaultRecord, FaultStep, TargetFailure};
+use splitbrain_reports::record::{
+    Effect, Event, FaultId, FaultRecord, FaultStep, OnData, OnLinks, TargetFailure,
+};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::acknowledgements::{Acknowledgements, HeldClient};
-use super::occurrences::{Occurrence, Occurrences};
+use super::occurrences::Occurrence;
 use super::reservations::{Claim, Occupied, Reservations};
-use super::trigger::Trigger;
+use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT,
     ResolvedFault, Resource, Selector, Skip, catch_up,
@@ -35,8 +38,7 @@ use crate::testbed::clock::{Clock, micros};
 use crate::testbed::events::EventLog;
 use crate::testbed::status::ClusterStatus;
 
-/// How often conditions and reservations are polled. The counters of acknowledged writes send no
-/// notifications.
+/// How often reservations are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Starts the faults of a run.
@@ -82,7 +84,7 @@ impl Injector {
                     (turn.replace(is_taken), taken)
                 }
                 // A condition may hold at any time or never, so no other fault waits for this one.
-                Start::When { .. } | Start::On { .. } => (None, watch::Sender::new(false)),
+                Start::When { .. } => (None, watch::Sender::new(false)),
             };
             let (rng, shared) = (plan.rng(fault.id), shared.clone());
             let over = is_over.clone();
@@ -173,21 +175,10 @@ impl SharedState {
         }
     }
 
-    fn acknowledged(&self, by: &[NodeId]) -> u64 {
-        let nodes = self.owners(by).into_iter();
-        nodes.map(|node| (self.injector.acknowledged)(Some(node))).sum()
-    }
-
     /// Returns the nodes to which `processes` belong.
     fn owners(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
         processes.iter().map(|process| self.injector.testbed.owner(*process)).collect()
     }
-}
-
-/// The counts of acknowledged writes from which a condition starts counting.
-struct Baseline {
-    all: u64,
-    by_victims: u64,
 }
 
 /// The task that executes one fault.
@@ -212,8 +203,8 @@ struct FaultTask {
 
 /// The time at which a fault became active, and the writes acknowledged until then.
 struct Activation {
-    instant: tokio::time::Instant,
-    baseline: Baseline,
+    instant: Instant,
+    baseline: WriteCounts,
 }
 
 /// The reason why an active period ended.
@@ -275,11 +266,12 @@ impl FaultTask {
             form: fault.form().unwrap_or_default().to_string(),
             on_links: fault.needs().links.unwrap_or_default(),
             from_mix: self.fault.drawn,
-            has_trigger: matches!(start, Start::On { .. }),
+            on_data: fault.needs().data,
+            may_restart: fault.needs().resource().includes_processes(),
             promotes: fault.needs().has(Feature::Promote),
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
-                Start::When { .. } | Start::On { .. } => None,
+                Start::When { .. } => None,
             },
             ..FaultRecord::pending(*id, fault.kind())
         }
@@ -296,79 +288,65 @@ impl FaultTask {
             }
             Start::When { condition, from, at_most } => {
                 self.sleep_until(from.duration()).await?;
-                self.choose_group();
-                let baseline = Baseline { all: 0, by_victims: 0 };
-                let deadline = tokio::time::Instant::now() + at_most.duration();
-                if !self.wait_for_condition(deadline, &condition, &[], &baseline).await? {
-                    return Err(SkipReason(format!(
-                        "the condition \"{condition}\" did not become true within {at_most}"
-                    )));
-                }
-            }
-            Start::On { trigger, from, at_most } => {
-                self.sleep_until(from.duration()).await?;
-                let (mut fault, fired) = self.wait_for_trigger(&trigger, at_most).await?;
-                fault.action.triggered(fired.call);
-                self.client = fired.client;
-                record.trigger = Some(fired.record);
-                return Ok(fault);
+                return self.resolve_when(&condition, at_most, record).await;
             }
         }
         self.resolve().await
     }
 
-    /// Waits for the event that fires, and resolves the fault.
-    async fn wait_for_trigger(
+    /// Waits for the condition of the start, records the result, and resolves the fault.
+    async fn resolve_when(
         &mut self,
-        trigger: &Trigger,
+        condition: &Condition,
         at_most: Time,
-    ) -> Result<(ResolvedFault, Occurrence), SkipReason> {
+        record: &mut FaultRecord,
+    ) -> Result<ResolvedFault, SkipReason> {
+        self.choose_group();
         let shared = self.shared.clone();
-        let deadline = tokio::time::Instant::now() + at_most.duration();
-        let deadline = self.limit().map_or(deadline, |limit| limit.min(deadline));
-        let occurrences = Occurrences::begin(&shared.injector, trigger, &shared.kinds).await;
-        let mut occurrences =
-            occurrences.ok_or_else(|| SkipReason("system calls are not intercepted".into()))?;
-        let mut passed_over = String::new();
-        let fired = loop {
-            let next = self.unless_load_ends(tokio::time::timeout_at(deadline, occurrences.next()));
-            let Ok(Ok(Some(one))) = next.await else {
-                let (awaited, count) = occurrences.progress();
-                let mut times = splitbrain_reports::units::counted(count, "matching event");
-                if !trigger.after.is_empty() {
-                    times += &format!(" in step {}", trigger.sequence().count() - awaited + 1);
-                }
-                return Err(SkipReason(format!(
-                    "it was to begin {trigger}, but saw {times}{passed_over}"
-                )));
-            };
-            self.source = Some(one.record.node);
-            if one.call.is_none() {
-                break one;
-            }
-            // A held call must not wait for another fault, whose heal may need that very call.
-            match self.reserve() {
-                Ok(fault) => {
-                    // Other threads of the node must not wait at the breakpoint during the delay.
-                    drop(occurrences);
-                    if let Err(over) = self.delay(trigger).await {
-                        self.shared.reservations.release(self.fault.id);
-                        return Err(over);
-                    }
-                    return Ok((fault, one));
-                }
-                Err(skip) => passed_over = format!(", and at the last one {}", skip.reason),
-            }
+        let scope = Scope { group: self.group, ..Scope::default() };
+        let mut wait = Wait::new(&shared.injector, &shared.kinds, condition, scope);
+
+        let deadline = Instant::now() + at_most.duration();
+        let mut reserved = None;
+        let fired = tokio::select! {
+            () = self.time_up(deadline) => Err(()),
+            fired = wait.event(|event| self.accept(event).map(|fault| reserved = fault)) => Ok(fired),
         };
-        // The other clients must not wait too.
-        drop(occurrences);
-        self.delay(trigger).await?;
-        Ok((self.resolve().await?, fired))
+        match fired {
+            // `at_most` limits the wait for an event, but not its delay.
+            Ok(Some(_)) => _ = self.unless_load_ends(wait.state()).await,
+            Ok(None) => tokio::select! {
+                () = wait.state() => {}
+                () = self.time_up(deadline) => {}
+            },
+            Err(()) => {}
+        }
+
+        if let Some(why) = record.start_wait.insert(wait.into_result()).why_unmet() {
+            shared.reservations.release(self.fault.id);
+            return Err(SkipReason(why.to_string()));
+        }
+
+        let mut fault = match reserved {
+            Some(fault) => fault,
+            None => self.resolve().await?,
+        };
+        if let Ok(Some(fired)) = fired {
+            fault.action.triggered(fired.call);
+            self.client = fired.client;
+            record.trigger = Some(fired.record);
+        }
+        Ok(fault)
     }
 
-    async fn delay(&self, trigger: &Trigger) -> Result<(), SkipReason> {
-        let Some(delay) = trigger.delay else { return Ok(()) };
-        self.unless_load_ends(tokio::time::sleep(delay.duration())).await
+    /// Takes an event as the start of the fault. For a held system call it reserves the victims at
+    /// once, or rejects the event: the call must not wait for another fault, whose heal may need it.
+    fn accept(&mut self, event: &Occurrence) -> Result<Option<ResolvedFault>, String> {
+        self.source = Some(event.record.node);
+        if event.call.is_none() {
+            return Ok(None);
+        }
+        self.reserve().map(Some).map_err(|skip| skip.reason)
     }
 
     /// Waits until the previous fault allows this one to start. That fault's own wait is bounded.
@@ -381,12 +359,12 @@ impl FaultTask {
     /// Chooses the victims and reserves them. Waits up to [`MAX_WAIT`] if no node has the selected
     /// role, or if a victim is reserved by another fault.
     async fn resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
-        let began = tokio::time::Instant::now();
+        let began = Instant::now();
         let deadline = began + MAX_WAIT;
         let mut waited_for = None;
         loop {
             if let Some((before, limit)) = self.fault.before.zip(self.limit())
-                && tokio::time::Instant::now() >= limit
+                && Instant::now() >= limit
             {
                 return Err(SkipReason(format!("it could not begin before {before}")));
             }
@@ -401,7 +379,7 @@ impl FaultTask {
                 Err(skip) if skip.wait => skip.reason,
                 Err(skip) => return Err(SkipReason(skip.reason)),
             };
-            if tokio::time::Instant::now() >= deadline {
+            if Instant::now() >= deadline {
                 let bound = MAX_WAIT.as_secs();
                 return Err(SkipReason(format!("{reason}, waited {bound} s")));
             }
@@ -477,10 +455,7 @@ impl FaultTask {
         let (testbed, clock) = (&*shared.injector.testbed, shared.injector.clock);
         self.record_victims(&fault, record);
         self.before = shared.injector.status.borrow().clone();
-        let baseline = Baseline {
-            all: (shared.injector.acknowledged)(None),
-            by_victims: shared.acknowledged(&fault.victims),
-        };
+        let baseline = WriteCounts::read(&shared.injector, &shared.owners(&fault.victims));
 
         record.requested = Some(clock.now());
         record.effect = Effect::None("the run ended before it was healed".to_string());
@@ -489,7 +464,7 @@ impl FaultTask {
             links: record.links.clone(),
         });
         self.turn.send_replace(true);
-        let mut activation = Activation { instant: tokio::time::Instant::now(), baseline };
+        let mut activation = Activation { instant: Instant::now(), baseline };
 
         let mut effects = Vec::new();
         loop {
@@ -556,9 +531,9 @@ impl FaultTask {
         if record.in_force.is_none() {
             record.in_force = Some(clock.now());
             self.report(FaultStep::InForce);
-            activation.instant = tokio::time::Instant::now();
+            activation.instant = Instant::now();
         }
-        self.hold(action, &ctx, activation).await
+        self.hold(action, &ctx, activation, record).await
     }
 
     /// Adds the victims and links of `fault` to its record.
@@ -587,18 +562,23 @@ impl FaultTask {
         action: &mut dyn Action,
         ctx: &FaultContext<'_>,
         activation: &Activation,
+        record: &mut FaultRecord,
     ) -> anyhow::Result<EndReason> {
         let (end, is_over) = watch::channel(false);
         let mut period = ActivePeriod::until(is_over);
-        let limit = self.limit();
         let mut work = action.sustain(ctx, &mut period);
+
+        let (End::After(longest) | End::Until { at_most: longest, .. }) = self.fault.end;
+        let mut wait = self.end_wait(ctx.victims, activation);
         let (ended, done) = tokio::select! {
             done = &mut work => (EndReason::Over, Some(done)),
-            () = self.wait_for_end(ctx.victims, activation) => (EndReason::Over, None),
-            () = until(limit) => (EndReason::Over, None),
+            () = until_met(wait.as_mut()) => (EndReason::Over, None),
+            () = self.time_up(activation.instant + longest.duration()) => (EndReason::Over, None),
             () = ctx.await_kill_of_victims() => (EndReason::Over, None),
             () = self.leader_moved(ctx.victims) => (EndReason::LeaderChanged, None),
         };
+        record.end_wait = wait.map(Wait::into_result);
+
         end.send_replace(true);
         match done {
             Some(done) => done?,
@@ -652,80 +632,28 @@ impl FaultTask {
         self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
     }
 
-    /// Waits for the planned end of the fault, or for the end of the load.
-    async fn wait_for_end(&self, victims: &[NodeId], activation: &Activation) {
-        match self.fault.end.clone() {
-            End::After(time) => {
-                let healed_at = activation.instant + time.duration();
-                self.unless_load_ends(tokio::time::sleep_until(healed_at)).await.ok();
-            }
-            End::Until { condition, at_most } => {
-                // Heal whether the condition was met, the wait timed out or the load ended.
-                let deadline = activation.instant + at_most.duration();
-                if let Some(trigger) = &condition.trigger {
-                    let event = tokio::time::timeout_at(deadline, self.wait_for_event(trigger));
-                    self.unless_load_ends(event).await.ok();
-                }
-                self.wait_for_condition(deadline, &condition, victims, &activation.baseline)
-                    .await
-                    .ok();
-            }
-        }
+    /// Begins the wait for `until`, if the fault has one.
+    fn end_wait(&self, victims: &[NodeId], activation: &Activation) -> Option<Wait<'_>> {
+        let End::Until { condition, .. } = &self.fault.end else { return None };
+        let needs = self.fault.fault.needs();
+        let blocked = match (needs.data, needs.links) {
+            (Some(OnData::UnsyncedLost), _) => Blocked::All,
+            (_, Some(OnLinks::Cut)) => Blocked::Victims,
+            _ => Blocked::None,
+        };
+
+        let victims = self.shared.owners(victims);
+        let led = victims.iter().flat_map(|node| self.before.led_by(*node)).collect();
+        let scope =
+            Scope { group: self.group, victims, led, baseline: activation.baseline, blocked };
+        Some(Wait::new(&self.shared.injector, &self.shared.kinds, condition, scope))
     }
 
-    /// Waits for the event of `until`, and for its delay. Returns `None` if the cluster is gone.
-    async fn wait_for_event(&self, trigger: &Trigger) -> Option<()> {
-        let SharedState { injector, kinds, .. } = &*self.shared;
-        let mut occurrences = Occurrences::begin(injector, trigger, kinds).await?;
-        occurrences.next().await?;
-        drop(occurrences);
-        self.delay(trigger).await.ok()
-    }
-
-    /// Waits until `condition` holds. Returns false if `deadline` passes first.
-    async fn wait_for_condition(
-        &self,
-        deadline: tokio::time::Instant,
-        condition: &Condition,
-        victims: &[NodeId],
-        baseline: &Baseline,
-    ) -> Result<bool, SkipReason> {
-        while !self.holds(condition, victims, baseline) {
-            let poll = tokio::time::timeout_at(deadline, tokio::time::sleep(POLL_INTERVAL));
-            if self.unless_load_ends(poll).await?.is_err() {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    fn holds(&self, condition: &Condition, victims: &[NodeId], baseline: &Baseline) -> bool {
-        let status = self.shared.injector.status.borrow();
-        let Condition { leader_is, acknowledged, acknowledged_by_victim, other_leader, .. } =
-            condition;
-        let enough = |count: u64, base: u64, wanted: &Option<u64>| {
-            wanted.is_none_or(|wanted| count.saturating_sub(base) >= wanted)
-        };
-        // A victim may be a sidecar. Its node then counts as hit, although it may still be the
-        // leader.
-        let hit = self.shared.owners(victims);
-        let has_other = |group| status.leaders(group).any(|(node, _)| !hit.contains(&node));
-        let other = || match self.group {
-            Some(group) => has_other(group),
-            None => hit.iter().flat_map(|node| self.before.led_by(*node)).all(has_other),
-        };
-        let leads = |node| {
-            let groups = self.group.map_or_else(|| status.groups(), |group| [group].into());
-            groups.into_iter().any(|group| status.leader(group) == Some(node))
-        };
-        leader_is.is_none_or(leads)
-            && enough((self.shared.injector.acknowledged)(None), baseline.all, acknowledged)
-            && enough(
-                self.shared.acknowledged(victims),
-                baseline.by_victims,
-                acknowledged_by_victim,
-            )
-            && (!other_leader || other())
+    /// Returns a future that ends at `deadline`, at the time `before`, or with the load.
+    fn time_up(&self, deadline: Instant) -> impl Future<Output = ()> + use<> {
+        let deadline = self.limit().map_or(deadline, |limit| limit.min(deadline));
+        let mut over = self.over.clone();
+        async move { _ = tokio::time::timeout_at(deadline, over.wait_for(|over| *over)).await }
     }
 
     async fn sleep_until(&mut self, at: Duration) -> Result<(), SkipReason> {
@@ -744,7 +672,7 @@ impl FaultTask {
     }
 
     /// Returns the latest time at which the heal may start (`before`).
-    fn limit(&self) -> Option<tokio::time::Instant> {
+    fn limit(&self) -> Option<Instant> {
         let at = Micros(self.shared.began.0 + micros(self.fault.before?.duration()).0);
         Some(self.shared.injector.clock.instant(at).into())
     }
@@ -760,10 +688,9 @@ fn with_kills(seen: String, ctx: &FaultContext<'_>) -> String {
     kills.fold(seen, |seen, (node, by)| format!("{seen}; then fault {} killed {node}", by.0))
 }
 
-/// Sleeps until `limit`, or forever if there is none.
-async fn until(limit: Option<tokio::time::Instant>) {
-    match limit {
-        Some(limit) => tokio::time::sleep_until(limit).await,
-        None => std::future::pending().await,
-    }
+/// Waits until the whole condition is met, or forever if there is none.
+async fn until_met(wait: Option<&mut Wait<'_>>) {
+    let Some(wait) = wait else { return std::future::pending().await };
+    wait.event(|_| Ok(())).await;
+    wait.state().await;
 }

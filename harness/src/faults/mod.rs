@@ -35,6 +35,7 @@ pub mod support;
 mod tests;
 pub mod trigger;
 mod view;
+mod wait;
 
 use std::time::Duration;
 

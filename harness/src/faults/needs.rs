@@ -1,6 +1,6 @@
 //! The needs of a fault as data, and the one place that decides whether a target meets them.
 
-use splitbrain_reports::record::OnLinks;
+use splitbrain_reports::record::{OnData, OnLinks};
 
 use super::schedule::Schedule;
 use super::trigger::Trigger;
@@ -19,6 +19,8 @@ pub struct Needs {
     pub features: &'static [Feature],
     /// The effect on links, if the fault needs the traffic to pass through the proxies.
     pub links: Option<OnLinks>,
+    /// The effect on stored data, if the fault has one.
+    pub data: Option<OnData>,
     /// What the fault does to the links between nodes.
     pub peers: PeerAccess,
     /// The program that the fault starts instead of the target's own.

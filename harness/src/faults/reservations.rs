@@ -40,6 +40,11 @@ pub enum Resource {
 }
 
 impl Resource {
+    /// Returns whether a fault that holds this may end processes and start them.
+    pub(super) fn includes_processes(self) -> bool {
+        matches!(self, Resource::Processes | Resource::ProcessesAndDisk | Resource::Node)
+    }
+
     /// Returns whether a node with a fault on `other` counts as faulted for a fault on this resource.
     fn affected_by(self, other: Resource) -> bool {
         let is_independent = |resource| matches!(resource, Resource::Clock | Resource::Task);
@@ -76,7 +81,7 @@ impl Claim {
         let (End::After(lasts) | End::Until { at_most: lasts, .. }) = fault.end;
         let planned = match fault.start {
             Start::At(at) => Some((at, at.plus(lasts))),
-            Start::When { .. } | Start::On { .. } => None,
+            Start::When { .. } => None,
         };
         let (resource, kills) = (needs.resource(), needs.kills);
         Claim { id: fault.id, resource, kills, is_drawn: fault.drawn, planned }

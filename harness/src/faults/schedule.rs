@@ -187,20 +187,11 @@ pub struct PlannedFault {
 pub enum Start {
     /// At this time.
     At(Time),
-    /// As soon as the condition holds.
+    /// As soon as the condition holds. The `trigger` of a suite is a condition with only an event.
     When {
         /// The condition.
         condition: Condition,
         /// The time from which the condition is checked.
-        from: Time,
-        /// How long to wait from then on before the fault is skipped.
-        at_most: Time,
-    },
-    /// On an event.
-    On {
-        /// The event.
-        trigger: Trigger,
-        /// The time from which events count.
         from: Time,
         /// How long to wait from then on before the fault is skipped.
         at_most: Time,
@@ -224,7 +215,7 @@ pub enum End {
 impl PlannedFault {
     /// Returns whether the fault begins on a change of role or epoch.
     pub fn awaits_role(&self) -> bool {
-        matches!(&self.start, Start::On { trigger, .. } if trigger.event.is_about_roles())
+        self.start.trigger().is_some_and(|trigger| trigger.event.is_about_roles())
     }
 
     /// Describes the fault and its end for reports, such as "leader, for 1s".
@@ -251,19 +242,27 @@ impl Start {
     pub fn earliest(&self) -> Time {
         match self {
             Start::At(at) => *at,
-            Start::When { from, .. } | Start::On { from, .. } => *from,
+            Start::When { from, .. } => *from,
+        }
+    }
+
+    /// Returns the event on which the fault starts, if there is one.
+    pub fn trigger(&self) -> Option<&Trigger> {
+        match self {
+            Start::At(_) => None,
+            Start::When { condition, .. } => condition.trigger.as_ref(),
         }
     }
 
     /// Returns the system calls that must be intercepted for the fault to start.
     pub fn calls(&self) -> Vec<FileCall> {
-        let Start::On { trigger, .. } = self else { return Vec::new() };
+        let Some(trigger) = self.trigger() else { return Vec::new() };
         trigger.sequence().filter_map(|awaited| awaited.event.call()).collect()
     }
 
     /// Returns whether the fault comes before the load, while the nodes start for the first time.
     pub fn is_in_first_start(&self) -> bool {
-        matches!(self, Start::On { trigger, .. } if trigger.during == During::FirstStart)
+        self.trigger().is_some_and(|trigger| trigger.during == During::FirstStart)
     }
 }
 
@@ -271,13 +270,11 @@ impl fmt::Display for Start {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Start::At(at) => write!(f, "at {at}"),
-            Start::When { condition, from, at_most } => {
-                write!(f, "from {from}, when {condition}, waiting at most {at_most}")
-            }
-            Start::On { trigger, .. } if self.is_in_first_start() => trigger.fmt(f),
-            Start::On { trigger, from, at_most } => {
-                write!(f, "from {from}, {trigger}, waiting at most {at_most}")
-            }
+            Start::When { condition, from, at_most } => match &condition.trigger {
+                Some(trigger) if self.is_in_first_start() => trigger.fmt(f),
+                Some(trigger) => write!(f, "from {from}, {trigger}, waiting at most {at_most}"),
+                None => write!(f, "from {from}, when {condition}, waiting at most {at_most}"),
+            },
         }
     }
 }

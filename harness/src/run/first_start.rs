@@ -123,7 +123,7 @@ impl Run<'_> {
         plan.faults.retain(|fault| fault.start.is_in_first_start());
         for fault in &mut plan.faults {
             // The wait ends with the start, whose length has its own limits.
-            if let Start::On { at_most, .. } = &mut fault.start {
+            if let Start::When { at_most, .. } = &mut fault.start {
                 *at_most = Time::MAX;
             }
         }

@@ -1,25 +1,16 @@
 //! Builds the first event of a run from its plan and its target.
 
 use chrono::{SecondsFormat, Utc};
-use splitbrain_reports::record::{Day, Failover, RunSetup, TargetRecord};
+use splitbrain_reports::record::{Day, RunSetup, TargetRecord};
 
 use super::{SETTLE_BOUND, converge};
 use crate::store::Target;
-use crate::suite::plan::{End, PlannedFault, PlannedRun};
+use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::micros;
 
 /// Returns the setup of a run that begins now.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
-    let failover = |fault: &PlannedFault| match &fault.end {
-        End::Until { condition, at_most } if !fault.drawn => Some(Failover {
-            fault: fault.id,
-            needs_leader: condition.other_leader,
-            needs_write: condition.acknowledged.is_some(),
-            timeout: micros(at_most.duration()),
-        }),
-        _ => None,
-    };
     RunSetup {
         name: plan.name.clone(),
         purpose: plan.purpose.clone(),
@@ -49,6 +40,5 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         checks: plan.checks.keys().cloned().collect(),
         require: plan.require.clone(),
         known: plan.known.clone(),
-        failovers: plan.faults.iter().filter_map(failover).collect(),
     }
 }

@@ -44,7 +44,9 @@ pub const SPARES: &str = "spares";
 impl TargetSpec {
     /// Returns the number of nodes that can join later.
     pub fn spares(&self) -> u16 {
-        let spares = self.settings.get(SPARES);
+        // A saved plan has its settings as the defaults of its own description.
+        let declared = self.own.as_ref().and_then(|own| own.set.get(SPARES));
+        let spares = self.settings.get(SPARES).or(declared.map(|setting| &setting.default));
         spares.and_then(|spares| spares.parse().ok()).unwrap_or(0)
     }
 

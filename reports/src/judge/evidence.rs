@@ -4,21 +4,19 @@
 //! The checkers pass an empty history, which says nothing about the store; such a run is undecided.
 //! These checks never read a verdict.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Op, OpKind, Outcome, Reason};
 
 use super::facts::Facts;
-use super::wording;
+use super::schedule;
 use crate::measure::Window;
-use crate::measure::cluster::ClusterHistory;
 use crate::measure::coverage::{self, Coverage};
 use crate::measure::fault_coverage::Hit;
 use crate::measure::groups::Groups;
 use crate::record::{
-    Backup, Effect, EvidenceRecord, Failover, FaultRecord, Purpose, RegionsRecord, Requirement,
-    Sufficiency,
+    Backup, EvidenceRecord, FaultRecord, Purpose, RegionsRecord, Requirement, Sufficiency,
 };
 use crate::units;
 
@@ -56,7 +54,7 @@ pub(super) struct Check {
 }
 
 impl Check {
-    fn new(
+    pub(super) fn new(
         name: &str,
         rule: impl Into<String>,
         observed: impl Into<String>,
@@ -69,7 +67,7 @@ impl Check {
         Check { record, shortfall }
     }
 
-    fn with_help(self, help: &str) -> Check {
+    pub(super) fn with_help(self, help: &str) -> Check {
         Check { shortfall: self.shortfall.map(|why| format!("{why}; {help}")), ..self }
     }
 
@@ -93,14 +91,14 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     checks.push(nodes(&coverage, history).with_load_help(history));
     checks.extend(groups(history, &Groups::of(run.events), faults));
     if !faults.is_empty() {
-        checks.push(effects(faults));
+        checks.push(schedule::effects(faults));
         // A fault that was healed before the load began cannot overlap with any request.
         let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
         let in_load: Vec<FaultRecord> = faults.iter().filter(is_in_load).cloned().collect();
         checks.extend((!in_load.is_empty()).then(|| traffic(history, &in_load)));
         checks.extend(served(run));
     }
-    checks.extend(failovers(run));
+    checks.extend(schedule::waits(faults, &setup.purpose));
     checks.extend(setup.require.iter().map(|required| covered(required, hits)));
     let mut reads = setup.workload.final_operations();
     if setup.reads_locally {
@@ -222,60 +220,6 @@ fn dominant_refusal(history: &History) -> Option<String> {
     Some(format!("{count} of {all} operations `{kind}` failed with \"{reason}\""))
 }
 
-/// Requires that every injected fault took effect, and at least one of each kind that the suite lists.
-/// No other fault can replace one with a trigger, because that tests one exact moment.
-/// A skipped fault of a `mix` is only reported; `require` makes a kind of a mix mandatory.
-fn effects(faults: &[FaultRecord]) -> Check {
-    let label = |fault: &FaultRecord| format!("#{} {}", fault.id.0, fault.kind);
-    let effective: Vec<&str> =
-        faults.iter().filter(|fault| fault.took_effect()).map(|fault| &*fault.kind).collect();
-    let (mut ineffective, mut skipped) = (Vec::new(), Vec::new());
-    for fault in faults {
-        match &fault.effect {
-            Effect::Seen(_) => {}
-            Effect::None(why) => ineffective.push((fault, why)),
-            Effect::Skipped(why) => skipped.push((fault, why)),
-        }
-    }
-    let mut observed = format!("{} of {}", effective.len(), faults.len());
-    if !skipped.is_empty() {
-        observed += &format!(", {} skipped", skipped.len());
-    }
-    if !ineffective.is_empty() {
-        observed +=
-            &format!("; no effect: {}", join(ineffective.iter().map(|(fault, _)| label(fault))));
-    }
-    let untested = |fault: &&FaultRecord| !effective.contains(&&*fault.kind);
-    let missing = faults.iter().filter(untested).filter(|fault| !fault.from_mix);
-    let missing: BTreeSet<&str> = missing.map(|fault| &*fault.kind).collect();
-    for kind in &missing {
-        observed += &format!("; no {kind} took effect");
-        if let Some((_, why)) = skipped.iter().find(|(fault, _)| fault.kind == *kind) {
-            observed += &format!(", because {why}");
-        }
-    }
-    let unfired = skipped.iter().find(|(fault, _)| fault.has_trigger && !untested(fault));
-    if let Some((fault, why)) = unfired {
-        observed += &format!("; {} never began, because {why}", label(fault));
-    }
-    let never = skipped.iter().map(|(fault, _)| *fault).filter(untested);
-    let never = join(never.filter(|fault| fault.from_mix).map(label));
-    if !never.is_empty() {
-        observed += &format!("; in the mix, but never begun: {never}");
-    }
-    let rule = match faults.iter().all(|fault| fault.from_mix) {
-        true => "every injected fault, and at least one",
-        false => "every injected fault, and one of each kind",
-    };
-    let is_met =
-        ineffective.is_empty() && missing.is_empty() && unfired.is_none() && !effective.is_empty();
-    let mut check = Check::new(super::FAULTS_TOOK_EFFECT, rule, observed, is_met);
-    if let Some((fault, why)) = ineffective.first() {
-        check.shortfall = Some(format!("{} had no effect: {why}", wording::fault(fault)));
-    }
-    check
-}
-
 /// Requires that a client ran into each fault while it was active.
 fn traffic(history: &History, faults: &[FaultRecord]) -> Check {
     let counts = faults.iter().flat_map(|fault| {
@@ -326,41 +270,6 @@ fn served(run: &Facts<'_>) -> Option<Check> {
     let rule = format!("successful operations before and after each fault >= {AROUND_EACH_FAULT}");
     let observed = format!("lowest: {count} {when} fault {fault}");
     Some(Check::new("served-around-faults", rule, observed, count >= AROUND_EACH_FAULT))
-}
-
-/// Reports the faults that timed out waiting for a new leader or an acknowledged write: the failover
-/// was not tested, and the store may only need more time. A control may refuse a failover.
-fn failovers(run: &Facts<'_>) -> Option<Check> {
-    let cluster = ClusterHistory::of(run.setup.target.nodes, run.events, &run.faults);
-    let timed_out = |failover: &Failover| {
-        let fault = run.faults.iter().find(|fault| fault.id == failover.fault)?;
-        let (began, ended) = (fault.requested?, fault.heal_requested?);
-        let has_new_leader =
-            |group| cluster.of_group(group).next_leader(began).is_some_and(|(_, at)| at <= ended);
-        let is_replaced = match fault.group.is_none() && cluster.groups.is_sharded() {
-            true => fault.led.values().flatten().all(|group| has_new_leader(Some(*group))),
-            false => has_new_leader(fault.group),
-        };
-        let is_acknowledged = |write: &Operation| {
-            let is_during =
-                write.completed.is_some_and(|stamp| (began..=ended).contains(&stamp.at));
-            is_during && !write.op.is_read() && write.reply().is_some()
-        };
-        let missing = if failover.needs_leader && !is_replaced {
-            "no new leader"
-        } else if failover.needs_write && !run.history.operations.iter().any(is_acknowledged) {
-            "no acknowledged write"
-        } else {
-            return None;
-        };
-        let timeout = units::duration(failover.timeout);
-        (ended.0 - began.0 >= failover.timeout.0)
-            .then(|| format!("{missing} within {timeout} of fault {}", fault.id.0))
-    };
-    let timed_out = join(run.setup.failovers.iter().filter_map(timed_out));
-    let rule = "a new leader, or a write, as `until` asks";
-    (run.setup.purpose == Purpose::Test && !timed_out.is_empty())
-        .then(|| Check::new("failover", rule, timed_out, false))
 }
 
 fn covered(required: &Requirement, hits: &[Hit]) -> Check {
@@ -434,56 +343,8 @@ fn join(items: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{ClusterState, FaultId, VictimRole};
+    use crate::record::{ClusterState, VictimRole};
     use crate::samples::HistoryBuilder;
-
-    /// Checks a pause that took effect and a kill with the given effect.
-    fn pause_and_kill(from_mix: bool, kill: Effect) -> EvidenceRecord {
-        let fault = |id, kind, effect| FaultRecord {
-            from_mix,
-            effect,
-            ..FaultRecord::pending(FaultId(id), kind)
-        };
-        effects(&[fault(1, "pause", Effect::Seen(String::new())), fault(2, "kill", kill)]).record
-    }
-
-    #[test]
-    fn a_listed_kind_of_fault_must_take_effect_once() {
-        let record = pause_and_kill(false, Effect::Skipped("no node leads".to_string()));
-        assert!(record.is_missed());
-        assert_eq!(
-            record.observed,
-            "1 of 2, 1 skipped; no kill took effect, because no node leads"
-        );
-    }
-
-    #[test]
-    fn a_trigger_must_fire_even_if_another_fault_of_its_kind_took_effect() {
-        let kill = |id, effect| FaultRecord { effect, ..FaultRecord::pending(FaultId(id), "kill") };
-        let mut faults =
-            [kill(1, Effect::Seen(String::new())), kill(2, Effect::Skipped("no event".into()))];
-        assert!(!effects(&faults).record.is_missed());
-        faults[1].has_trigger = true;
-        let record = effects(&faults).record;
-        assert!(record.is_missed());
-        assert_eq!(record.observed, "1 of 2, 1 skipped; #2 kill never began, because no event");
-    }
-
-    #[test]
-    fn a_fault_of_a_mix_may_be_skipped_unless_all_are() {
-        let record = pause_and_kill(true, Effect::Skipped("no node leads".to_string()));
-        assert!(!record.is_missed());
-        assert_eq!(record.observed, "1 of 2, 1 skipped; in the mix, but never begun: #2 kill");
-        let skipped = FaultRecord { from_mix: true, ..FaultRecord::pending(FaultId(1), "kill") };
-        assert!(effects(&[skipped]).record.is_missed());
-    }
-
-    #[test]
-    fn an_injected_fault_of_a_mix_must_take_effect() {
-        let record = pause_and_kill(true, Effect::None("n1 is still process 4".to_string()));
-        assert!(record.is_missed());
-        assert_eq!(record.observed, "1 of 2; no effect: #2 kill");
-    }
 
     #[test]
     fn a_refusal_is_reported_only_if_it_hit_nearly_all_operations_of_a_kind() {

@@ -23,6 +23,7 @@ mod invariants;
 mod liveness;
 mod recheck;
 mod result;
+mod schedule;
 pub(crate) mod shards;
 #[cfg(test)]
 mod tests;
@@ -47,6 +48,9 @@ use result::Findings;
 
 /// The name of the evidence that the faults of a run took effect.
 pub const FAULTS_TOOK_EFFECT: &str = "faults-took-effect";
+
+/// The name of the evidence that the faults of a run ended as `until` asks.
+pub const WAITS_MET: &str = "waits-met";
 
 /// The output of the judge for one run.
 #[derive(Debug)]

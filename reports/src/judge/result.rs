@@ -101,7 +101,11 @@ impl Findings<'_> {
             if let Some(until) = until.filter(|until| self.run.setup.day > *until) {
                 return (Fail, format!("{bug} was to be fixed by {until}"));
             }
-            if !self.has_undecided_checker() && self.count(*anomaly) == 0 {
+            // A run that tested too little says nothing about whether the bug is fixed.
+            if !self.has_undecided_checker()
+                && self.shortfall().is_none()
+                && self.count(*anomaly) == 0
+            {
                 return (Fail, format!("{bug} did not show; if it is fixed, remove `known`"));
             }
         }
@@ -133,8 +137,13 @@ impl Findings<'_> {
         if self.has_undecided_checker() {
             return Some(self.why_undecided());
         }
-        let shortfall = self.evidence.iter().find_map(|check| check.shortfall.clone());
-        shortfall.or_else(|| self.gates.iter().find(|gate| gate.is_missed()).map(not_measured))
+        self.shortfall()
+            .or_else(|| self.gates.iter().find(|gate| gate.is_missed()).map(not_measured))
+    }
+
+    /// Returns the first lack of evidence.
+    fn shortfall(&self) -> Option<String> {
+        self.evidence.iter().find_map(|check| check.shortfall.clone())
     }
 
     /// Decides a run in which a fault is expected to cause an anomaly.
@@ -206,7 +215,7 @@ impl Findings<'_> {
             return (Undecided, format!("no {kind} was found, but {problem}"));
         }
         // The same holds if the store served too little, as on a starved machine.
-        if let Some(shortfall) = self.evidence.iter().find_map(|check| check.shortfall.as_ref()) {
+        if let Some(shortfall) = self.shortfall() {
             return (Undecided, format!("no {kind} was found, but there is {shortfall}"));
         }
         // A promotion also takes effect if the wrong node becomes leader, which may explain the miss.

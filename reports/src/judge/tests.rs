@@ -124,6 +124,7 @@ fn a_known_bug_fails_the_run_when_it_is_overdue_or_absent() {
     let known =
         (r#""expectation""#, r##""known":[{"anomaly":"stale-read","issue":"#7"}],"expectation""##);
     insta::assert_snapshot!(decision("pass", &[known], &[]), @"fail: the known bug stale-read (#7) did not show; if it is fixed, remove `known`");
+    assert_eq!(judge_case("pass", &[known, NO_EFFECT], &[]).result, RunResult::Undecided);
     insta::assert_snapshot!(decision("lost-write", &[known], &[]), @"fail: 1 of 17 acknowledged writes lost, sent at 2.850 s, 151 ms before fault 1 (kill of n2)");
 }
 

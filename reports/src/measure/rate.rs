@@ -32,6 +32,15 @@ impl Symptom {
 
     /// Whether a run shows it; `None` when the run did not decide.
     pub fn shows(&self, run: &RunRecord) -> Option<bool> {
+        match self.was_observed(run)? {
+            false if run.result == RunResult::Undecided => None,
+            seen => Some(seen),
+        }
+    }
+
+    /// Whether the checkers or the gate saw it, however little the run tested; `None` if they have no
+    /// result.
+    pub fn was_observed(&self, run: &RunRecord) -> Option<bool> {
         let seen = match self {
             Symptom::Anomaly(kind) => found(&run.judgements, *kind),
             Symptom::Gate(name) => {
@@ -191,6 +200,8 @@ mod tests {
         let passed = suite.runs.iter().find(|run| run.verdict == Verdict::Pass).unwrap();
         let symptom = Symptom::Anomaly(AnomalyKind::LostWrite);
         assert_eq!(symptom.shows(passed), Some(false));
+        let untested = RunRecord { result: RunResult::Undecided, ..passed.clone() };
+        assert_eq!(symptom.shows(&untested), None);
         let undecided = RunRecord { verdict: Verdict::Unknown, ..passed.clone() };
         assert_eq!(symptom.shows(&undecided), None);
         let ended = RunRecord { result: RunResult::Environment, ..passed.clone() };

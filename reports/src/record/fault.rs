@@ -45,6 +45,12 @@ pub struct FaultRecord {
     /// Its effect on those links.
     #[serde(default)]
     pub on_links: OnLinks,
+    /// Its effect on stored data, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_data: Option<OnData>,
+    /// Whether its victims may shut down or start while it is active. Not every host reports that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_restart: bool,
     /// Whether it was chosen randomly from a `mix`, in which case it may be skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_mix: bool,
@@ -53,9 +59,12 @@ pub struct FaultRecord {
     pub promotes: bool,
     /// Its planned start, from the start of the load; `None` if it waits for a condition.
     pub planned: Option<Micros>,
-    /// Whether it begins on an event.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_trigger: bool,
+    /// The result of its wait for `when` or `trigger`, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_wait: Option<WaitResult>,
+    /// The result of its wait for `until`, if it has one and became active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_wait: Option<WaitResult>,
     /// The event that fired it, if it has a trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<TriggerRecord>,
@@ -101,10 +110,13 @@ impl FaultRecord {
             led: BTreeMap::new(),
             links: Vec::new(),
             on_links: OnLinks::default(),
+            on_data: None,
+            may_restart: false,
             from_mix: false,
             promotes: false,
             planned: None,
-            has_trigger: false,
+            start_wait: None,
+            end_wait: None,
             trigger: None,
             requested: None,
             in_force: None,
@@ -122,6 +134,47 @@ impl FaultRecord {
     pub fn took_effect(&self) -> bool {
         matches!(self.effect, Effect::Seen(_))
     }
+}
+
+/// The result of waiting for the moment at which a fault begins or ends.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WaitResult {
+    /// The moment came.
+    Met,
+    /// Only acknowledgements were missing, and the store had stopped giving them, as a safe store
+    /// must under this fault. The situation that the suite describes was tested.
+    WritesRefused,
+    /// The event did not happen. The text says what was seen instead.
+    NoEvent(String),
+    /// The condition did not become true. The text names it.
+    ConditionFalse(String),
+}
+
+impl WaitResult {
+    /// Returns why the wait did not test what the suite says; `None` if it did.
+    pub fn why_unmet(&self) -> Option<&str> {
+        match self {
+            WaitResult::Met | WaitResult::WritesRefused => None,
+            WaitResult::NoEvent(why) | WaitResult::ConditionFalse(why) => Some(why),
+        }
+    }
+}
+
+/// The effect of a fault on stored data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnData {
+    /// Calls on the files in the data directory fail or are slow.
+    Disturbed,
+    /// Syncs do not return, and then the data directory loses what was not synced.
+    UnsyncedLost,
+    /// The data directory may lose what was synced.
+    Damaged,
+    /// A user's command may destroy synced data, anywhere.
+    DestroyedByCommand,
+    /// In a sharded store, keys move to another group.
+    Moved,
 }
 
 /// The event on which a fault began.

@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WorkloadSpec;
 
-use super::{Day, FaultId, Gate, Invariant, KnownBug, Requirement};
+use super::{Day, Gate, Invariant, KnownBug, Requirement};
 
 /// The setup of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,9 +77,6 @@ pub struct RunSetup {
     /// The known bugs of the target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownBug>,
-    /// The faults that end on a condition, except those of a mix, which may make a failover impossible.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failovers: Vec<Failover>,
 }
 
 /// The replication model of a store, by its number of leaders.
@@ -109,20 +106,6 @@ impl Leaders {
             Leaders::None => "none",
         }
     }
-}
-
-/// The `until` condition of a fault, which the run must have reached to count as a test of a failover.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Failover {
-    /// The fault.
-    pub fault: FaultId,
-    /// Whether it waits for a new leader.
-    pub needs_leader: bool,
-    /// Whether it waits for acknowledged writes.
-    pub needs_write: bool,
-    /// The time after which it is healed anyway.
-    pub timeout: Micros,
 }
 
 /// The purpose of a run in its suite.

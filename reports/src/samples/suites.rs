@@ -348,7 +348,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
     if !faults.is_empty() {
         questions.push(question(
             "faults-took-effect",
-            "every injected fault, and one of each kind",
+            "every listed or injected fault",
             match seen == faults.len() {
                 true => format!("{seen} of {}", faults.len()),
                 false => format!("{seen} of {}; no effect: #1 partition", faults.len()),
@@ -511,8 +511,8 @@ pub(crate) fn partition_without_effect() -> Sample {
     cut.effect = Effect::None("no bytes were sent on a cut link".into());
     let spec = RunSpec {
         result: RunResult::Undecided,
-        why: "not enough evidence for faults-took-effect: required every injected fault, and one \
-              of each kind, got 0 of 1; no effect: #1 partition",
+        why: "not enough evidence for faults-took-effect: required every listed or injected \
+              fault, got 0 of 1; no effect: #1 partition",
         ..passing_test("leader-cut-off")
     };
     let mut run = run(spec, &builder, &fault_free_events(), vec![cut]);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::Micros;
 
-use super::{Style, next, page, replay, table, theme, words};
+use super::{Style, next, page, table, theme, words};
 use crate::measure::rate::{self, HitRate};
 use crate::record::{RunRecord, RunResult, SuiteRecord, Symptom};
 use crate::units;
@@ -56,8 +56,6 @@ pub fn repetition(repetition: &Repetition<'_>, style: &Style) -> String {
 pub struct FailureRate<'a> {
     /// The directory of the recorded run.
     pub of: &'a str,
-    /// Whether the faults hit the recorded nodes, instead of following roles.
-    pub by_name: bool,
     /// The failure that is counted.
     pub symptom: &'a Symptom,
     /// The number of runs requested.
@@ -82,10 +80,13 @@ pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
     };
     let (failed, undecided) = (runs_with(Some(true)), runs_with(None));
     let seeds = if report.fresh { "a fresh seed for each run" } else { "the recorded seed" };
-    let mode = replay::mode(report.by_name);
-    let title = format!("{symptom} in {of}, {mode}, {jobs} at a time, {seeds}");
+    let title = format!("{symptom} in {of}, {jobs} at a time, {seeds}");
     let mut lines = table::wrapped("REPLAY  ", &title);
-    lines.push(format!("  failed {}", symptom.share(&suite.runs)));
+    if undecided.len() == suite.runs.len() {
+        lines.push("  no run was decided, so the failure rate is unknown".to_string());
+    } else {
+        lines.push(format!("  failed {}", symptom.share(&suite.runs)));
+    }
     let mut row = |name: &str, text: String| {
         lines.extend(table::wrapped(&format!("  {name:14}  "), &text));
     };
@@ -163,7 +164,6 @@ mod tests {
         suite.runs = (1..=20).map(numbered).collect();
         let mut report = FailureRate {
             of: "runs/latest/leader-killed",
-            by_name: false,
             symptom: &SYMPTOM,
             planned: 20,
             jobs: 2,

@@ -13,8 +13,6 @@ use crate::units;
 pub struct Replay<'a> {
     /// The directory of the recorded run.
     pub of: &'a str,
-    /// Whether the faults hit the recorded nodes, instead of following roles.
-    pub by_name: bool,
     /// The recorded run, if its summary still exists.
     pub then: Option<&'a RunRecord>,
     /// The replay.
@@ -42,8 +40,7 @@ pub struct ReplayedFault {
 
 /// Renders the section, which is printed above the report of the replay.
 pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
-    let mut lines =
-        table::wrapped("REPLAY  ", &format!("of {}, {}", replay.of, mode(replay.by_name)));
+    let mut lines = table::wrapped("REPLAY  ", &format!("of {}", replay.of));
     let mut row = |name: &str, text: String| {
         lines.extend(table::wrapped(&format!("  {name:8}  "), &text));
     };
@@ -60,11 +57,6 @@ pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
     }
     lines.extend(replay.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
     theme::finish(&lines, style)
-}
-
-/// Names the way in which the victims were chosen.
-pub(super) fn mode(by_name: bool) -> &'static str {
-    if by_name { "by name" } else { "by role" }
 }
 
 fn binary(then: Option<&TargetRecord>, now: &TargetRecord) -> String {
@@ -199,7 +191,6 @@ mod tests {
         let text = replay(
             &Replay {
                 of: "runs/latest/leader-killed",
-                by_name: false,
                 then: Some(then),
                 now: &now,
                 faults: faults[..2].to_vec(),
@@ -212,7 +203,6 @@ mod tests {
         let text = replay(
             &Replay {
                 of: "runs/latest/leader-killed",
-                by_name: true,
                 then: Some(then),
                 now: &now,
                 faults,

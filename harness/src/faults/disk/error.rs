@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Stream;
 
@@ -35,6 +36,7 @@ impl Fault for DiskError {
     fn needs(&self) -> Needs {
         Needs {
             blocks_clients: true,
+            data: Some(OnData::Disturbed),
             holds: Resource::ProcessesAndDisk,
             ..Needs::of(&[Feature::FileLayer])
         }

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
@@ -38,11 +39,14 @@ impl Fault for DiskFull {
 
     fn needs(&self) -> Needs {
         match self.refuses {
-            FullDiskMode::Growth => {
-                Needs { holds: Resource::ProcessesAndDisk, ..Needs::of(&[Feature::FileLayer]) }
-            }
+            FullDiskMode::Growth => Needs {
+                data: Some(OnData::Disturbed),
+                holds: Resource::ProcessesAndDisk,
+                ..Needs::of(&[Feature::FileLayer])
+            },
             FullDiskMode::Writes => Needs {
                 blocks_clients: true,
+                data: Some(OnData::Disturbed),
                 holds: Resource::ProcessesAndDisk,
                 ..Needs::of(&[Feature::FailingWrites])
             },

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
@@ -30,7 +31,12 @@ impl Fault for DiskLoss {
     }
 
     fn needs(&self) -> Needs {
-        Needs { holds: Resource::ProcessesAndDisk, kills: true, ..Needs::of(&[Feature::FileLayer]) }
+        Needs {
+            data: Some(OnData::UnsyncedLost),
+            holds: Resource::ProcessesAndDisk,
+            kills: true,
+            ..Needs::of(&[Feature::FileLayer])
+        }
     }
 
     fn describe(&self) -> String {

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
@@ -32,7 +33,11 @@ impl Fault for DiskSlow {
     }
 
     fn needs(&self) -> Needs {
-        Needs { holds: Resource::DiskSpeed, ..Needs::of(&[Feature::FileLayer]) }
+        Needs {
+            data: Some(OnData::Disturbed),
+            holds: Resource::DiskSpeed,
+            ..Needs::of(&[Feature::FileLayer])
+        }
     }
 
     fn describe(&self) -> String {

@@ -4,6 +4,7 @@
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
@@ -38,7 +39,12 @@ impl Fault for DiskTorn {
     }
 
     fn needs(&self) -> Needs {
-        Needs { holds: Resource::ProcessesAndDisk, kills: true, ..Needs::of(&[Feature::FileLayer]) }
+        Needs {
+            data: Some(OnData::UnsyncedLost),
+            holds: Resource::ProcessesAndDisk,
+            kills: true,
+            ..Needs::of(&[Feature::FileLayer])
+        }
     }
 
     fn describe(&self) -> String {

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
@@ -27,7 +28,11 @@ impl Fault for Wipe {
     }
 
     fn needs(&self) -> Needs {
-        Needs { blocks_clients: true, ..Needs::of(&[Feature::Positions, Feature::OwnProcesses]) }
+        Needs {
+            data: Some(OnData::Damaged),
+            blocks_clients: true,
+            ..Needs::of(&[Feature::Positions, Feature::OwnProcesses])
+        }
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {

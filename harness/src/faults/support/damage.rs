@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
+use splitbrain_reports::record::OnData;
 use splitbrain_reports::units;
 use splitbrain_workloads::operation::NodeId;
 
@@ -38,7 +39,12 @@ pub(crate) enum Damage {
 /// Returns the needs of a fault that damages `files`.
 pub(crate) fn needs(files: Option<&Files>) -> Needs {
     let files = files.and_then(Files::role);
-    Needs { files, blocks_clients: true, ..Needs::of(&[Feature::OwnProcesses]) }
+    Needs {
+        files,
+        data: Some(OnData::Damaged),
+        blocks_clients: true,
+        ..Needs::of(&[Feature::OwnProcesses])
+    }
 }
 
 /// Refuses a selector of several nodes: no store can survive damage on a majority of disks.

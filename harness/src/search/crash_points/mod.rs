@@ -262,16 +262,6 @@ fn reason(run: &RunRecord) -> String {
 
 /// Returns the outcome of a run. A trial that did not crash at its `site` never passes.
 fn judge(run: RunRecord, site: Option<&Site>) -> (TrialOutcome, RunRecord) {
-    // A fault that is healed only because the load ends has not brought its phase about.
-    let load_ended = run.load_began.0 + run.load.0;
-    let is_cut_short =
-        |fault: &FaultRecord| fault.heal_requested.is_none_or(|at| at.0 >= load_ended);
-    if site.is_none() && run.result == RunResult::Pass && run.faults.iter().any(is_cut_short) {
-        let why =
-            "the store took too few writes, or no node became the leader, in time".to_string();
-        let result = RunResult::Undecided;
-        return (TrialOutcome::Ended(result), RunRecord { result, why, ..run });
-    }
     let missed = site.and_then(|site| miss(&run.faults, site));
     match (run.result, missed) {
         (RunResult::Pass | RunResult::Undecided, Some(why)) => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_reports::judge::FAULTS_TOOK_EFFECT;
+use splitbrain_reports::judge::{FAULTS_TOOK_EFFECT, WAITS_MET};
 use splitbrain_reports::record::{
     Effect, Event, EventRecord, GateOutcome, GateRecord, RunRecord, RunResult, Symptom,
 };
@@ -23,7 +23,7 @@ const TIME_LIMITS: [&str; 5] = ["came-back", "settled", "convergence", "final-wr
 
 /// The evidence that a correct store may lack because of the faults that were drawn.
 const ABOUT_FAULTS: [&str; 4] =
-    [FAULTS_TOOK_EFFECT, "traffic-into-faults", "served-around-faults", "failover"];
+    [FAULTS_TOOK_EFFECT, "traffic-into-faults", "served-around-faults", WAITS_MET];
 
 /// The share of a run for which the harness must have got no CPU to excuse a missed time limit.
 const STARVED_SHARE: f64 = 0.1;

@@ -8,26 +8,54 @@ use std::collections::BTreeMap;
 
 use splitbrain_reports::measure::schedule::FaultTiming;
 use splitbrain_reports::record::FaultId;
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::ReplayPlan;
+use crate::config::units::Time;
 use crate::suite::plan::{PlannedFault, PlannedRun, Start};
+use crate::testbed::clock::micros;
 
-/// Rewrites a plan with the recorded times. Without recorded events the plan stays unchanged.
+/// Rewrites a plan with the recorded times. If no fault is known to have begun, it stays unchanged.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
-    if timings.is_empty() {
+    if timings.values().all(|timing| timing.requested.is_none()) {
         return ReplayPlan::unchanged(plan);
     }
-    ReplayPlan::from_timings(plan, timings, |fault, timing, began, _| {
-        let mut replayed = fault.clone();
-        if let Start::At(at) = &mut replayed.start {
-            *at = began;
-            replayed.otherwise = fallback(fault, &timing.victims);
-            // The recorded start already met this deadline.
-            replayed.before = None;
+
+    let mut faults = Vec::new();
+    let mut notes = Vec::new();
+    for fault in &plan.faults {
+        let skipped = format!("fault {} was not injected in the recorded run", fault.id.0);
+        match timings.get(&fault.id) {
+            Some(FaultTiming { requested: Some(began), victims, .. }) => {
+                faults.push((*began, as_recorded(fault, *began, victims)));
+            }
+            _ if fault.drawn => notes.push(format!("{skipped} and is left out")),
+            _ => {
+                faults.push((micros(fault.start.earliest().duration()), fault.clone()));
+                notes.push(format!("{skipped} and is tried as planned"));
+            }
         }
-        replayed
-    })
+    }
+
+    // Sort by the exact time, so that two faults within one millisecond keep their order.
+    faults.sort_by_key(|(began, _)| *began);
+    let recorded_ids = faults.iter().map(|(_, fault)| fault.id).collect();
+    let numbered = (1..).map(FaultId).zip(faults);
+    let faults = numbered.map(|(id, (_, fault))| PlannedFault { id, ..fault }).collect();
+    ReplayPlan { plan: PlannedRun { faults, in_order: true, ..plan.clone() }, recorded_ids, notes }
+}
+
+fn as_recorded(fault: &PlannedFault, began: Micros, victims: &[NodeId]) -> PlannedFault {
+    let mut replayed = fault.clone();
+    if let Start::At(at) = &mut replayed.start {
+        // Plans have a resolution of one millisecond.
+        *at = Time::from_millis(u32::try_from((began.0 + 500) / 1000).unwrap_or(u32::MAX));
+        replayed.otherwise = fallback(fault, victims);
+        // The recorded start already met this deadline.
+        replayed.before = None;
+    }
+    replayed
 }
 
 /// Returns the node to hit if no node has the fault's role.
@@ -68,5 +96,17 @@ mod tests {
     fn a_plan_without_recorded_events_is_unchanged() {
         let plan = planned("  - kill: { node: leader, at: 1s, for: 1s }\n");
         assert_eq!(rewrite(&plan, &BTreeMap::new()).plan, plan);
+    }
+
+    #[test]
+    fn a_fault_that_never_began_is_left_out_only_if_it_was_drawn() {
+        let plan = planned(
+            "  - kill: { node: n1, at: 1s, for: 1s }\n  \
+             - kill: { node: n2, at: 3s, for: 1s, drawn: true }\n  \
+             - kill: { node: n3, at: 5s, when: { acknowledged: 9 }, at_most: 2s, for: 1s }\n",
+        );
+        let timings = BTreeMap::from([(FaultId(1), timing(1_000_000, 1_000_000, &[1]))]);
+
+        assert_eq!(rewrite(&plan, &timings).recorded_ids, [1, 3].map(FaultId));
     }
 }

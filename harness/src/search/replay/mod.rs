@@ -1,29 +1,24 @@
 //! Derives the plan of a replay from a recorded run, and compares the two runs.
 //!
-//! A replay repeats what happened, not what was planned. It leaves out faults that were skipped, and
-//! starts the others at their recorded times and in their recorded order. Victims are chosen either
-//! [`by_role`] or [`by_name`].
+//! A replay starts the faults at their recorded times and in their recorded order, and chooses the
+//! victims [`by_role`]. A listed fault that never began stays as planned, so that a replay cannot pass
+//! by testing less than the suite says.
 
-mod by_name;
 mod by_role;
 mod recorded;
 
-use std::collections::BTreeMap;
-
 use splitbrain_reports::measure::rate::{self};
-use splitbrain_reports::measure::schedule::{self, FaultTiming};
-use splitbrain_reports::record::{FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_reports::measure::schedule;
+use splitbrain_reports::record::{FaultId, RunRecord, Symptom};
 use splitbrain_reports::text::ReplayedFault;
 use splitbrain_workloads::history::Micros;
 
 pub use recorded::RecordedRun;
 
-use crate::config::units::Time;
-use crate::config::usage::usage;
 use crate::results::directory::RunDirectory;
 use crate::run::batch::selection::numbered_names;
 use crate::run::evaluate::{read_events, read_history};
-use crate::suite::plan::{PlannedFault, PlannedRun, Start};
+use crate::suite::plan::{PlannedRun, Start};
 use crate::suite::stop::Stop;
 
 /// A plan that repeats a recorded run.
@@ -38,67 +33,14 @@ pub struct ReplayPlan {
 }
 
 impl ReplayPlan {
-    /// Plans a replay. `by_name` needs a recorded run that has its events.
-    pub fn new(recorded: &RecordedRun, by_name: bool) -> anyhow::Result<ReplayPlan> {
-        // Without the trigger that never fired, the replay of an undecided run could pass.
-        let undecided = recorded.record.iter().filter(|run| run.result == RunResult::Undecided);
-        let mut faults = undecided.flat_map(|run| &run.faults);
-        if let Some(fault) = faults.find(|fault| fault.has_trigger && fault.trigger.is_none()) {
-            let note =
-                format!("fault {} never began, so the plan is repeated unchanged", fault.id.0);
-            return Ok(ReplayPlan { notes: vec![note], ..ReplayPlan::unchanged(&recorded.plan) });
-        }
-        if !by_name {
-            return Ok(by_role::rewrite(&recorded.plan, &recorded.faults));
-        }
-        let replay = by_name::rewrite(&recorded.plan, &recorded.faults);
-        if replay.plan.faults.is_empty() && !recorded.plan.faults.is_empty() {
-            return Err(usage(format!(
-                "{} does not record which nodes the faults hit\n  = help: replay it without \
-                 --by-name, so that the faults follow the plan",
-                recorded.directory.path().display()
-            )));
-        }
-        Ok(replay)
+    /// Plans a replay.
+    pub fn new(recorded: &RecordedRun) -> ReplayPlan {
+        by_role::rewrite(&recorded.plan, &recorded.faults)
     }
 
     fn unchanged(plan: &PlannedRun) -> ReplayPlan {
         let recorded_ids = plan.faults.iter().map(|fault| fault.id).collect();
         ReplayPlan { plan: plan.clone(), recorded_ids, notes: Vec::new() }
-    }
-
-    /// Keeps the faults that were injected, in their recorded order. `rewrite` gets each with its
-    /// timing and its start time, and may add notes.
-    fn from_timings(
-        plan: &PlannedRun,
-        timings: &BTreeMap<FaultId, FaultTiming>,
-        rewrite: impl Fn(&PlannedFault, &FaultTiming, Time, &mut Vec<String>) -> PlannedFault,
-    ) -> ReplayPlan {
-        let (mut faults, mut notes) = (Vec::new(), Vec::new());
-        for fault in &plan.faults {
-            match timings.get(&fault.id).and_then(|timing| Some((timing, timing.requested?))) {
-                Some((timing, began)) => {
-                    faults
-                        .push((began, rewrite(fault, timing, round_to_millis(began), &mut notes)));
-                }
-                None => notes.push(format!(
-                    "fault {} was not injected in the recorded run and is left out",
-                    fault.id.0
-                )),
-            }
-        }
-        // Sort by the exact time, so that two faults within one millisecond keep their order.
-        faults.sort_by_key(|(began, _)| *began);
-        let mut faults: Vec<PlannedFault> = faults.into_iter().map(|(_, fault)| fault).collect();
-        let recorded_ids = faults.iter().map(|fault| fault.id).collect();
-        for (number, fault) in (1..).zip(&mut faults) {
-            fault.id = FaultId(number);
-        }
-        ReplayPlan {
-            plan: PlannedRun { faults, in_order: true, ..plan.clone() },
-            recorded_ids,
-            notes,
-        }
     }
 
     /// Returns the runs for `times` replays. With `fresh` each gets a new seed, which changes the
@@ -145,13 +87,9 @@ pub fn first_anomaly(
     rate::first_anomaly(run, &read_history(&directory.history()).ok()?, symptom)
 }
 
-/// Plans have a resolution of one millisecond.
-fn round_to_millis(time: Micros) -> Time {
-    Time::from_millis(u32::try_from((time.0 + 500) / 1000).unwrap_or(u32::MAX))
-}
-
 #[cfg(test)]
 pub(super) mod tests {
+    use splitbrain_reports::measure::schedule::FaultTiming;
     use splitbrain_workloads::operation::NodeId;
 
     use super::*;

@@ -334,7 +334,8 @@ impl Shrinker<'_> {
         let attempts = batch.directory.attempts();
         batch.repeat(plan, (&attempts, label), &mut may_start, &mut |record, directory| {
             self.runs += 1;
-            let failed = self.failure.symptom.shows(&record);
+            // A plan that has become too small to test anything has lost the failure.
+            let failed = self.failure.symptom.was_observed(&record);
             if failed == Some(true) && sample.example.is_none() {
                 sample.example = Some(directory);
             } else {

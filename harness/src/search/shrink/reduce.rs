@@ -40,8 +40,7 @@ pub(super) fn closer(plan: &PlannedRun) -> PlannedRun {
         shift = shift.plus(start.minus(reach).minus(gap));
         reach = reach.max(latest_end(fault));
         gap = GAP;
-        let (Start::At(at) | Start::When { from: at, .. } | Start::On { from: at, .. }) =
-            &mut fault.start;
+        let (Start::At(at) | Start::When { from: at, .. }) = &mut fault.start;
         *at = at.minus(shift);
     }
     without_tail(&PlannedRun { faults, ..plan.clone() })
@@ -51,7 +50,7 @@ pub(super) fn closer(plan: &PlannedRun) -> PlannedRun {
 pub(super) fn with_duration(plan: &PlannedRun, duration: Time) -> PlannedRun {
     let mut plan = PlannedRun { duration, ..plan.clone() };
     for fault in &mut plan.faults {
-        if let Start::When { at_most, .. } | Start::On { at_most, .. } = &mut fault.start {
+        if let Start::When { at_most, .. } = &mut fault.start {
             *at_most = duration.min(*at_most);
         }
         let (End::After(lasts) | End::Until { at_most: lasts, .. }) = &mut fault.end;
@@ -111,7 +110,7 @@ pub(super) fn numbered(plan: &PlannedRun) -> PlannedRun {
 fn latest_end(fault: &PlannedFault) -> Time {
     let begins = match &fault.start {
         Start::At(at) => *at,
-        Start::When { from, at_most, .. } | Start::On { from, at_most, .. } => from.plus(*at_most),
+        Start::When { from, at_most, .. } => from.plus(*at_most),
     };
     let (End::After(lasts) | End::Until { at_most: lasts, .. }) = &fault.end;
     begins.plus(*lasts)

@@ -26,7 +26,7 @@ use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use crate::config::nearest;
 use crate::config::units::{Rate, Time};
 use crate::faults::AnyFault;
-use crate::faults::schedule::{FaultPlan, Schedule};
+use crate::faults::schedule::{Condition, FaultPlan, Schedule};
 use crate::faults::trigger::During;
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
@@ -279,7 +279,8 @@ fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
     }
     if let Some(trigger) = schedule.trigger.clone() {
         let from = if trigger.during == During::FirstStart { Time::ZERO } else { first };
-        return vec![Start::On { trigger, from, at_most }];
+        let condition = Condition { trigger: Some(trigger), ..Condition::default() };
+        return vec![Start::When { condition, from, at_most }];
     }
     let Some(every) = schedule.every else { return vec![Start::At(first)] };
     let last = latest_repetition(schedule, duration);
@@ -398,12 +399,10 @@ impl PlannedFault {
             Start::At(at) => schedule.at = Some(*at),
             Start::When { condition, from, at_most } => {
                 schedule.at = Some(*from);
-                schedule.when = Some(condition.clone());
-                schedule.at_most = Some(*at_most);
-            }
-            Start::On { trigger, from, at_most } => {
-                schedule.at = Some(*from);
-                schedule.trigger = Some(trigger.clone());
+                match &condition.trigger {
+                    Some(trigger) => schedule.trigger = Some(trigger.clone()),
+                    None => schedule.when = Some(condition.clone()),
+                }
                 schedule.at_most = Some(*at_most);
             }
         }
