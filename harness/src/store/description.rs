@@ -85,6 +85,9 @@ pub struct Description {
     pub files: BTreeMap<String, String>,
     /// Files from the description's directory, which are moved into `files` when it is loaded.
     pub include: Vec<String>,
+    /// Files to copy unchanged into each node's directory, from name to absolute path. The input files
+    /// in a node's command line are added when the description is loaded.
+    pub copies: BTreeMap<String, String>,
     /// Shell variables for scripts. They are written to `vars.sh` in each node's directory.
     pub vars: BTreeMap<String, String>,
     /// Commands that run once for each node, before its first start.

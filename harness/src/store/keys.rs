@@ -3,12 +3,8 @@
 //! [`scope`] decides this for every key. An unlisted key can have only settings, so no placeholder
 //! is silently ignored.
 
-use std::path::{Path, PathBuf};
-
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::OpKind;
-
-use super::template;
 
 /// The context in which a template is expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,12 +34,12 @@ pub(crate) const FAULT: Scope = Scope::Node(&["pid"]);
 /// The scope of the user's checks.
 pub(crate) const CHECK: Scope = Scope::Node(&["run"]);
 
-fn is_sent(key: &str) -> bool {
+pub(super) fn is_sent(key: &str) -> bool {
     ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
 }
 
 /// Returns the scope of the string at a path of keys.
-fn scope(path: &[&str]) -> Scope {
+pub(super) fn scope(path: &[&str]) -> Scope {
     let of_operator = |key: &str, more| match is_sent(key) || ["command", "log"].contains(&key) {
         true => Scope::Node(more),
         false => Scope::Constant(&[]),
@@ -56,7 +52,7 @@ fn scope(path: &[&str]) -> Scope {
     };
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
-        | ["conformance", ..]
+        | ["conformance" | "copies", ..]
         | ["set", _, "about"] => Scope::Prose,
         ["set", ..] => Scope::Setting,
         ["version" | "check"] => Scope::BeforeCluster,
@@ -129,35 +125,4 @@ fn visit_at(path: &[&str], json: &mut Json, visit: &mut dyn FnMut(&[&str], Scope
         }
         _ => {}
     }
-}
-
-/// Makes the file paths in a description's commands absolute, because processes run in other
-/// directories. `directory` contains the description.
-pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
-    visit(description, &mut |path, _, text| {
-        let path = if let ["when", _, _, patched @ ..] = path { patched } else { path };
-        let anchored = |word: &str| match file_named(word, directory) {
-            Some(file) => template::of_path(&file),
-            None => word.to_string(),
-        };
-        match (path, scope(path)) {
-            (["certificate" | "compose"], _) => *text = anchored(text),
-            (["files", ..], _) => {}
-            (
-                [_] | [_, _] | ["tasks", _, "steps", _] | [.., "command" | "run" | "observe"],
-                Scope::Node(_) | Scope::BeforeCluster,
-            ) if !path.last().is_some_and(|key| is_sent(key) || *key == "log") => {
-                *text = text.split(' ').map(anchored).collect::<Vec<_>>().join(" ");
-            }
-            _ => {}
-        }
-    });
-}
-
-/// Returns the absolute path of the file that an argument names, relative to `directory` or to the
-/// working directory. Symbolic links are not resolved, because programs can depend on the name they
-/// are called by.
-pub(crate) fn file_named(word: &str, directory: &Path) -> Option<PathBuf> {
-    let file = [directory.join(word), PathBuf::from(word)].into_iter().find(|path| path.is_file());
-    std::path::absolute(file.filter(|_| word.contains(['/', '.']))?).ok()
 }

@@ -6,8 +6,8 @@ use serde_json::Value as Json;
 
 use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
 use crate::results::nofollow::{Access, Dir};
+use crate::store::anchor::anchor_files;
 use crate::store::description::{Description, LOCAL_KEYS, to_json};
-use crate::store::keys::anchor_files;
 use crate::store::merge::merge;
 use crate::store::template;
 

@@ -5,6 +5,7 @@
 //! turns that into a [`Target`], which expands command lines, probes nodes and creates [`Client`]s.
 //! Nodes are started by the testbed.
 
+pub(crate) mod anchor;
 mod answer;
 pub(crate) mod backup;
 pub(crate) mod catalog;

@@ -10,8 +10,8 @@ use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome, Val
 
 use crate::run::pool::Pool;
 use crate::run::trials::{Runner, TRIALS, Usage};
+use crate::store::anchor::file_named;
 use crate::store::driver::Driver;
-use crate::store::keys::file_named;
 use crate::testbed::host::local::command::Commands;
 
 /// The timeout of an operation. The first ones include the start of the driver.

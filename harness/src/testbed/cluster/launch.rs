@@ -1,6 +1,7 @@
 //! Starts the cluster: the description's `files` and `before` commands, the processes, and its `after` steps.
 
 use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -33,6 +34,7 @@ impl Cluster {
         for (service, _) in
             self.topology.sidecars.iter().filter(|(_, process)| process.of.is_none())
         {
+            self.copy_inputs(*service).await?;
             self.start_node(*service).await?;
             if !self.wait_until_ready(*service).await? {
                 bail!(self.exit_before_ready().await);
@@ -151,9 +153,24 @@ impl Cluster {
         }
     }
 
+    /// Writes the description's `copies` into the directory of a node or service.
+    async fn copy_inputs(&self, node: NodeId) -> anyhow::Result<()> {
+        for (name, original) in &self.target.description().copies {
+            let contents = std::fs::read(original)
+                .with_context(|| format!("cannot read {original}, of which {node} needs a copy"))?;
+
+            let is_public = std::fs::metadata(original)?.mode() & nix::libc::S_IROTH != 0;
+            let file =
+                if is_public { NodeFile::Config(name) } else { NodeFile::PrivateConfig(name) };
+            self.host.files().write(node, file, &contents).await?;
+        }
+        Ok(())
+    }
+
     /// Writes a node's `files` and runs its `before` commands.
     async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
+        self.copy_inputs(node).await?;
         for (name, text) in self.target.files(node, &self.topology)? {
             let has_password =
                 self.topology.password.as_ref().is_some_and(|password| text.contains(password));

@@ -222,7 +222,8 @@ impl Cluster {
                 containers = Some(host.links());
                 Box::new(host)
             } else {
-                Box::new(ExternalHost { target, topology, files, commands })
+                let undo = commands.with_own_cleanups();
+                Box::new(ExternalHost { target, topology, files, commands, undo })
             }
         };
         let poller = StatusPoller::new(awaits_roles, target.description().timeouts().status);

@@ -16,7 +16,9 @@ use super::files::NodeFiles;
 use super::local::command::Commands;
 use super::local::files::LocalFiles;
 use super::local::process_table::{ProcessStat, ProcessTable, listening_at};
-use super::{ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Replacement, Signal, run_line};
+use super::{
+    ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Replacement, Signal, run_line, with_pid,
+};
 use crate::store::{Launcher as _, Target, Topology};
 
 /// The error for operations that validation refuses for such a cluster.
@@ -34,6 +36,8 @@ pub(crate) struct ExternalHost {
     /// Holds the files for the user's commands, and the logs that were fetched.
     pub(crate) files: LocalFiles,
     pub(crate) commands: Commands,
+    /// Holds the commands that undo kills and pauses, apart from the cleanups of `command` faults.
+    pub(crate) undo: Commands,
 }
 
 #[async_trait]
@@ -48,7 +52,8 @@ impl Host for ExternalHost {
 
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), UNSUPPORTED);
-        self.operate(node, &self.target.description().start, |process| process.is_some()).await
+        self.operate(node, &self.target.description().start, |process| process.is_some()).await?;
+        self.set_undo(node, None).await
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
@@ -62,11 +67,15 @@ impl Host for ExternalHost {
                     description.process.is_none() || before == self.main_process(node).await,
                     "the command `process` printed two different IDs for {node} before the kill"
                 );
+                self.set_undo(node, description.start.as_deref()).await?;
                 // A supervisor may replace the process at once.
                 self.operate(node, &description.kill, |now| now.is_none() || now != before).await
             }
             Signal::Terminate => bail!(UNSUPPORTED),
-            Signal::Pause => self.operate(node, &description.pause, is_stopped).await,
+            Signal::Pause => {
+                self.set_undo(node, description.resume.as_deref()).await?;
+                self.operate(node, &description.pause, is_stopped).await
+            }
             Signal::Resume => {
                 let runs = |process: Option<ProcessInfo>| {
                     process.is_some_and(|process| !process.is_stopped)
@@ -74,7 +83,7 @@ impl Host for ExternalHost {
                 self.operate(node, &description.resume, runs).await?;
                 let process = self.main_process(node).await;
                 ensure!(!is_stopped(process), "{node} is still stopped after the command `resume`");
-                Ok(())
+                self.set_undo(node, None).await
             }
         }
     }
@@ -141,6 +150,17 @@ impl Host for ExternalHost {
 }
 
 impl ExternalHost {
+    /// Sets or removes the command that brings a node back if the harness is killed during a fault.
+    async fn set_undo(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
+        let line = match line {
+            // `kill 0` would signal the command's own process group.
+            Some(line) if line.contains("{pid}") && self.main_process(node).await.is_none() => None,
+            Some(line) => Some(with_pid(self, node, line).await),
+            None => None,
+        };
+        self.undo.set_cleanup(&self.target, &self.topology, node, line.as_deref()).await
+    }
+
     /// Returns the standard output of a command, if it succeeds.
     async fn output_of(&self, node: NodeId, line: &str) -> Option<String> {
         let argv = self.target.argv(line, node, &self.topology).ok()?;

@@ -54,6 +54,11 @@ impl Commands {
         Commands { processes, directory, env, number: Arc::default(), cleanups: Arc::default() }
     }
 
+    /// Returns a launcher whose cleanups do not replace those of this one.
+    pub(crate) fn with_own_cleanups(&self) -> Commands {
+        Commands { cleanups: Arc::default(), ..self.clone() }
+    }
+
     /// Returns the number of commands that [`Launcher::run`] has started.
     pub(crate) fn started(&self) -> u64 {
         self.number.load(Ordering::Relaxed)
