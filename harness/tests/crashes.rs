@@ -1,6 +1,6 @@
 //! A node that crashes during a graceful stop fails the run; an orderly exit does not.
 
-use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
 
 const STOP: &str = "faults: [{ stop: { node: n1, at: 700ms, for: 100ms } }]";
 
@@ -54,4 +54,18 @@ fn an_orderly_exit_behind_a_shell_with_a_helper_passes() {
 #[test]
 fn a_server_that_the_stop_does_not_reach_is_not_blamed() {
     behind(r#"setsid "$@" & wait"#).ends(ENVIRONMENT, &["n1 still answers after SIGTERM"]);
+}
+
+#[test]
+fn a_server_that_its_supervisor_had_to_restart_does_not_pass() {
+    let script = r#"while :; do "$@" & echo $! >server; wait; done"#;
+    let task =
+        r#"{ steps: ['sh -c "kill $(cat {folder}/server)"'], observe: 'cat {folder}/server' }"#;
+    Toy::new()
+        .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
+        .target(&format!("files: {{ start.sh: '{script}' }}"))
+        .target(&format!("tasks: {{ end: {task} }}"))
+        .run("duration: 4s")
+        .run("faults: [{ task: { name: end, at: 1500ms, for: 1s } }]")
+        .ends(UNDECIDED, &["no-crash NOT MEASURED"]);
 }

@@ -254,6 +254,7 @@ impl FaultTask {
             let what: TargetFailure = error.downcast().with_context(name)?;
             self.note(format!("met a failure: {what}"));
             record.failure = Some(what);
+            record.failed = Some(self.shared.injector.clock.now());
             Ok(())
         });
         (record, done)

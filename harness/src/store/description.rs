@@ -23,7 +23,7 @@ use super::node_kinds::{self, NodeKind};
 use super::request::{self, Check, Request};
 use super::task::Task;
 use super::unset::strip;
-use super::{Services, Sidecar, TimeoutsSpec, template};
+use super::{ExitsByDesign, Services, Sidecar, TimeoutsSpec, template};
 use crate::config::units::Time;
 use crate::config::{Either, from_json};
 use crate::store::files::{FilePattern, FileRole, Snapshots};
@@ -116,6 +116,8 @@ pub struct Description {
     pub stop: Option<String>,
     /// The allowed exit codes after that signal; any by default.
     pub exits: Vec<i32>,
+    /// The exits that are the store's intended reaction to a disk error or a partition.
+    pub exits_by_design: ExitsByDesign,
     /// Strings in a node's log that indicate a crash or a failed assertion.
     pub crash: Vec<String>,
 

@@ -14,6 +14,7 @@ pub mod conformance;
 pub mod description;
 pub mod disk;
 pub mod driver;
+mod exits;
 pub(crate) mod faketime;
 pub mod files;
 pub(crate) mod http;
@@ -51,6 +52,7 @@ use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use thiserror::Error;
 
 pub use catalog::{kinds, kinds_of, open};
+pub use exits::{AllowedExit, ExitsByDesign};
 pub use launcher::{Child, Launcher};
 pub use members::{MemberChange, Members};
 pub use node_kinds::NodeKind;

@@ -109,6 +109,14 @@ pub trait Testbed: Send + Sync {
     /// Changes links.
     async fn change_links(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()>;
 
+    /// Allows the victims of a partition the exits that the description lists under `cut-off`.
+    fn expect_fencing(&self, _victims: &[NodeId]) {}
+
+    /// Ends [`Testbed::expect_fencing`], and restarts the victims that have exited in that way.
+    async fn end_fencing(&self, _victims: &[NodeId]) -> anyhow::Result<()> {
+        Ok(())
+    }
+
     /// Makes every connection on these links half-open: its end at one of the `forgetting` nodes is reset,
     /// and the other end hears nothing until the result is dropped.
     async fn half_open(&self, links: &[Link], forgetting: &[NodeId]) -> anyhow::Result<HalfOpen>;

@@ -8,7 +8,7 @@ use crate::measure::Window;
 use crate::measure::starvation::Starvation;
 use crate::record::{
     Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, FinalWrite, LiveCheckRecord,
-    Phase, ProcessChange, RegionsRecord, RunSetup, Settling, StopRecord,
+    Phase, ProcessChange, RegionsRecord, RunSetup, Settling, StopRecord, WorkerExit,
 };
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
@@ -23,6 +23,10 @@ pub(super) struct Facts<'a> {
     pub faults: Vec<FaultRecord>,
     /// Descriptions of the crashes: first the exits, then the log lines.
     pub crashes: Vec<String>,
+    /// The first exit since the start of the load that may or may not be a crash.
+    pub doubtful_exit: Option<String>,
+    /// The first node that did not stop in time.
+    pub overdue_stop: Option<NodeId>,
     /// The first node that another program killed, with its exit status.
     pub external_kill: Option<(NodeId, &'a str)>,
     pub settling: Option<&'a Settling>,
@@ -54,6 +58,8 @@ impl<'a> Facts<'a> {
             background_cpu: None,
             faults: Vec::new(),
             crashes: Vec::new(),
+            doubtful_exit: None,
+            overdue_stop: None,
             external_kill: None,
             settling: None,
             final_write: None,
@@ -87,6 +93,8 @@ impl<'a> Facts<'a> {
                     ExitCause::Environment => _ = run.external_kill.get_or_insert((*node, status)),
                     ExitCause::Requested | ExitCause::Fault => {}
                 },
+                Event::WorkerExited { node, exit, .. } => run.note_worker(*node, exit),
+                Event::StopOverdue { node } => _ = run.overdue_stop.get_or_insert(*node),
                 Event::CrashLogged { node, line } => {
                     run.crashes.push(format!("{node} logged: {line}"));
                 }
@@ -114,12 +122,28 @@ impl<'a> Facts<'a> {
         Some(run)
     }
 
+    fn note_worker(&mut self, node: NodeId, exit: &WorkerExit) {
+        let status = match exit {
+            WorkerExit::Crashed(status) => {
+                return self.crashes.push(format!("a worker of {node} {status}"));
+            }
+            // A script may retry its server until the other nodes are up.
+            _ if self.load.is_none() => return,
+            WorkerExit::Failed(status) => status,
+            WorkerExit::Unknown => "an unknown status",
+        };
+        self.doubtful_exit.get_or_insert(format!(
+            "the server of {node} ended with {status} behind its supervisor; start it directly to \
+             learn whether that is a crash"
+        ));
+    }
+
     /// Returns the period of the load, which is empty if the load never began.
     pub(super) fn load(&self) -> Window {
         self.load.unwrap_or_default()
     }
 
-    /// Returns the periods since the start of the load in which the harness got no CPU.
+    /// Returns the periods since the start of the load in which the harness or a node got no CPU.
     pub(super) fn starvation(&self) -> Starvation {
         Starvation::of(self.events, self.load().from)
     }

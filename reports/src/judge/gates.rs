@@ -1,7 +1,7 @@
 //! Evaluates gates: the built-in ones (no crash, nodes come back, the cluster settles) and the suite's.
 //!
 //! A gate is held, broken or not measured. It is not measured if there is no sample, or if starvation
-//! of the harness explains why it is broken.
+//! of the harness or of a node explains why it is broken.
 
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
@@ -63,7 +63,7 @@ pub(super) fn implicit(name: &str, rule: &str, limit: Quantity, reading: Reading
 pub(super) fn unless_starved(record: GateRecord, starved: Option<Micros>) -> GateRecord {
     let Some(starved) = starved.filter(|_| record.outcome == Broken) else { return record };
     let observed = format!(
-        "{}, but the machine did not let Splitbrain run for {}",
+        "{}, but the machine did not let Splitbrain or a node run for {}",
         record.observed,
         units::duration(starved)
     );
@@ -79,7 +79,7 @@ pub(super) fn starved_half_of(wait: Micros, starvation: &Starvation) -> Option<M
 /// `came-back` is first: it explains why a node exited.
 pub(super) fn built_in(run: &Facts<'_>, measures: &RunMeasures) -> Vec<GateRecord> {
     let starved = starved_half_of(run.setup.settle_bound, &run.starvation());
-    let came_back = came_back(run).map(|record| unless_starved(record, starved));
+    let came_back = came_back(run).map(|record| unless_starved(record, starved_in_failures(run)));
     let settled = settled(run).map(|record| unless_starved(record, starved));
     let gates = [came_back, Some(no_crash(run)), settled, converged(run, measures)];
     gates.into_iter().flatten().collect()
@@ -126,14 +126,32 @@ fn came_back(run: &Facts<'_>) -> Option<GateRecord> {
     (!failures.is_empty()).then(|| implicit("came-back", rule, Quantity::Count(0), reading))
 }
 
+/// Returns the starved time if it explains every failure during an injection or a heal.
+fn starved_in_failures(run: &Facts<'_>) -> Option<Micros> {
+    // A fault can also hit the first start, before the load.
+    let starvation = Starvation::of(run.events, Micros(0));
+    let failed = run.faults.iter().filter(|fault| fault.failure.is_some());
+    let excuses = failed.map(|fault| {
+        let began = if fault.healed.is_some() { fault.requested } else { fault.heal_requested };
+        starvation.explains(Window { from: began?, to: fault.failed? })
+    });
+    excuses.collect::<Option<Vec<Micros>>>()?.into_iter().max()
+}
+
 fn no_crash(run: &Facts<'_>) -> GateRecord {
     let count = Some(Quantity::Count(run.crashes.len() as u64));
-    let reading = match run.crashes.is_empty() {
-        false => (Broken, run.crashes.join(", "), count),
-        true if run.setup.is_external => not_measured("Splitbrain did not start the nodes"),
-        true => (Held, "0".to_string(), count),
+    let reading = if !run.crashes.is_empty() {
+        (Broken, run.crashes.join(", "), count)
+    } else if let Some(exit) = &run.doubtful_exit {
+        not_measured(exit)
+    } else if run.setup.is_external {
+        not_measured("Splitbrain did not start the nodes")
+    } else {
+        (Held, "0".to_string(), count)
     };
-    implicit("no-crash", "no node ends by itself", Quantity::Count(0), reading)
+
+    let record = implicit("no-crash", "no node ends by itself", Quantity::Count(0), reading);
+    GateRecord { is_implicit: run.doubtful_exit.is_none(), ..record }
 }
 
 /// Without one leader there are no committed entries, and the gate is listed only if it is broken.

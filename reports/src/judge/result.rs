@@ -82,6 +82,11 @@ impl Findings<'_> {
         {
             return Some((Environment, error.clone()));
         }
+        if let Some(node) = run.overdue_stop {
+            let why =
+                format!("{node} did not end in time; if it is only slow, raise `timeouts.stop`");
+            return Some((Undecided, why));
+        }
         if run.is_interrupted {
             return Some((Undecided, "interrupted".to_string()));
         }

@@ -1,48 +1,89 @@
-//! Starvation: the intervals in which Splitbrain itself got no CPU time.
+//! Starvation: the time in which Splitbrain or a node wanted a processor and got none.
 //!
-//! The clients and proxies run in Splitbrain, so such an interval lengthens latencies and outages
-//! through no fault of the store.
+//! It lengthens latencies and outages through no fault of the store. A store that is stuck but idle
+//! wants no processor, so a busy machine does not excuse it.
 
 use splitbrain_workloads::history::Micros;
 
 use super::Window;
 use crate::record::{Event, EventRecord};
 
-/// The starved intervals of one run, ordered by time.
+/// The share of a wait that must be starved to doubt that it would never have ended.
+const RELEVANT_SHARE: f64 = 0.25;
+
+/// An interval, and the starved time in it. That time counts as evenly spread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Interval {
+    window: Window,
+    starved: Micros,
+}
+
+impl Interval {
+    fn from_event(record: &EventRecord) -> Option<Interval> {
+        let (starved, length) = match record.event {
+            Event::Starved(length) => (length, length),
+            Event::NodeStarved { waited, during, .. } => (waited, during),
+            _ => return None,
+        };
+        let from = Micros(record.us.0.saturating_sub(length.0));
+        Some(Interval { window: Window { from, to: record.us }, starved })
+    }
+
+    fn starved_within(&self, other: Window) -> u64 {
+        let Window { from, to } = self.window;
+        let overlap = Window { from: from.max(other.from), to: to.min(other.to) };
+        self.starved.0.saturating_mul(overlap.length().0) / self.window.length().0.max(1)
+    }
+}
+
+/// The starved intervals of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Starvation(Vec<Window>);
+pub struct Starvation {
+    /// Ordered by their ends.
+    intervals: Vec<Interval>,
+    /// The length of the longest.
+    longest: Micros,
+}
 
 impl Starvation {
     /// Collects the intervals that end after `since`.
     pub fn of(events: &[EventRecord], since: Micros) -> Starvation {
-        let interval = |record: &EventRecord| match record.event {
-            Event::Starved(length) if record.us > since => {
-                Some(Window { from: Micros(record.us.0.saturating_sub(length.0)), to: record.us })
-            }
-            _ => None,
-        };
-        Starvation(events.iter().filter_map(interval).collect())
+        let later = events.iter().filter(|record| record.us > since);
+        let intervals: Vec<Interval> = later.filter_map(Interval::from_event).collect();
+        let longest = intervals.iter().map(|interval| interval.window.length()).max();
+        Starvation { intervals, longest: longest.unwrap_or_default() }
     }
 
-    /// The starved time within a window.
+    /// Returns the starved time within a wait that timed out, if it is enough that the store may have
+    /// been only late. The missed limit then decides nothing.
+    pub fn explains(&self, wait: Window) -> Option<Micros> {
+        let starved = self.within(wait);
+        (starved.as_secs_f64() > RELEVANT_SHARE * wait.length().as_secs_f64()).then_some(starved)
+    }
+
+    /// The starved time within a window; at most its length.
     pub fn within(&self, window: Window) -> Micros {
-        let overlap = |interval: &Window| {
-            Window { from: interval.from.max(window.from), to: interval.to.min(window.to) }
-                .length()
-                .0
-        };
-        Micros(self.0.iter().map(overlap).sum())
+        let latest_end = Micros(window.to.0.saturating_add(self.longest.0));
+        let first = self.intervals.partition_point(|interval| interval.window.to <= window.from);
+        let near =
+            self.intervals[first..].iter().take_while(|interval| interval.window.to <= latest_end);
+
+        Micros(near.map(|interval| interval.starved_within(window)).sum()).min(window.length())
     }
 
     /// The most starved time that any window of this length contains.
     pub fn at_most_in(&self, length: Micros) -> Micros {
-        let window = |from: Micros| Window { from, to: Micros(from.0.saturating_add(length.0)) };
-        self.0.iter().map(|interval| self.within(window(interval.from))).max().unwrap_or_default()
+        let starts = self.intervals.iter().map(|interval| interval.window.from);
+        let windows =
+            starts.map(|from| Window { from, to: Micros(from.0.saturating_add(length.0)) });
+        windows.map(|window| self.within(window)).max().unwrap_or_default()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::operation::NodeId;
+
     use super::*;
 
     #[test]
@@ -54,5 +95,18 @@ mod tests {
         assert_eq!(starvation.at_most_in(Micros(30)), Micros(30));
         assert_eq!(starvation.at_most_in(Micros(200)), Micros(150));
         assert_eq!(starvation.at_most_in(Micros(5_000)), Micros(210));
+    }
+
+    #[test]
+    fn a_node_is_excused_only_while_it_waits_for_a_processor() {
+        let event =
+            Event::NodeStarved { node: NodeId(1), waited: Micros(800), during: Micros(1_000) };
+        let starvation = Starvation::of(&[EventRecord { us: Micros(1_000), event }], Micros(0));
+        let explains =
+            |from, to| starvation.explains(Window { from: Micros(from), to: Micros(to) });
+
+        assert_eq!(explains(500, 1_500), Some(Micros(400)));
+        assert_eq!(explains(0, 10_000), None, "it was idle for most of the wait");
+        assert_eq!(explains(1_000, 2_000), None, "it had waited only earlier");
     }
 }

@@ -47,6 +47,20 @@ pub enum Event {
         /// The change.
         change: ProcessChange,
     },
+    /// A process that a node had started itself exited, and no fault explains that.
+    WorkerExited {
+        /// The node.
+        node: NodeId,
+        /// The process id.
+        pid: u32,
+        /// How it exited.
+        exit: WorkerExit,
+    },
+    /// A node still ran when `timeouts.stop` was over. Nothing restarts it if it exits after the heal.
+    StopOverdue {
+        /// The node.
+        node: NodeId,
+    },
     /// A node reported a different role, epoch or leader than at the previous poll. In a sharded
     /// store this is the highest role among its replicas, without epoch and leader.
     Role {
@@ -174,6 +188,15 @@ pub enum Event {
     },
     /// The harness got no CPU for this long, up to now. Its clients, timers and proxies stood still.
     Starved(Micros),
+    /// A thread of a node was runnable but had no processor.
+    NodeStarved {
+        /// The node that waited longest.
+        node: NodeId,
+        /// Its run-queue delay.
+        waited: Micros,
+        /// The length of the interval, up to now, in which that was measured.
+        during: Micros,
+    },
     /// A signal ended the run early.
     Interrupted,
     /// This error of the environment ended the run early.
@@ -289,6 +312,18 @@ pub enum ExitCause {
     Fault,
     /// A SIGKILL that the harness did not send, most likely from the OOM killer.
     Environment,
+}
+
+/// The exit of a process behind a node's main process. A text is the wait status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WorkerExit {
+    /// It panicked or died of a program error.
+    Crashed(String),
+    /// It served the clients, and ended with an error or by a signal. Its supervisor may have caused that.
+    Failed(String),
+    /// It served the clients, and the kernel does not tell how it ended.
+    Unknown,
 }
 
 /// The role that a node reports.

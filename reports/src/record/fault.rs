@@ -81,6 +81,9 @@ pub struct FaultRecord {
     /// A failure of the target during the injection or the heal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<TargetFailure>,
+    /// The time at which that failure ended the fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<Micros>,
     /// The longest outage of writes that began during the fault, as `measure/recovery.rs` defines it;
     /// `None` if there was none or if it never ended.
     pub unavailable: Option<Micros>,
@@ -124,6 +127,7 @@ impl FaultRecord {
             healed: None,
             effect: Effect::Skipped("the run ended first".to_string()),
             failure: None,
+            failed: None,
             unavailable: None,
             recovered_after: None,
             lost_writes: None,

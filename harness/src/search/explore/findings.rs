@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 
 use splitbrain_reports::judge::{FAULTS_TOOK_EFFECT, WAITS_MET};
+use splitbrain_reports::measure::Window;
+use splitbrain_reports::measure::starvation::Starvation;
 use splitbrain_reports::record::{
-    Effect, Event, EventRecord, GateOutcome, GateRecord, RunRecord, RunResult, Symptom,
+    Effect, EventRecord, GateOutcome, GateRecord, RunRecord, RunResult, Symptom,
 };
 use splitbrain_reports::text::{Finding, FindingStatus};
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use super::log::{Log, Trial};
@@ -24,9 +27,6 @@ const TIME_LIMITS: [&str; 5] = ["came-back", "settled", "convergence", "final-wr
 /// The evidence that a correct store may lack because of the faults that were drawn.
 const ABOUT_FAULTS: [&str; 4] =
     [FAULTS_TOOK_EFFECT, "traffic-into-faults", "served-around-faults", WAITS_MET];
-
-/// The share of a run for which the harness must have got no CPU to excuse a missed time limit.
-const STARVED_SHARE: f64 = 0.1;
 
 /// Returns the rank of a kind of finding; the most severe has the lowest.
 fn rank(symptom: &Symptom) -> u8 {
@@ -89,12 +89,8 @@ fn lacks_only_faults(record: &RunRecord) -> bool {
 }
 
 fn is_starved(events: &[EventRecord]) -> bool {
-    let starved = events.iter().filter_map(|record| match record.event {
-        Event::Starved(time) => Some(time.as_secs_f64()),
-        _ => None,
-    });
-    let took = events.last().map_or(0.0, |record| record.us.as_secs_f64());
-    starved.sum::<f64>() > STARVED_SHARE * took
+    let end = events.last().map_or(Micros(0), |record| record.us);
+    Starvation::of(events, Micros(0)).explains(Window { from: Micros(0), to: end }).is_some()
 }
 
 /// Returns whether a run with symptoms is reported. A repetition is reported only if it is more severe than

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures_util::future::OptionFuture;
 use futures_util::future::join_all;
 use splitbrain_reports::record::Leaders;
-use splitbrain_reports::record::{Link, TargetFailure};
+use splitbrain_reports::record::{Event, Link, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
 use super::launch::append;
@@ -26,7 +26,7 @@ use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
 use crate::testbed::network::{HalfOpen, LinkEvidence};
 use crate::testbed::status::ClusterStatus;
 
-/// How long to wait for an exit that a disk error has already set in motion.
+/// How long to wait for an exit that a fault has already set in motion.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 /// How long a leader must have led before its commit index covers all that its predecessors acknowledged.
@@ -99,6 +99,20 @@ impl Testbed for Cluster {
         change.apply(&self.network, links).await?;
         let Some(hosts) = &self.hosts else { return Ok(()) };
         hosts.change_links(links, change).await
+    }
+
+    fn expect_fencing(&self, victims: &[NodeId]) {
+        victims.iter().for_each(|node| self.exits.expected().cut_off(*node));
+    }
+
+    async fn end_fencing(&self, victims: &[NodeId]) -> anyhow::Result<()> {
+        if !self.target.description().exits_by_design.cut_off.is_empty() {
+            tokio::time::sleep(EXIT_GRACE).await;
+        }
+
+        let mut fenced = victims.to_vec();
+        fenced.retain(|node| self.exits.expected().reconnected(*node));
+        join_all(fenced.into_iter().map(|node| self.restart(node))).await.into_iter().collect()
     }
 
     async fn half_open(&self, links: &[Link], forgetting: &[NodeId]) -> anyhow::Result<HalfOpen> {
@@ -325,7 +339,8 @@ impl Cluster {
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
         self.signal(node, Signal::Terminate).await?;
         if self.exit(node).await.is_none() {
-            // The fault's evidence will report that the node ignored the signal.
+            // A kill could lose data that an orderly shutdown keeps, so the node is left alone.
+            self.events.emit(Event::StopOverdue { node });
             return Ok(());
         }
         let signal = self.target.description().stop.as_deref().unwrap_or("SIGTERM");

@@ -2,14 +2,15 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use splitbrain_reports::record::{Event, ExitCause, ProcessChange, TargetFailure};
+use splitbrain_reports::record::{Event, ExitCause, ProcessChange, TargetFailure, WorkerExit};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
 use super::expected_exits::ExpectedExits;
 use super::{Cluster, lock};
-use crate::store::faketime;
+use crate::store::{ExitsByDesign, faketime};
 use crate::testbed::events::EventLog;
+use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::host::local::process::{Exit, Owner};
 use crate::testbed::host::{ExitStatus, Instrument, Replacement};
 
@@ -22,8 +23,9 @@ pub(super) struct ExitLog {
 }
 
 impl ExitLog {
-    pub(super) fn new(events: Arc<EventLog>) -> ExitLog {
-        ExitLog { events, expected: Mutex::default(), unexpected: watch::Sender::default() }
+    pub(super) fn new(events: Arc<EventLog>, by_design: ExitsByDesign) -> ExitLog {
+        let expected = Mutex::new(ExpectedExits::new(by_design));
+        ExitLog { events, expected, unexpected: watch::Sender::default() }
     }
 
     pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {
@@ -32,9 +34,26 @@ impl ExitLog {
 
     /// Classifies an exit and emits its event. The exit of a command concerns only its caller.
     pub(super) fn record(&self, exit: Exit) {
-        let Owner::Node(node) = exit.owner else { return };
         let exit = self.expected().classify(exit);
+        match exit.owner {
+            Owner::Node(node) => self.record_main(node, &exit),
+            Owner::Worker(node) if exit.cause != ExitCause::Fault => {
+                self.record_worker(node, &exit)
+            }
+            Owner::Worker(_) | Owner::Command => {}
+        }
+    }
 
+    fn record_worker(&self, node: NodeId, &Exit { pid, status, .. }: &Exit) {
+        let exit = match status.kind() {
+            ExitKind::Clean => return,
+            ExitKind::Crash => WorkerExit::Crashed(status.to_string()),
+            ExitKind::Error | ExitKind::Signaled(_) => WorkerExit::Failed(status.to_string()),
+        };
+        self.events.emit(Event::WorkerExited { node, pid, exit });
+    }
+
+    fn record_main(&self, node: NodeId, exit: &Exit) {
         let change = ProcessChange::Exited { status: exit.status.to_string(), cause: exit.cause };
         self.events.emit(Event::Process { node, pid: exit.pid, change });
         if !matches!(exit.cause, ExitCause::Requested | ExitCause::Fault) {

@@ -1,18 +1,18 @@
 //! Tracks which exits a fault explains.
 //!
 //! A node whose disk fails, or whose data was damaged, is right to exit with an error, and in some stores a
-//! removed member exits too. Any other exit of its own is a crash. Expectations are kept per process,
-//! because exits are reported after they happen.
+//! member that is removed or cut off exits too. Any other exit of its own is a crash. Expectations are
+//! kept per process, because exits are reported after they happen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nix::sys::signal::Signal;
 use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
 
+use crate::store::ExitsByDesign;
 use crate::testbed::host::ExitStatus;
+use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::host::local::process::{Exit, Owner};
-use crate::testbed::host::local::stopping::PANIC;
 
 /// The C library's messages for the errors of a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
@@ -29,9 +29,18 @@ pub(super) struct ExpectedExits {
     latest: BTreeMap<NodeId, u32>,
     /// The processes whose removal from the cluster was requested, with each exit code that they may have.
     removed: BTreeSet<(NodeId, u32, i32)>,
+    /// The number of active partitions of which each node is a victim.
+    partitions: BTreeMap<NodeId, u32>,
+    /// The nodes that are down because they were cut off.
+    fenced: BTreeSet<NodeId>,
+    by_design: ExitsByDesign,
 }
 
 impl ExpectedExits {
+    pub(super) fn new(by_design: ExitsByDesign) -> ExpectedExits {
+        ExpectedExits { by_design, ..ExpectedExits::default() }
+    }
+
     /// Allows a node's live process to exit, and all that are started until [`ExpectedExits::end`].
     pub(super) fn begin(&mut self, node: NodeId, pid: Option<u32>) {
         self.nodes.insert(node);
@@ -54,6 +63,7 @@ impl ExpectedExits {
     /// Notes the start of a node's main process.
     pub(super) fn started(&mut self, node: NodeId, pid: u32) {
         self.latest.insert(node, pid);
+        self.fenced.remove(&node);
         if self.nodes.contains(&node) {
             self.pids.insert((node, pid));
         }
@@ -65,33 +75,73 @@ impl ExpectedExits {
         self.pids.retain(|(of, pid)| *of != node || self.latest.get(&node) != Some(pid));
     }
 
+    /// Returns the text that shows a crash in a node's log if a disk fault excuses its exit code. A Go
+    /// program exits with 2 both after a nil dereference and after a deliberate panic.
+    pub(super) fn hidden_crash_marker(&self, node: NodeId) -> Option<&'static str> {
+        let is_allowed = ExitStatus::Code(2).is_among(&self.by_design.disk_error);
+        (self.ever.contains(&node) && !is_allowed).then_some("panic: runtime error")
+    }
+
     /// Returns whether a log line reports a disk error that a fault explains.
     pub(super) fn excuses(&self, node: NodeId, line: &str) -> bool {
         self.ever.contains(&node) && DISK_ERRORS.iter().any(|error| line.contains(error))
     }
 
-    /// Attributes an expected exit to the fault. Under a disk fault, a panic, a clean exit and a signal
-    /// other than SIGXFSZ remain crashes.
-    pub(super) fn classify(&self, exit: Exit) -> Exit {
-        let Owner::Node(node) = exit.owner else { return exit };
-        let reports_error = match exit.status {
-            ExitStatus::Code(code) => code != 0 && code != PANIC,
-            ExitStatus::Signal(signal) => signal == Signal::SIGXFSZ as i32,
+    /// Notes that a partition has made a node its victim.
+    pub(super) fn cut_off(&mut self, node: NodeId) {
+        *self.partitions.entry(node).or_default() += 1;
+    }
+
+    /// Notes the end of a partition. Returns whether the node must be started again, because this was
+    /// its last one and it has exited by design.
+    pub(super) fn reconnected(&mut self, node: NodeId) -> bool {
+        let partitions = self.partitions.entry(node).or_default();
+        *partitions = partitions.saturating_sub(1);
+        *partitions == 0 && self.fenced.remove(&node)
+    }
+
+    /// Attributes an expected exit to the fault.
+    pub(super) fn classify(&mut self, exit: Exit) -> Exit {
+        let (node, has_disk_fault) = match exit.owner {
+            Owner::Node(node) => (node, self.pids.contains(&(node, exit.pid))),
+            Owner::Worker(node) => (node, self.nodes.contains(&node)),
+            Owner::Command => return exit,
         };
-        let has_left = matches!(exit.status, ExitStatus::Code(code) if self.removed.contains(&(node, exit.pid, code)));
-        let is_expected = has_left || (reports_error && self.pids.contains(&(node, exit.pid)));
-        match exit.cause == ExitCause::Crash && is_expected {
-            true => Exit { cause: ExitCause::Fault, ..exit },
-            false => exit,
+        if exit.cause == ExitCause::Requested {
+            return exit;
         }
+
+        let status = exit.status;
+        let is_cut_off = self.partitions.get(&node).is_some_and(|count| *count > 0);
+        let is_fenced = is_cut_off && status.is_among(&self.by_design.cut_off);
+        if is_fenced && exit.owner == Owner::Node(node) {
+            self.fenced.insert(node);
+        }
+
+        let reports_error =
+            status.kind() == ExitKind::Error || status.is_among(&self.by_design.disk_error);
+        let is_expected =
+            is_fenced || (has_disk_fault && reports_error) || self.has_left(node, &exit);
+        if is_expected { Exit { cause: ExitCause::Fault, ..exit } } else { exit }
+    }
+
+    fn has_left(&self, node: NodeId, exit: &Exit) -> bool {
+        let ExitStatus::Code(code) = exit.status else { return false };
+        let main = match exit.owner {
+            Owner::Worker(_) => self.latest.get(&node),
+            Owner::Node(_) | Owner::Command => Some(&exit.pid),
+        };
+        main.is_some_and(|pid| self.removed.contains(&(node, *pid, code)))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use nix::sys::signal::Signal;
+
     use super::*;
 
-    fn cause(expected: &ExpectedExits, pid: u32, status: ExitStatus) -> ExitCause {
+    fn cause(expected: &mut ExpectedExits, pid: u32, status: ExitStatus) -> ExitCause {
         let exit = Exit { owner: Owner::Node(NodeId(1)), pid, status, cause: ExitCause::Crash };
         expected.classify(exit).cause
     }
@@ -104,13 +154,21 @@ mod tests {
         expected.begin(NodeId(1), Some(7));
         expected.started(NodeId(1), 8);
         expected.started(NodeId(2), 9);
-        assert_eq!(cause(&expected, 6, refused), ExitCause::Crash, "it exited before the fault");
-        assert_eq!(cause(&expected, 9, refused), ExitCause::Crash, "another node");
+        assert_eq!(
+            cause(&mut expected, 6, refused),
+            ExitCause::Crash,
+            "it exited before the fault"
+        );
+        assert_eq!(cause(&mut expected, 9, refused), ExitCause::Crash, "another node");
         expected.begin(NodeId(2), Some(6));
-        assert_eq!(cause(&expected, 6, refused), ExitCause::Crash, "the same ID at another node");
+        assert_eq!(
+            cause(&mut expected, 6, refused),
+            ExitCause::Crash,
+            "the same ID at another node"
+        );
         expected.end(NodeId(1));
-        assert_eq!(cause(&expected, 7, refused), ExitCause::Fault, "reported late");
-        assert_eq!(cause(&expected, 8, refused), ExitCause::Crash, "it had survived the fault");
+        assert_eq!(cause(&mut expected, 7, refused), ExitCause::Fault, "reported late");
+        assert_eq!(cause(&mut expected, 8, refused), ExitCause::Crash, "it had survived the fault");
     }
 
     #[test]
@@ -119,9 +177,13 @@ mod tests {
         expected.started(NodeId(1), 7);
         expected.removes(NodeId(1), &[0]);
         expected.started(NodeId(1), 8);
-        assert_eq!(cause(&expected, 7, ExitStatus::Code(0)), ExitCause::Fault);
-        assert_eq!(cause(&expected, 7, ExitStatus::Code(2)), ExitCause::Crash);
-        assert_eq!(cause(&expected, 8, ExitStatus::Code(0)), ExitCause::Crash, "it has rejoined");
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(0)), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(2)), ExitCause::Crash);
+        assert_eq!(
+            cause(&mut expected, 8, ExitStatus::Code(0)),
+            ExitCause::Crash,
+            "it has rejoined"
+        );
     }
 
     #[test]
@@ -140,10 +202,40 @@ mod tests {
         let mut expected = ExpectedExits::default();
         expected.begin(NodeId(1), Some(7));
         let abort = ExitStatus::Signal(Signal::SIGABRT as i32);
-        for status in [ExitStatus::Code(0), ExitStatus::Code(PANIC), abort] {
-            assert_eq!(cause(&expected, 7, status), ExitCause::Crash);
+        for status in [ExitStatus::Code(0), ExitStatus::Code(101), ExitStatus::Code(139), abort] {
+            assert_eq!(cause(&mut expected, 7, status), ExitCause::Crash);
         }
         let too_large = ExitStatus::Signal(Signal::SIGXFSZ as i32);
-        assert_eq!(cause(&expected, 7, too_large), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, too_large), ExitCause::Fault);
+    }
+
+    fn by_design(exits: &str) -> ExpectedExits {
+        let text = format!("exits-by-design: {exits}");
+        let description = crate::store::description::Description::parse(&text).unwrap();
+        ExpectedExits::new(description.exits_by_design)
+    }
+
+    #[test]
+    fn an_abort_by_design_is_allowed_under_a_disk_fault_also_behind_a_shell() {
+        let mut expected = by_design("{ disk-error: [SIGABRT] }");
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Crash);
+
+        expected.begin(NodeId(1), Some(7));
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(134)), ExitCause::Fault);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(139)), ExitCause::Crash);
+    }
+
+    #[test]
+    fn a_node_that_exits_when_cut_off_is_started_after_its_last_partition() {
+        let mut expected = by_design("{ cut-off: [3] }");
+        expected.cut_off(NodeId(1));
+        expected.cut_off(NodeId(1));
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(1)), ExitCause::Crash);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+
+        assert!(!expected.reconnected(NodeId(1)));
+        assert!(expected.reconnected(NodeId(1)));
+        assert_eq!(cause(&mut expected, 8, ExitStatus::Code(3)), ExitCause::Crash);
     }
 }

@@ -155,7 +155,8 @@ impl Cluster {
         for &(link, distance) in &distances {
             network.set_distance(link, distance)?;
         }
-        let exits = Arc::new(ExitLog::new(events.clone()));
+        let by_design = target.description().exits_by_design.clone();
+        let exits = Arc::new(ExitLog::new(events.clone(), by_design));
         let hosts = if hosts.is_empty() {
             None
         } else {
@@ -345,12 +346,16 @@ impl Cluster {
     /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
     /// that a disk fault explains are skipped.
     pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
-        let markers = &self.target.description().crash;
+        let listed = &self.target.description().crash;
         let mut crashes = Vec::new();
         for &node in self.topology.nodes.keys() {
-            for file in
-                [NodeFile::Stdout, NodeFile::Stderr].into_iter().filter(|_| !markers.is_empty())
-            {
+            let hidden = self.exits.expected().hidden_crash_marker(node);
+            let markers: Vec<&str> = listed.iter().map(String::as_str).chain(hidden).collect();
+            if markers.is_empty() {
+                continue;
+            }
+
+            for file in [NodeFile::Stdout, NodeFile::Stderr] {
                 let Ok(Some(log)) = self.host.files().read(node, file).await else { continue };
                 let is_crash = |line: &&str| {
                     markers.iter().any(|marker| line.contains(marker))

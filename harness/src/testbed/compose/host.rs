@@ -246,8 +246,7 @@ impl ComposeHost {
             let ended = last.and_then(|(code, time)| Some((code.parse().ok()?, time)));
             match ended {
                 // The engine reports a death by signal N as the exit code 128 + N.
-                Some((code @ 129..=159, _)) => process.exited(ExitStatus::Signal(code - 128)),
-                Some((code, _)) => process.exited(ExitStatus::Code(code)),
+                Some((code, _)) => process.exited(ExitStatus::Code(code).behind_shell()),
                 None => drop(
                     lost.set(format!("the engine has lost the container {container}: {output}")),
                 ),

@@ -6,6 +6,7 @@
 //! program has started.
 
 pub mod breakpoints;
+pub(crate) mod exit_kind;
 pub(super) mod external;
 pub mod files;
 pub mod local;

@@ -140,6 +140,7 @@ impl CutStats {
 #[async_trait]
 impl Action for PartitionAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.expect_fencing(ctx.victims);
         self.cut_links(ctx).await
     }
 
@@ -163,7 +164,8 @@ impl Action for PartitionAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.heal_links(ctx).await
+        self.heal_links(ctx).await?;
+        ctx.end_fencing(ctx.victims).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {

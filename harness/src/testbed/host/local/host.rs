@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{PathBuf, absolute};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -15,6 +15,7 @@ use super::command::Commands;
 use super::files::LocalFiles;
 use super::hashes::Hashes;
 use super::namespace::Namespace;
+use super::observer::Observer;
 use super::process::{Owner, Process, ProcessError, ProcessSpec, Processes};
 use super::process_table::{ProcessStat, Root};
 use super::reaper_client::lock;
@@ -53,6 +54,7 @@ pub(crate) struct State {
     /// The latest main process of each node.
     latest: Mutex<BTreeMap<NodeId, Process>>,
     hashes: Hashes,
+    observer: OnceLock<Observer>,
     breakpoints: Arc<Breakpoints>,
 }
 
@@ -92,6 +94,7 @@ impl Host for LocalHost {
             pid: process.pid(),
             change: ProcessChange::Started,
         });
+        self.observer().watch(node, process.clone(), self.topology.nodes[&node].client.port());
         lock(&self.state.latest).insert(node, process);
         Ok(())
     }
@@ -100,6 +103,7 @@ impl Host for LocalHost {
         let process = self.latest(node).with_context(|| format!("{node} was never started"))?;
         let (result, change) = match signal {
             Signal::Kill => {
+                self.observer().release(node);
                 if process.exit_status().is_some() {
                     // The reaper forgets a node whose process group is empty, but daemons may remain.
                     process.family().iter().for_each(|daemon| daemon.signal(UnixSignal::SIGKILL));
@@ -111,6 +115,7 @@ impl Host for LocalHost {
                 let name = description.stop.as_deref().unwrap_or("SIGTERM");
                 let signal = name.parse().with_context(|| format!("there is no signal {name}"))?;
                 let timeout = description.timeouts().stop;
+                self.observer().expect_stop(node, &description.exits);
                 return match process.terminate(signal, &description.exits, timeout).await {
                     Ok(_) | Err(ProcessError::Unconfirmed { .. }) => Ok(()),
                     Err(error) => Err(error.into()),
@@ -185,6 +190,8 @@ impl Host for LocalHost {
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {
+        self.topology.nodes.keys().for_each(|node| self.observer().release(*node));
+
         // Services have the highest IDs and die last, so that no node complains about their absence.
         let processes: Vec<Process> = lock(&self.state.latest).values().cloned().collect();
         let mut result = Ok(());
@@ -200,6 +207,10 @@ impl Host for LocalHost {
 }
 
 impl LocalHost {
+    fn observer(&self) -> &Observer {
+        self.state.observer.get_or_init(|| Observer::start(self.events.clone()))
+    }
+
     fn latest(&self, node: NodeId) -> Option<Process> {
         lock(&self.state.latest).get(&node).cloned()
     }

@@ -62,6 +62,8 @@ pub(crate) enum Report {
 pub enum Owner {
     /// A node, a sidecar or a service.
     Node(NodeId),
+    /// A process that a node has started itself.
+    Worker(NodeId),
     /// A user's command or a driver.
     Command,
 }
@@ -70,6 +72,7 @@ impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Owner::Node(node) => node.fmt(f),
+            Owner::Worker(node) => write!(f, "a worker of {node}"),
             Owner::Command => f.write_str("a command"),
         }
     }
@@ -100,14 +103,14 @@ impl ProcessSpec {
     pub(super) fn directory(&self) -> &Path {
         match self.owner {
             Owner::Node(_) => &self.cwd,
-            Owner::Command => Path::new(""),
+            Owner::Worker(_) | Owner::Command => Path::new(""),
         }
     }
 
     pub(super) fn root(&self, pid: u32, reaper: u32) -> Root {
         match self.owner {
             Owner::Node(_) => Root { pid, directory: self.cwd.clone(), reaper: Some(reaper) },
-            Owner::Command => Root::alone(pid),
+            Owner::Worker(_) | Owner::Command => Root::alone(pid),
         }
     }
 }

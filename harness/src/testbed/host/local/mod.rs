@@ -18,13 +18,17 @@ mod loopback;
 mod message;
 pub mod namespace;
 pub(crate) mod netlink;
+mod observer;
+mod pidfd;
 mod preloaded;
 pub mod process;
 pub mod process_table;
 pub mod reaper;
 mod reaper_client;
+mod run_queue;
 mod seccomp;
 pub(crate) mod stopping;
+mod workers;
 
 pub use address::RunAddress;
 pub(crate) use host::LocalHost;

@@ -25,6 +25,7 @@ use super::reaper;
 use super::reaper_client::{Connection, Disconnect, State, lock};
 use super::stopping::StopRequest;
 use crate::testbed::host::ExitStatus;
+use crate::testbed::host::exit_kind::ExitKind;
 
 /// The timeout for operations that usually take a millisecond. It allows for a fully loaded
 /// machine.
@@ -250,7 +251,16 @@ impl Process {
 
     /// Returns the process and all that it has started, including daemons.
     pub fn family(&self) -> Vec<ProcessStat> {
-        ProcessTable::read().node(&self.root, &self.connection.started())
+        self.family_in(&ProcessTable::read())
+    }
+
+    pub(super) fn family_in(&self, table: &ProcessTable) -> Vec<ProcessStat> {
+        table.node(&self.root, &self.connection.started())
+    }
+
+    /// Passes the exit of one of its descendants to the exit callback.
+    pub(super) fn report_worker(&self, exit: Exit) {
+        lock(&self.connection.on_exit)(exit);
     }
 
     /// Returns the exit status, or `None` while the process runs.
@@ -411,7 +421,7 @@ pub struct Exit {
 pub(crate) fn exit_cause(status: ExitStatus, asked: bool) -> ExitCause {
     if asked {
         ExitCause::Requested
-    } else if status == ExitStatus::Signal(Signal::SIGKILL as i32) {
+    } else if status.kind() == ExitKind::KILLED {
         ExitCause::Environment
     } else {
         ExitCause::Crash

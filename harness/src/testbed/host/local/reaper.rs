@@ -32,9 +32,10 @@ use super::launch;
 use super::message::{LINE_LIMIT, ProcessSpec, Report, Request};
 use super::namespace;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
-use super::stopping::{StopRequest, is_by_kill, is_program_error};
+use super::stopping::StopRequest;
 use crate::results::nofollow::{self, Access};
 use crate::testbed::host::ExitStatus;
+use crate::testbed::host::exit_kind::ExitKind;
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
@@ -131,7 +132,7 @@ struct Child {
 impl Child {
     /// Returns whether a signal from the reaper explains this exit.
     fn was_asked(&self, exit: ExitStatus) -> bool {
-        self.killed && is_by_kill(exit)
+        self.killed && exit.kind() == ExitKind::KILLED
             || self.stop.as_ref().is_some_and(|(stop, sent)| stop.explains(exit, sent.elapsed()))
     }
 
@@ -144,8 +145,7 @@ impl Child {
             (Some((stop, sent)), _) if self.exit == Some(ExitStatus::Signal(stop.signal)) => {
                 stop.is_crash_behind_wrapper(exit, sent.elapsed())
             }
-            (_, ExitStatus::Signal(signal)) => is_program_error(signal),
-            (_, ExitStatus::Code(_)) => false,
+            _ => exit.kind() == ExitKind::Crash,
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Seccomp user notification (seccomp_unotify(2)): the kernel asks us before it executes a system call.
 //!
-//! This is the only unsafe code of the project. The crates that wrap these calls need libseccomp, a C
-//! library that users would have to install.
+//! The crates that wrap these calls need libseccomp, a C library that users would have to install.
 #![expect(unsafe_code, reason = "neither nix nor rustix wraps seccomp(2) and its ioctls")]
 
 use std::mem::offset_of;

@@ -2,28 +2,10 @@
 
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 use crate::testbed::host::ExitStatus;
-
-/// A shell reports a child that died of signal N as exit code 128 + N (POSIX, "Exit Status for
-/// Commands").
-const BY_SIGNAL: i32 = 128;
-
-/// The exit code of a Rust panic.
-pub(crate) const PANIC: i32 = 101;
-
-/// Signals that report a program error (glibc manual, "Program Error Signals").
-const PROGRAM_ERRORS: [Signal; 7] = [
-    Signal::SIGABRT,
-    Signal::SIGBUS,
-    Signal::SIGFPE,
-    Signal::SIGILL,
-    Signal::SIGSEGV,
-    Signal::SIGSYS,
-    Signal::SIGTRAP,
-];
+use crate::testbed::host::exit_kind::ExitKind;
 
 /// A request to stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,10 +26,8 @@ impl StopRequest {
             ExitStatus::Signal(signal) => signal == self.signal,
             ExitStatus::Code(code) if !self.exits.is_empty() => self.exits.contains(&code),
             // The process ignored the request or is very slow. Only a clean exit still counts.
-            ExitStatus::Code(code) if after > self.within => {
-                code == 0 || code == BY_SIGNAL + self.signal
-            }
-            ExitStatus::Code(code) => code != PANIC && !is_program_error(code - BY_SIGNAL),
+            ExitStatus::Code(_) if after > self.within => self.is_obeyed_by(status),
+            ExitStatus::Code(_) => status.kind() != ExitKind::Crash,
         }
     }
 
@@ -56,23 +36,14 @@ impl StopRequest {
     /// the same signal does not count as a crash.
     pub(super) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
-            ExitStatus::Signal(signal) => is_program_error(signal),
-            ExitStatus::Code(code) => {
-                code != 0 && code != BY_SIGNAL + self.signal && !self.explains(status, after)
-            }
+            ExitStatus::Signal(_) => status.kind() == ExitKind::Crash,
+            ExitStatus::Code(_) => !self.is_obeyed_by(status) && !self.explains(status, after),
         }
     }
-}
 
-/// Returns whether a signal reports a program error, such as SIGSEGV.
-pub(super) fn is_program_error(signal: i32) -> bool {
-    PROGRAM_ERRORS.iter().any(|error| *error as i32 == signal)
-}
-
-/// Returns whether SIGKILL explains an exit. A shell may see its child die before it dies itself.
-pub(super) fn is_by_kill(status: ExitStatus) -> bool {
-    const KILL: i32 = Signal::SIGKILL as i32;
-    [ExitStatus::Signal(KILL), ExitStatus::Code(BY_SIGNAL + KILL)].contains(&status)
+    fn is_obeyed_by(&self, status: ExitStatus) -> bool {
+        status.kind() == ExitKind::Clean || status.behind_shell() == ExitStatus::Signal(self.signal)
+    }
 }
 
 #[cfg(test)]

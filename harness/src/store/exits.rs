@@ -1,0 +1,53 @@
+//! The exits that a description declares to be by design.
+
+use std::fmt;
+use std::str::FromStr;
+
+use nix::sys::signal::Signal;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::config::as_text;
+
+/// The exits that are a store's intended reaction to a fault, and therefore no crash.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct ExitsByDesign {
+    /// While its disk fails or its data is damaged, in addition to ordinary error codes.
+    pub disk_error: Vec<AllowedExit>,
+    /// While it is a victim of a partition.
+    pub cut_off: Vec<AllowedExit>,
+}
+
+/// An exit code such as `3`, or a signal such as `SIGABRT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AllowedExit {
+    /// The process returns this code.
+    Code(u8),
+    /// The process dies of this signal.
+    Signal(Signal),
+}
+
+impl fmt::Display for AllowedExit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AllowedExit::Code(code) => code.fmt(f),
+            AllowedExit::Signal(signal) => signal.fmt(f),
+        }
+    }
+}
+
+impl FromStr for AllowedExit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<AllowedExit, String> {
+        if let Ok(code) = text.parse() {
+            return Ok(AllowedExit::Code(code));
+        }
+        text.parse().map(AllowedExit::Signal).map_err(|_| {
+            format!("expected an exit code up to 255 or a signal such as `SIGABRT`, got `{text}`")
+        })
+    }
+}
+
+as_text!(AllowedExit, { "type": ["string", "integer"], "examples": ["SIGABRT"] });

@@ -1,0 +1,119 @@
+//! Notices the exits of the processes that a node has started itself, which a supervisor would hide.
+//!
+//! Helpers of a store fail all the time, so an error matters only in its *server*: the one innermost
+//! process that holds the listening socket for clients. A pool of such processes has no server.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
+
+use super::pidfd::{self, Pidfd};
+use super::process_table::{self, ProcessStat};
+use crate::testbed::host::ExitStatus;
+
+/// The exit of a worker.
+pub(super) struct Ended {
+    pub pid: u32,
+    /// `None` if the kernel does not tell.
+    pub status: Option<ExitStatus>,
+    pub was_server: bool,
+}
+
+struct Worker {
+    stat: ProcessStat,
+    pidfd: Option<Pidfd>,
+    /// The number of surveys that have seen it.
+    age: u32,
+    listens: bool,
+}
+
+impl Worker {
+    fn is_alive(&self) -> bool {
+        ProcessStat::read(self.stat.pid)
+            .is_some_and(|now| now.started == self.stat.started && !now.is_dead())
+    }
+
+    fn exit_status(&self) -> Option<ExitStatus> {
+        let stat = process_table::open(self.stat.pid).and_then(|process| process.stat().ok());
+        match stat {
+            Some(zombie) if zombie.starttime == self.stat.started => {
+                zombie.exit_code.map(pidfd::decode)
+            }
+            _ => self.pidfd.as_ref()?.exit_status(),
+        }
+    }
+}
+
+/// The descendants of one main process.
+pub(super) struct Workers {
+    client_port: u16,
+    known: BTreeMap<u32, Worker>,
+    /// Whether several of them have ever served side by side.
+    is_pool: bool,
+}
+
+impl Workers {
+    pub(super) fn new(client_port: u16) -> Workers {
+        Workers { client_port, known: BTreeMap::new(), is_pool: false }
+    }
+
+    /// Takes in the current descendants.
+    pub(super) fn survey(&mut self, descendants: impl Iterator<Item = ProcessStat>) {
+        for stat in descendants.filter(|stat| !stat.is_dead()) {
+            let worker = self.known.entry(stat.pid).or_insert_with(|| Worker {
+                stat,
+                pidfd: Pidfd::open(stat.pid),
+                age: 0,
+                listens: false,
+            });
+            worker.age += 1;
+
+            // Reading sockets is slow, and a server opens its port early.
+            if !worker.listens && !self.is_pool && worker.age.is_power_of_two() {
+                worker.listens = listens_on(stat.pid, self.client_port);
+            }
+        }
+        self.is_pool |= self.innermost_listeners().len() > 1;
+    }
+
+    /// Returns the workers that have exited since the last call.
+    pub(super) fn take_ended(&mut self) -> Vec<Ended> {
+        let servers = if self.is_pool { Vec::new() } else { self.innermost_listeners() };
+        let ended = self.known.extract_if(.., |_, worker| !worker.is_alive());
+        ended
+            .map(|(pid, worker)| Ended {
+                pid,
+                status: worker.exit_status(),
+                // A child that was forked for another job holds the socket for a moment too.
+                was_server: servers.contains(&pid) && worker.age > 1,
+            })
+            .collect()
+    }
+
+    fn innermost_listeners(&self) -> Vec<u32> {
+        let listeners = self.known.values().filter(|worker| worker.listens);
+        let parents: Vec<u32> = listeners.clone().map(|worker| worker.stat.parent).collect();
+        listeners.map(|worker| worker.stat.pid).filter(|pid| !parents.contains(pid)).collect()
+    }
+}
+
+/// Returns whether a process holds a TCP socket that listens on `port`.
+fn listens_on(pid: u32, port: u16) -> bool {
+    let held: Vec<u32> = process_table::sockets(pid).collect();
+    let mut listening = ["tcp", "tcp6"].into_iter().flat_map(|table| listeners(pid, table));
+    !held.is_empty() && listening.any(|(at, inode)| at == port && held.contains(&inode))
+}
+
+/// Returns the port and the inode of each listening socket in the network namespace of a process. They
+/// come first in the kernel's table, which `procfs` would parse to its end.
+fn listeners(pid: u32, table: &str) -> impl Iterator<Item = (u16, u32)> {
+    const LISTEN: &str = "0A";
+
+    let file = File::open(format!("/proc/{pid}/net/{table}")).into_iter();
+    file.flat_map(|file| BufReader::new(file).lines().skip(1)).map_while(|line| {
+        let line = line.ok()?;
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+        Some((u16::from_str_radix(local.split_once(':')?.1, 16).ok()?, inode.parse().ok()?))
+    })
+}
