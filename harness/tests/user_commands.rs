@@ -73,7 +73,7 @@ fn a_task_counts_if_it_changes_what_is_observed() {
 fn a_task_that_fails_or_changes_nothing_had_no_effect() {
     with_task("true", SHOW).ends(UNDECIDED, &[r#"still answers "clear""#]);
     with_task("false", SHOW).ends(UNDECIDED, &["the task was not done in time"]);
-    with_task("true", "date +%N").ends(UNDECIDED, &["changes without the task"]);
+    with_task("sleep 1", "date +%s").ends(UNDECIDED, &["changes without the task"]);
 }
 
 #[test]

@@ -178,6 +178,12 @@ pub trait Action: Send {
 
     /// Returns the evidence that the fault took effect. Called once, after the heal.
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence;
+
+    /// Checks that the evidence does not also appear without the fault; the error says that it does.
+    /// This may take long, because the victims are already free for other faults.
+    async fn control(&mut self, _ctx: &FaultContext<'_>) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// The period during which a fault is active.

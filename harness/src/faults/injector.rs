@@ -262,12 +262,17 @@ impl FaultTask {
 
     fn initial_record(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
+        let Injector { testbed, status, .. } = &self.shared.injector;
+        let task = fault.needs().task.and_then(|name| testbed.task(&name));
+        let is_sharded = status.borrow().owners().is_some();
+        let moves_keys = is_sharded && task.is_some_and(|task| !task.keeps_owners);
+
         FaultRecord {
             description: self.fault.describe(),
             form: fault.form().unwrap_or_default().to_string(),
             on_links: fault.needs().links.unwrap_or_default(),
             from_mix: self.fault.drawn,
-            on_data: fault.needs().data,
+            on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },
             may_restart: fault.needs().resource().includes_processes(),
             promotes: fault.needs().has(Feature::Promote),
             planned: match start {
@@ -489,7 +494,9 @@ impl FaultTask {
             }
             effects.push(action.evidence(&ctx).await.map(|seen| with_kills(seen, &ctx)));
             if !moved || undone.is_err() {
-                return self.finish_record(record, effects, undone).and(failed);
+                self.finish_record(record, effects, undone).and(failed)?;
+                self.control(action, &ctx, record).await;
+                return Ok(());
             }
             self.shared.reservations.release(record.id);
             fault = match self.resolve().await {
@@ -503,6 +510,20 @@ impl FaultTask {
             self.record_victims(&fault, record);
             let victims: Vec<String> = fault.victims.iter().map(NodeId::to_string).collect();
             self.note(format!("follows the leader, now {}", victims.join(" ")));
+        }
+    }
+
+    /// Frees the victims of a healed fault, and withdraws its evidence if the control contradicts it.
+    async fn control(
+        &self,
+        action: &mut dyn Action,
+        ctx: &FaultContext<'_>,
+        record: &mut FaultRecord,
+    ) {
+        self.shared.reservations.release(record.id);
+        if let Err(why) = action.control(ctx).await {
+            self.note(format!("had no effect after all: {why}"));
+            record.effect = Effect::None(why);
         }
     }
 

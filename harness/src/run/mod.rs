@@ -12,6 +12,7 @@ pub mod batch;
 mod checks;
 mod clients;
 mod converge;
+mod data_location;
 pub mod evaluate;
 mod final_reads;
 mod final_write;

@@ -47,6 +47,7 @@ impl Run<'_> {
         let result = tokio::select! {
             result = self.phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
+            never = self.watch_data() => match never {},
             full = space::runs_out(self.directory.path()) => Err(full),
             lost = self.cluster.loses_host() => Err(lost),
         };
@@ -64,6 +65,7 @@ impl Run<'_> {
             self.events.emit(Event::Regions(regions.record(&delay)));
         }
         let stopped = self.cluster.stop().await;
+        self.locate_keys().await;
         for (node, line) in self.cluster.crashes_in_logs().await {
             let line = secret::masked(&line).chars().take(LOG_LINE_MAX).collect();
             self.events.emit(Event::CrashLogged { node, line });

@@ -37,16 +37,23 @@ pub fn cannot_mount() -> Option<&'static str> {
 }
 
 /// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
-/// unchanged if the layer cannot be mounted.
-pub fn under(data: &Path, orders: &Path, words: Vec<String>) -> io::Result<Vec<String>> {
+/// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
+/// the calls that FUSE does not get.
+pub fn under(
+    data: &Path,
+    orders: &Path,
+    forwards_calls: bool,
+    words: Vec<String>,
+) -> io::Result<Vec<String>> {
     if cannot_mount().is_some() {
         return Ok(words);
     }
+    let absent = (forwards_calls && !data.exists()).then(|| "--absent".to_string());
     let own = std::env::current_exe()?;
     let paths = [own.as_path(), data, orders].map(|path| path.display().to_string());
     let [own, data, orders] = paths;
-    let line = [own, "disk".into(), "--data".into(), data, "--orders".into(), orders, "--".into()];
-    Ok(line.into_iter().chain(words).collect())
+    let line = [own, "disk".into(), "--data".into(), data, "--orders".into(), orders];
+    Ok(line.into_iter().chain(absent).chain(["--".into()]).chain(words).collect())
 }
 
 /// The layer's own files in the data directory: the undo log of unsynced changes, and the files

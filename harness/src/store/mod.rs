@@ -20,6 +20,7 @@ pub mod files;
 pub(crate) mod http;
 pub(crate) mod keys;
 mod launcher;
+pub(crate) mod layer_call;
 pub(crate) mod like;
 mod members;
 pub(crate) mod merge;

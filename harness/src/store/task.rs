@@ -8,7 +8,7 @@ use crate::config::Either;
 
 /// An operator's task, which the fault `task` runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Task {
     /// Requests and commands, in order. Each is repeated until it succeeds.
     #[serde(deserialize_with = "request::steps")]
@@ -19,4 +19,7 @@ pub struct Task {
     #[serde(deserialize_with = "request::step")]
     #[schemars(with = "Either<String, Request>")]
     pub observe: Request,
+    /// Whether the task is meant to move no key between the groups of a sharded store.
+    #[serde(default)]
+    pub keeps_owners: bool,
 }

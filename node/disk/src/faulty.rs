@@ -155,6 +155,14 @@ impl FaultyDisk {
         state.journal.write(Event::JournalSynced { upto })
     }
 
+    /// Simulates syncfs(2), which makes all earlier changes durable. Fails like [`Self::sync_journal`].
+    pub fn sync_everything(&self, is_over: impl Fn() -> bool) -> io::Result<()> {
+        let upto = self.before_sync(None, is_over)?;
+        let mut state = self.state();
+        state.journal.write(Event::WrittenBack { upto })?;
+        state.journal.write(Event::JournalSynced { upto })
+    }
+
     /// Simulates the kernel's periodic writeback of all directory changes and of the bytes written
     /// before event `old`. Returns the number of the next event.
     pub fn write_back(&self, old: u64) -> io::Result<u64> {

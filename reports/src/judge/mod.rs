@@ -21,6 +21,7 @@ mod facts;
 mod gates;
 mod invariants;
 mod liveness;
+mod missed_data;
 mod recheck;
 mod result;
 mod schedule;
@@ -71,6 +72,10 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let setup = run.setup;
     let Assessment { verdict, judgements, .. } = judge(history, Options::default());
+    // An anomaly shows that the faults reached the data, wherever that is.
+    if verdict != Verdict::Fail {
+        missed_data::withdraw_effects(&mut run);
+    }
     let measures = RunMeasures::of(MeasureInput {
         history,
         load: run.load(),

@@ -112,6 +112,19 @@ fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash(
 }
 
 #[test]
+fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
+    let power_cut = (r#""kind":"kill""#, r#""kind":"cut","on_data":"unsynced-lost""#);
+    let changed = r#"{"data-changed":{"node":"n1"}}"#;
+    let outside = r#"{"keys-outside-data":{"file":"nodes/n1/wal"}}"#;
+    assert_eq!(judge_case("pass", &[power_cut], &[changed]).result, RunResult::Pass);
+    assert!(decision("pass", &[power_cut], &[]).contains("changed no file"));
+    assert!(decision("pass", &[power_cut], &[changed, outside]).contains("are in nodes/n1/wal"));
+
+    let task = (r#""kind":"kill""#, r#""kind":"task","on_data":"moved""#);
+    assert!(decision("pass", &[task], &[]).contains("no key that the load had written"));
+}
+
+#[test]
 fn a_crash_before_the_load_is_a_problem_of_the_environment() {
     let no_load = (r#"{"phase":"load"}"#, r#"{"aborted":"n3 did not start"}"#);
     assert_eq!(decision("crash", &[no_load], &[]), "environment: n3 did not start");

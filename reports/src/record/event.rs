@@ -102,6 +102,17 @@ pub enum Event {
         /// The file, or its old and its new name, relative to the data directory.
         files: Vec<String>,
     },
+    /// For the first time, a node changed its data directory while it was serving. Only runs with a
+    /// power cut look for that.
+    DataChanged {
+        /// The node.
+        node: NodeId,
+    },
+    /// Keys of the load were found in a file of a node, but in no data directory.
+    KeysOutsideData {
+        /// The file, relative to the directory of the run.
+        file: String,
+    },
     /// A fault reached its next step.
     Fault {
         /// The fault.

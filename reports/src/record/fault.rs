@@ -181,6 +181,18 @@ pub enum OnData {
     Moved,
 }
 
+impl OnData {
+    /// Returns whether the fault reaches only the files in the data directory.
+    pub fn is_in_data_directory(self) -> bool {
+        matches!(self, OnData::Disturbed | OnData::UnsyncedLost | OnData::Damaged)
+    }
+
+    /// Returns whether a node may lose what it had synced.
+    pub fn is_destructive(self) -> bool {
+        matches!(self, OnData::Damaged | OnData::DestroyedByCommand)
+    }
+}
+
 /// The event on which a fault began.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
+use tokio::time::Instant;
 
 use crate::config::Problem;
 use crate::faults::{
@@ -23,6 +24,14 @@ use crate::store::task::Task;
 
 /// The pause between two attempts of a step, and between two observations.
 const PAUSE: Duration = Duration::from_millis(250);
+
+/// The least time for which the answer to `observe` must stay the same after a task. Clocks and cached
+/// statistics often change once a second.
+const STABLE_MIN: Duration = Duration::from_millis(1500);
+
+/// The number of further changes from which an answer counts as changing by itself. Fewer can be late
+/// effects of the task, or those of another fault.
+const CHANGES_MAX: usize = 3;
 
 /// Runs an operator's task of the description. It is active until the task is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -82,7 +91,14 @@ enum State {
         task: Box<Task>,
         before: String,
     },
-    Ended(Evidence),
+    /// The answer to `observe` changed within `took`, as `seen` describes.
+    Changed {
+        observe: Box<Request>,
+        took: Duration,
+        seen: String,
+    },
+    /// The task had no effect, for this reason.
+    Failed(String),
 }
 
 impl TaskAction {
@@ -99,6 +115,32 @@ impl TaskAction {
             Err(RequestError::Transient(why)) => Ok(Err(failed(why))),
             Err(RequestError::Permanent(why)) => bail!(failed(why)),
         }
+    }
+
+    /// The control of the task: waits until the answer to `observe` has stayed the same for `time`.
+    async fn await_stable(
+        &self,
+        ctx: &FaultContext<'_>,
+        observe: &Request,
+        time: Duration,
+    ) -> Result<(), String> {
+        let mut answers: Vec<String> = Vec::new();
+        let mut since = Instant::now();
+        while since.elapsed() < time {
+            // Another fault may have taken the node down by now.
+            if let Ok(answer) = ctx.try_request(self.node, observe).await
+                && answers.last() != Some(&answer)
+            {
+                answers.push(answer);
+                since = Instant::now();
+            }
+
+            if answers.len() > CHANGES_MAX {
+                return Err(changes_by_itself(&answers[0], &answers[1]));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(())
     }
 
     /// Runs the steps and waits for their effect. Nothing is repeated after the end of the period, but a
@@ -140,6 +182,14 @@ impl TaskAction {
     }
 }
 
+fn changes_by_itself(first: &str, second: &str) -> String {
+    format!(
+        "the answer to `observe` changes without the task, from {} to {}, so it proves nothing",
+        excerpt(first),
+        excerpt(second)
+    )
+}
+
 /// Returns the beginning of an answer, quoted and on one line.
 fn excerpt(answer: &str) -> String {
     let line = answer.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -157,12 +207,8 @@ impl Action for TaskAction {
             (Ok(first), Ok(before)) if first == before => {
                 State::Running { task: Box::new(task), before }
             }
-            (Ok(first), Ok(second)) => State::Ended(Err(format!(
-                "the answer to `observe` changes without the task, from {} to {}, so it proves nothing",
-                excerpt(&first),
-                excerpt(&second)
-            ))),
-            (Err(why), _) | (_, Err(why)) => State::Ended(Err(why)),
+            (Ok(first), Ok(second)) => State::Failed(changes_by_itself(&first, &second)),
+            (Err(why), _) | (_, Err(why)) => State::Failed(why),
         };
         Ok(())
     }
@@ -173,15 +219,34 @@ impl Action for TaskAction {
         period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
         if let State::Running { task, before } = &self.state {
-            self.state = State::Ended(self.run(ctx, period, task, before).await?);
+            let began = Instant::now();
+            self.state = match self.run(ctx, period, task, before).await? {
+                Ok(seen) => State::Changed {
+                    observe: Box::new(task.observe.clone()),
+                    took: began.elapsed(),
+                    seen,
+                },
+                Err(why) => State::Failed(why),
+            };
         }
         Ok(())
     }
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         match &self.state {
-            State::Ended(evidence) => evidence.clone(),
+            State::Changed { seen, .. } => Ok(seen.clone()),
+            State::Failed(why) => Err(why.clone()),
             State::Pending | State::Running { .. } => Err("the task did not finish".to_string()),
         }
+    }
+
+    async fn control(&mut self, ctx: &FaultContext<'_>) -> Result<(), String> {
+        let State::Changed { observe, took, .. } = &self.state else { return Ok(()) };
+
+        // The judge must also learn of the moves of keys that no client uses any more.
+        if let Some(owners) = ctx.fresh_status().await.owners() {
+            owners.request_all();
+        }
+        self.await_stable(ctx, observe, STABLE_MIN.max(*took + PAUSE)).await
     }
 }

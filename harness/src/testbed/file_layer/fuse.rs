@@ -3,8 +3,7 @@
 //!
 //! It follows ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also
 //! makes all earlier directory changes durable, because the journal is written in order. File
-//! contents need a sync of their own file. FUSE does not forward `syncfs(2)`, and extended
-//! attributes are not supported.
+//! contents need a sync of their own file. Extended attributes are not supported.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -29,6 +28,8 @@ use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
 use splitbrain_disk::{FaultyDisk, journal_in, kept_in, parent};
 
+use super::root::Root;
+
 /// How long the kernel may cache attributes and names: not at all, because other processes change
 /// the real directory.
 const TTL: Duration = Duration::ZERO;
@@ -36,8 +37,7 @@ const TTL: Duration = Duration::ZERO;
 /// A pass-through file system with fault injection.
 pub(super) struct PassThrough {
     disk: Arc<FaultyDisk>,
-    /// The real directory under the mount.
-    data: PathBuf,
+    root: Arc<Root>,
     open: Mutex<OpenFiles>,
 }
 
@@ -57,13 +57,13 @@ struct OpenFile {
 }
 
 impl PassThrough {
-    pub(super) fn new(disk: Arc<FaultyDisk>, data: PathBuf) -> PassThrough {
-        PassThrough { disk, data, open: Mutex::default() }
+    pub(super) fn new(disk: Arc<FaultyDisk>, root: Arc<Root>) -> PassThrough {
+        PassThrough { disk, root, open: Mutex::default() }
     }
 
     /// Translates a path in the mount to the real path.
     fn real(&self, path: &Path) -> PathBuf {
-        self.data.join(path.strip_prefix("/").unwrap_or(path))
+        self.root.path.join(path.strip_prefix("/").unwrap_or(path))
     }
 
     fn open_files(&self) -> MutexGuard<'_, OpenFiles> {
@@ -136,12 +136,12 @@ fn is_hidden(path: &Path) -> bool {
 }
 
 /// Converts an I/O error to an errno for the kernel.
-fn errno<T>(result: io::Result<T>) -> Result<T, i32> {
+pub(super) fn errno<T>(result: io::Result<T>) -> Result<T, i32> {
     result.map_err(|error| error.raw_os_error().unwrap_or(Errno::EIO as i32))
 }
 
 /// Returns whether a process has SIGKILL pending. It cannot exit until the file system has replied.
-fn is_killed(pid: u32) -> bool {
+pub(super) fn is_killed(pid: u32) -> bool {
     let status = procfs::process::Process::new(pid as i32).and_then(|process| process.status());
     status.map_or(true, |status| {
         (status.sigpnd | status.shdpnd) >> (Signal::SIGKILL as i32 - 1) & 1 == 1
@@ -187,7 +187,7 @@ impl FilesystemMT for PassThrough {
     }
 
     fn getattr(&self, _: RequestInfo, path: &Path, file: Option<u64>) -> ResultEntry {
-        if is_hidden(path) {
+        if is_hidden(path) || !self.root.exists() {
             return Err(Errno::ENOENT as i32);
         }
         let found = errno(self.metadata(&self.real(path), file))?;

@@ -9,7 +9,9 @@
 //! the server must see the directory without the mount, and the program must keep this command's
 //! process ID.
 
+mod forwarded;
 mod fuse;
+mod root;
 
 use std::collections::VecDeque;
 use std::fs;
@@ -33,6 +35,7 @@ use splitbrain_disk::FaultyDisk;
 
 use super::host::local::namespace::gain_namespace_privileges;
 use fuse::PassThrough;
+use root::Root;
 
 /// The number of server threads. A slow sync must not block other calls.
 const THREADS: usize = 16;
@@ -61,6 +64,9 @@ pub struct DiskArgs {
     /// The directory with the orders and the report
     #[arg(long, value_name = "DIR")]
     orders: PathBuf,
+    /// Let the directory seem absent until the harness forwards its creation
+    #[arg(long, hide = true)]
+    absent: bool,
     /// Serve the file system at standard input instead
     #[arg(long, hide = true)]
     serve: bool,
@@ -95,6 +101,7 @@ fn start(arguments: &DiskArgs) -> Result<()> {
     let mut server = Command::new(std::env::current_exe()?);
     server.args(["disk", "--serve", "--orders"]).arg(std::path::absolute(&arguments.orders)?);
     server.arg("--data").arg(&data).stdin(Stdio::from(fuse.try_clone()?));
+    server.args(arguments.absent.then_some("--absent"));
     // The server gets its own process group and environment, so that signals to the node miss it.
     let started = server.env_clear().current_dir("/").process_group(0).status()?;
     ensure!(started.success(), "the server of the file system could not be started");
@@ -110,6 +117,8 @@ fn start(arguments: &DiskArgs) -> Result<()> {
     let flags = MsFlags::MS_NODEV | MsFlags::MS_NOSUID;
     mount(Some("splitbrain"), &data, Some("fuse"), flags, Some(options.as_str()))
         .with_context(|| format!("cannot mount a file system over {}", data.display()))?;
+    // Any answer shows that the server is up, and so takes forwarded calls too.
+    fs::metadata(&data).ok();
     Err(Command::new(program).args(rest).exec()).with_context(|| format!("cannot run {program}"))
 }
 
@@ -125,7 +134,10 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
         return Ok(());
     }
     let disk = Arc::new(open_disk(&arguments.orders, &arguments.data)?);
-    let files = FuseMT::new(PassThrough::new(disk.clone(), arguments.data.clone()), THREADS);
+    let root = Arc::new(Root::new(arguments.data.clone(), !arguments.absent));
+    forwarded::serve(&arguments.orders, disk.clone(), root.clone())
+        .context("cannot listen for forwarded calls")?;
+    let files = FuseMT::new(PassThrough::new(disk.clone(), root), THREADS);
     thread::spawn(move || write_back(&disk));
     let fuse = io::stdin().as_fd().try_clone_to_owned()?;
     let mut session = Session::from_fd(files, fuse, SessionACL::All);

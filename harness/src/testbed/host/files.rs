@@ -96,6 +96,8 @@ pub struct Listing {
     pub identity: (u64, Option<SystemTime>),
     /// The total size of all files.
     pub bytes: u64,
+    /// The latest modification time of `files`.
+    pub modified: Option<SystemTime>,
     /// The store's regular files, sorted. The file layer's own files are left out.
     pub files: Vec<FileName>,
     /// The symbolic links to files or directories outside, each with its target for display.

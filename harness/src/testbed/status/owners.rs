@@ -59,6 +59,12 @@ impl Owners {
         self.state().request(key);
     }
 
+    /// Makes the poller ask again about every key whose owner is known.
+    pub fn request_all(&self) {
+        let State { known, due, .. } = &mut *self.state();
+        due.extend(known.keys().cloned());
+    }
+
     /// Makes the poller ask about a key regularly from now on.
     pub fn watch(&self, key: &Key) {
         self.state().watched.insert(key.clone());

@@ -75,8 +75,9 @@ impl Host for LocalHost {
         }
         let spec = self.spec(node, program)?;
         self.topology.nodes[&node].begins_log();
-        if !self.intercepted(node).is_empty() {
-            intercept::supervise(node, &spec.cwd, self.state.breakpoints.clone())
+        let layer = self.forwards_calls(node).then(|| self.files.0.disk(node));
+        if layer.is_some() || !self.intercepted(node).is_empty() {
+            intercept::supervise(node, &spec.cwd, self.state.breakpoints.clone(), layer)
                 .with_context(|| format!("cannot intercept the system calls of {node}"))?;
         }
         let prepared = self.reaper.prepare(spec).await?;
@@ -222,6 +223,13 @@ impl LocalHost {
         FileCall::ALL.into_iter().filter(|call| is_store && is_needed(call)).collect()
     }
 
+    /// Returns whether a process runs on the FUSE layer, and can be given the calls that FUSE lacks.
+    fn forwards_calls(&self, node: NodeId) -> bool {
+        let is_store = node.0 <= self.target.nodes() + self.target.spares();
+        let uses_fuse = self.has_file_layer() && self.target.description().disk.is_none();
+        is_store && uses_fuse && intercept::unavailable().is_none()
+    }
+
     /// Builds a node's command line and environment, with the instrumentation and the namespace.
     fn spec(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
         // All paths are absolute, because the node has another working directory.
@@ -248,7 +256,9 @@ impl LocalHost {
             }
         }
         // Inside the file layer, whose own calls must not be intercepted.
-        if let calls @ [_, ..] = &self.intercepted(node)[..] {
+        let calls = &self.intercepted(node);
+        let forwards_calls = self.forwards_calls(node);
+        if forwards_calls || !calls.is_empty() {
             argv = intercept::wrap(&absolute(run.node(node))?, calls, argv)?;
         }
         if self.instruments.contains(&Instrument::Disk) && is_store {
@@ -257,7 +267,7 @@ impl LocalHost {
                 .with_context(|| format!("cannot make {}", orders.display()))?;
             argv = match self.target.disk_layer(&orders) {
                 Some(arguments) => [argv, arguments].concat(),
-                None => disk::under(&absolute(run.data(node))?, &orders, argv)?,
+                None => disk::under(&absolute(run.data(node))?, &orders, forwards_calls, argv)?,
             };
         }
         if let Some(namespace) = self.namespaces.get(&self.topology.owner(node)) {

@@ -25,6 +25,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::descriptor;
 use super::seccomp::{self, Listener};
 use crate::store::disk;
+use crate::store::layer_call::LayerCall;
 use crate::testbed::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
 
 /// The hidden subcommand.
@@ -73,6 +74,15 @@ const CALLS: &[(c_long, FileCall, &[Operand])] = {
     ]
 };
 
+/// The calls that are forwarded to a FUSE file layer. Every filter has them, because they are rare.
+const LAYER_CALLS: &[c_long] = &[
+    libc::SYS_sync,
+    libc::SYS_syncfs,
+    libc::SYS_mkdirat,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_mkdir,
+];
+
 /// Returns why this machine cannot intercept system calls, if it cannot.
 pub fn unavailable() -> Option<&'static str> {
     static WHY: OnceLock<Option<String>> = OnceLock::new();
@@ -112,7 +122,8 @@ fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallib
     let numbers: Vec<c_long> =
         CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
     let harness = UnixStream::connect(socket_in(&File::open(directory)?)).context("connect")?;
-    let listener = seccomp::install(&numbers).context("install the filter")?;
+    let listener =
+        seccomp::install(&[&numbers, LAYER_CALLS].concat()).context("install the filter")?;
     descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
     // If the harness is gone, the calls must fail instead of waiting for this process itself.
     drop(listener);
@@ -126,10 +137,12 @@ fn socket_in(directory: &File) -> PathBuf {
 }
 
 /// Answers the calls of the next process that [`wrap`] starts in `directory`, and of all its children.
+/// `layer` is the directory with the orders of its FUSE file layer, if it has one.
 pub(super) fn supervise(
     node: NodeId,
     directory: &Path,
     breakpoints: Arc<Breakpoints>,
+    layer: Option<PathBuf>,
 ) -> io::Result<()> {
     let data = fs::canonicalize(directory)?.join("data");
     let directory = File::open(directory)?;
@@ -147,6 +160,10 @@ pub(super) fn supervise(
                 let waiting = Call { listener: listener.clone(), id: notification.id };
                 if let Some((call, files)) = identify(&notification, &data, &breakpoints) {
                     breakpoints.offer(&HeldCall { node, call, files, waiting: Arc::new(waiting) });
+                } else if let Some(orders) = &layer
+                    && let Some(call) = layer_call(&notification, &data)
+                {
+                    waiting.forward(call, orders.clone());
                 }
             }
             io::Result::Ok(())
@@ -173,6 +190,22 @@ fn identify(
     (!files.is_empty()).then_some((*call, files))
 }
 
+/// Returns what the file layer over `data` must do for a call, if anything.
+fn layer_call(notification: &seccomp_notif, data: &Path) -> Option<LayerCall> {
+    let thread = notification.pid;
+    let args = &notification.data.args;
+    let (directory, mode) = match c_long::from(notification.data.nr) {
+        libc::SYS_sync | libc::SYS_syncfs => return Some(LayerCall::SyncAll { thread }),
+        libc::SYS_mkdirat => (Operand::At(0), args[2]),
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_mkdir => (Operand::Path(0), args[1]),
+        _ => return None,
+    };
+
+    let is_root = resolve(thread, args, directory)? == data;
+    is_root.then_some(LayerCall::CreateRoot { thread, mode: mode as u32 })
+}
+
 /// Returns the absolute path that an operand of a thread's call refers to.
 fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
     let opened = |descriptor: i32| match descriptor {
@@ -197,13 +230,23 @@ struct Call {
     id: u64,
 }
 
+impl Call {
+    /// Answers with the result from the file layer. A stalled sync must not hold up other calls.
+    fn forward(self, call: LayerCall, orders: PathBuf) {
+        std::thread::spawn(move || {
+            let result = call.send(&orders).unwrap_or(Err(Errno::EIO));
+            self.listener.answer(self.id, Some(result));
+        });
+    }
+}
+
 impl Waiting for Call {
     fn is_waiting(&self) -> bool {
         self.listener.is_waiting(self.id)
     }
 
     fn fail(&self, error: Errno) -> bool {
-        self.listener.answer(self.id, Some(error))
+        self.listener.answer(self.id, Some(Err(error)))
     }
 }
 

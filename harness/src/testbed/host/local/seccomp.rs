@@ -91,10 +91,12 @@ impl Listener {
         }
     }
 
-    /// Lets the kernel execute a call, or makes it return `error`. Returns whether it was still waiting.
-    pub(super) fn answer(&self, id: u64, error: Option<Errno>) -> bool {
-        let (error, flags) = match error {
-            Some(error) => (-(error as i32), 0),
+    /// Makes a call return `result` without executing it, or with `None` lets the kernel execute it.
+    /// Returns whether it was still waiting.
+    pub(super) fn answer(&self, id: u64, result: Option<Result<(), Errno>>) -> bool {
+        let (error, flags) = match result {
+            Some(Ok(())) => (0, 0),
+            Some(Err(error)) => (-(error as i32), 0),
             None => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
         };
         let mut answer = libc::seccomp_notif_resp { id, val: 0, error, flags };

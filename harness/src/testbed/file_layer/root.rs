@@ -1,0 +1,51 @@
+//! The root of the file system. A mount point must exist, but a store may take an existing data
+//! directory for an initialized one. So the root seems absent until the program creates it.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nix::errno::Errno;
+use procfs::process::Process;
+
+use crate::store::disk::is_of_the_layer;
+
+/// The real directory under the mount.
+pub(super) struct Root {
+    pub path: PathBuf,
+    is_created: AtomicBool,
+}
+
+impl Root {
+    pub(super) fn new(path: PathBuf, is_created: bool) -> Root {
+        Root { path, is_created: is_created.into() }
+    }
+
+    /// Returns whether the program has created it, or a process outside the mount has filled it.
+    pub(super) fn exists(&self) -> bool {
+        self.is_created.load(Ordering::SeqCst) || self.has_files()
+    }
+
+    fn has_files(&self) -> bool {
+        let mut entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
+        entries.any(|entry| !is_of_the_layer(Path::new(&entry.file_name())))
+    }
+
+    /// Gives it the owner and the mode that mkdir(2) by this thread would.
+    pub(super) fn create(&self, thread: u32, mode: u32) -> io::Result<()> {
+        if self.exists() {
+            return Err(Errno::EEXIST.into());
+        }
+
+        let caller = Process::new(thread as i32).and_then(|process| process.status());
+        let caller = caller.map_err(io::Error::other)?;
+        let mode = mode & !caller.umask.unwrap_or(0);
+        std::os::unix::fs::lchown(&self.path, Some(caller.fuid), Some(caller.fgid))?;
+        fs::set_permissions(&self.path, fs::Permissions::from_mode(mode))?;
+
+        self.is_created.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+}

@@ -1,0 +1,64 @@
+//! A fault on data has an effect only if it met the data of the load: a disk fault the files with its
+//! writes, and a move a key that it had written.
+
+use splitbrain_workloads::history::Micros;
+
+use super::facts::Facts;
+use crate::measure::groups::Groups;
+use crate::record::{Effect, Event, FaultRecord, OnData};
+
+const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
+
+/// Withdraws the evidence of the faults that missed the data.
+pub(super) fn withdraw_effects(run: &mut Facts<'_>) {
+    for index in 0..run.faults.len() {
+        if run.faults[index].took_effect()
+            && let Some(why) = why_missed(&run.faults[index], run)
+        {
+            run.faults[index].effect = Effect::None(why);
+        }
+    }
+}
+
+fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
+    let effect = fault.on_data?;
+    let mut has_changed = false;
+    for record in run.events {
+        match &record.event {
+            Event::KeysOutsideData { file } if effect.is_in_data_directory() => {
+                return Some(format!("the keys of the load are in {file}; {KEEP_IN_DATA}"));
+            }
+            Event::DataChanged { .. } => has_changed = true,
+            _ => {}
+        }
+    }
+
+    match effect {
+        // A node that does not come back has shown the effect, and may have prevented the load.
+        OnData::UnsyncedLost if !has_changed && fault.failure.is_none() => {
+            Some(format!("the load changed no file that a power cut reaches; {KEEP_IN_DATA}"))
+        }
+        OnData::Moved if moved_no_key(fault, run) => Some(
+            "no key that the load had written changed its owner; move a range with such keys, or \
+             give the task `keeps-owners: true`"
+                .to_string(),
+        ),
+        _ => None,
+    }
+}
+
+fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
+    let groups = Groups::of(run.events);
+
+    // Owners are polled, so a move counts until the next task could have caused it.
+    let tasks = run.faults.iter().filter(|other| other.on_data == Some(OnData::Moved));
+    let later = tasks.filter_map(|other| other.requested).filter(|at| Some(*at) > task.healed);
+    let period = task.requested.unwrap_or_default()..later.min().unwrap_or(Micros(u64::MAX));
+
+    let operations = run.history.operations.iter();
+    let mut writes = operations.filter(|write| !write.op.is_read() && write.reply().is_some());
+    !writes.any(|write| {
+        let mut moves = write.op.keys().into_iter().flat_map(|key| groups.moves_of(key));
+        Some(write.invoked.at) < task.healed && moves.any(|moved| period.contains(&moved.seen))
+    })
+}
