@@ -1,7 +1,7 @@
 //! The gates for the [`Invariant`]s of the nodes' status.
 //!
 //! Polls see only some of a node's states, so they can prove that an invariant is broken but not that
-//! it held. A gate is therefore listed only if it is broken.
+//! it held. A gate is therefore listed only if it is broken, or was not checked to the end.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,23 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::facts::Facts;
-use super::gates::implicit;
+use super::gates::{implicit, not_measured};
 use crate::record::{
     Decrease, Event, EventRecord, FaultRecord, GateOutcome, GateRecord, Invariant, Leadership,
-    ProcessChange, Quantity,
+    OnData, ProcessChange, Quantity,
 };
 use crate::units;
-
-/// The faults that may take synced data from a node. Consensus assumes that this never happens, so
-/// nothing is checked after the first of them.
-const DESTRUCTIVE: [&str; 5] = ["wipe", "disk-rollback", "disk-truncate", "disk-flip", "command"];
-
-/// The faults during which a node may shut down or start. Not every host reports when it does.
-const RESTARTING: [&str; 5] = ["kill", "stop", "rolling-restart", "upgrade", "membership"];
 
 /// The time at which a violation was seen, and its description.
 type Violation = (Micros, String);
 
-/// Returns a broken gate for each of the target's invariants that the run violates.
+/// Returns a gate for each of the target's invariants that is violated, or was checked only in part.
 pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
-    let destructive = run.faults.iter().filter(|fault| DESTRUCTIVE.contains(&fault.kind.as_str()));
-    let end = destructive.filter_map(|fault| fault.requested).min();
+    // Consensus assumes that synced data is never lost, so nothing is checked after such a fault.
+    let destructive =
+        run.faults.iter().filter(|fault| fault.on_data.is_some_and(OnData::is_destructive));
+    let first = destructive.filter_map(|fault| Some((fault.requested?, fault.id))).min();
+    let end = first.map(|(at, _)| at);
     let count =
         run.events.iter().take_while(|record| end.is_none_or(|end| record.us < end)).count();
     let events = &run.events[..count];
@@ -44,7 +40,11 @@ pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
                 ("a running node's committed position never falls", decreases(invariant))
             }
         };
-        let (at, what) = violations.iter().min()?;
+        let Some((at, what)) = violations.iter().min() else {
+            let (_, fault) = first?;
+            let why = format!("not checked after fault {}, which may destroy data", fault.0);
+            return Some(implicit(invariant.name(), rule, Quantity::Count(0), not_measured(why)));
+        };
         let mut observed = format!("{what}{}", last_fault(&run.faults, *at));
         if violations.len() > 1 {
             observed += &format!("; {} more", violations.len() - 1);
@@ -99,7 +99,7 @@ fn decreases(
             _ => return None,
         };
         let is_restarting = |fault: &FaultRecord| {
-            RESTARTING.contains(&fault.kind.as_str())
+            fault.may_restart
                 && fault.victims.contains(&node)
                 && fault.requested.is_some_and(|began| began <= record.us)
                 && fault.healed.is_none_or(|healed| since <= healed)

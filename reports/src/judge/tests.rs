@@ -276,7 +276,7 @@ fn two_leaders_of_one_epoch_and_group_fail_a_run_unless_data_was_destroyed() {
     assert_eq!(broken_invariants(&[INVARIANTS], &[first, second]), ["election-safety"]);
     assert!(broken_invariants(&[INVARIANTS], &[first, first, elsewhere]).is_empty());
     assert!(broken_invariants(&[], &[first, second]).is_empty());
-    let wipe = (r#""kind":"kill""#, r#""kind":"wipe""#);
+    let wipe = (r#""kind":"kill""#, r#""kind":"wipe","on_data":"damaged""#);
     assert!(broken_invariants(&[INVARIANTS, wipe], &[first, second]).is_empty());
 }
 

@@ -4,7 +4,7 @@
 //! clients can reach at least one of them. It is not required in doubtful cases: while a running
 //! node is under a fault, while links are slowed, reset, flapping or cut one way, or while a node
 //! reaches only a part of the majority and may disturb every election. Each change of the majority
-//! starts a new window.
+//! starts a new window. Nor is it required while a service or a sidecar is under a fault.
 //!
 //! With many leaders, each node is a group of its own: it must accept writes while it runs and is under
 //! no fault other than one of its links to other nodes.
@@ -281,6 +281,10 @@ fn servers(
     let up = running(nodes, at, events);
     let mut cut: BTreeSet<Link> = BTreeSet::new();
     for fault in active(faults, at) {
+        // Any node may need a service or a sidecar. They are numbered after the nodes.
+        if fault.victims.iter().any(|victim| victim.0 > nodes) {
+            return None;
+        }
         match (fault.links.is_empty(), fault.on_links) {
             (true, _) if fault.victims.iter().any(|node| up.contains(node)) => return None,
             (true, _) => {}

@@ -9,6 +9,7 @@ use anyhow::{bail, ensure};
 use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::OnData;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
@@ -26,7 +27,7 @@ const NOT_EXECUTED: [u16; 2] = [126, 127];
 
 /// Runs your own commands to break something and to heal it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Command {
     /// The nodes for which the commands run.
     pub node: Selector,
@@ -36,6 +37,9 @@ pub struct Command {
     pub heal: String,
     /// A command that succeeds only while the fault is active.
     pub proof: String,
+    /// Whether the commands may destroy synced data. The invariants are then not checked after them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub destroys_data: bool,
 }
 
 impl Fault for Command {
@@ -49,6 +53,7 @@ impl Fault for Command {
         let commands = vec![("inject", inject), ("proof", proof), ("heal", heal)];
         Needs {
             commands,
+            data: self.destroys_data.then_some(OnData::DestroyedByCommand),
             victims: VictimKinds::Processes,
             holds: Resource::ProcessesAndDisk,
             ..Needs::default()

@@ -22,14 +22,38 @@ pub(super) struct InvariantTracker {
     claims: BTreeMap<GroupId, Claim>,
 }
 
-/// The epoch in which a node first reported that it leads. If a leader reports a later epoch, it may
-/// only have heard of its successor and not yet stepped down, so that is no new claim.
+/// How long a leader must report a later epoch to count as its leader. At first it may only have heard
+/// of its successor, and not yet stepped down.
+const STEP_DOWN_TIME: Micros = Micros(1_000_000);
+
+/// The epoch in which a node reports that it leads.
 #[derive(Clone, Copy)]
 struct Claim {
     epoch: u64,
-    /// Whether a second answer is still needed. A store may read its role and its epoch at different
-    /// moments, so one answer can pair values that never held together.
-    is_new: bool,
+    state: ClaimState,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClaimState {
+    /// A second answer is needed. A store may read its role and its epoch at different moments, so one
+    /// answer can pair values that never held together.
+    New,
+    /// The node led an earlier epoch, and has reported this one without a gap since the given poll.
+    Raised(Option<Micros>),
+    Recorded,
+}
+
+impl Claim {
+    /// Returns the state after another answer with the same epoch, to a poll sent at `asked`.
+    fn repeated(self, asked: Micros, follows_silence: bool) -> ClaimState {
+        match self.state {
+            ClaimState::Raised(_) if follows_silence => ClaimState::Raised(None),
+            // The first answer may have come long after its poll, so the time counts from the second.
+            ClaimState::Raised(None) => ClaimState::Raised(Some(asked)),
+            ClaimState::Raised(Some(since)) if asked.0 < since.0 + STEP_DOWN_TIME.0 => self.state,
+            _ => ClaimState::Recorded,
+        }
+    }
 }
 
 impl InvariantTracker {
@@ -53,16 +77,18 @@ impl InvariantTracker {
                 events.extend(fell(before.committed, now.committed).map(Event::CommitFell));
             }
             let (Role::Leader, Some(epoch)) = (now.role, now.epoch) else { continue };
-            let claim = match self.claims.get(&group) {
-                Some(&claim) if claim.epoch <= epoch => {
-                    if claim.is_new && claim.epoch == epoch {
+            let state = match self.claims.get(&group) {
+                Some(claim) if claim.epoch == epoch => {
+                    let state = claim.repeated(asked, self.previous.is_empty());
+                    if state == ClaimState::Recorded && claim.state != state {
                         events.push(Event::Led(Leadership { node, group, epoch }));
                     }
-                    Claim { is_new: false, ..claim }
+                    state
                 }
-                _ => Claim { epoch, is_new: true },
+                Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
+                _ => ClaimState::New,
             };
-            claims.insert(group, claim);
+            claims.insert(group, Claim { epoch, state });
         }
         if answer.is_some() {
             self.claims = claims;
@@ -74,7 +100,8 @@ impl InvariantTracker {
     /// Returns whether the last answer named a new leader. The second answer should follow at once,
     /// because a fault may be waiting for that leader.
     pub(super) fn awaits_confirmation(&self) -> bool {
-        !self.previous.is_empty() && self.claims.values().any(|claim| claim.is_new)
+        !self.previous.is_empty()
+            && self.claims.values().any(|claim| claim.state == ClaimState::New)
     }
 }
 
@@ -87,9 +114,10 @@ mod tests {
     /// Returns the events for answers of a role, an epoch and a commit index.
     fn observed(answers: &[(Role, u64, Option<u64>)]) -> Vec<String> {
         let mut tracker = InvariantTracker::new(NodeId(1));
-        let events = answers.iter().flat_map(|&(role, epoch, committed)| {
+        let events = answers.iter().zip(0..).flat_map(|(&(role, epoch, committed), poll)| {
             let replica = Replica { epoch: Some(epoch), committed, ..Replica::new(role) };
-            tracker.observe((role != Silent).then(|| replica.into()).as_ref(), Micros(0))
+            tracker
+                .observe((role != Silent).then(|| replica.into()).as_ref(), Micros(poll * 100_000))
         });
         let text = |event| match event {
             Event::Led(led) => format!("led {}", led.epoch),
@@ -119,5 +147,11 @@ mod tests {
         assert_eq!(observed(&[high, low]), ["epoch 3 2", "commit 9 7"]);
         assert!(observed(&[high, (Silent, 0, None), low]).is_empty());
         assert!(observed(&[high, (Follower, 3, None)]).is_empty());
+    }
+
+    #[test]
+    fn a_leader_that_stays_in_a_later_epoch_claims_it() {
+        let answers = [&[(Leader, 2, None); 2][..], &[(Leader, 3, None); 20]].concat();
+        assert_eq!(observed(&answers), ["led 2", "led 3"]);
     }
 }
