@@ -10,6 +10,7 @@ mod crash_points;
 mod driver;
 mod explain;
 mod explore;
+mod final_code;
 mod gate;
 mod init;
 mod list;
@@ -42,6 +43,7 @@ use splitbrain_reports::text;
 
 use crate::config::DocumentError;
 use crate::config::usage::UsageError;
+use crate::run::panics;
 use crate::run::pool::{Aborted, Pool};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
@@ -286,13 +288,13 @@ pub fn main() -> std::process::ExitCode {
     };
     let code = match code {
         // A panic masks neither a proven violation nor an error of the environment.
-        ExitCode::Pass | ExitCode::Undecided if panic::happened() => ExitCode::HarnessBug,
+        ExitCode::Pass | ExitCode::Undecided if panics::count() > 0 => ExitCode::HarnessBug,
         ExitCode::Pass | ExitCode::Undecided if STDOUT_FAILED.load(Ordering::Relaxed) => {
             ExitCode::Environment
         }
         code => code,
     };
-    std::process::ExitCode::from(code as u8)
+    std::process::ExitCode::from(final_code::reconcile(code) as u8)
 }
 
 fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {

@@ -46,6 +46,7 @@ impl Output {
                 .with_context(|| format!("cannot write to {}", path.display()))?,
             None => self.create_directory(&name)?,
         };
+        super::final_code::track(directory.path());
         // The path of the program would be meaningless on another machine.
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let arguments = std::iter::once("splitbrain").chain(arguments.iter().map(String::as_str));

@@ -2,22 +2,15 @@
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Display;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A run can survive a panic, because tasks are joined and checkers are guarded. It must not pass.
-static PANICKED: AtomicBool = AtomicBool::new(false);
+use crate::run::panics;
 
 /// Replaces the default panic hook.
 pub(super) fn install_hook() {
     std::panic::set_hook(Box::new(|panic| {
-        PANICKED.store(true, Ordering::Relaxed);
+        panics::record(panic.to_string().replace('\n', " "));
         super::eprint(&report(panic));
     }));
-}
-
-/// Returns whether any thread has panicked since [`install_hook`].
-pub(super) fn happened() -> bool {
-    PANICKED.load(Ordering::Relaxed)
 }
 
 /// The backtrace does not depend on `RUST_BACKTRACE`: the timing of a run cannot be repeated, so

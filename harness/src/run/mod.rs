@@ -25,6 +25,7 @@ mod live_check;
 mod load;
 pub mod machine;
 mod owners;
+pub mod panics;
 mod phases;
 pub mod pool;
 mod preflight;
@@ -133,6 +134,7 @@ async fn attempt(
     context: RunContext,
 ) -> anyhow::Result<Option<String>> {
     let interrupt = context.interrupt.clone();
+    let earlier_panics = panics::count();
     let (recording, started) = begin(plan, Some(setup), isolation, context).await?;
     let result = match started {
         Ok(run) => run.run_and_stop().await,
@@ -151,6 +153,9 @@ async fn attempt(
         recording.events.emit(Event::Aborted(error));
     } else if let Some(earlier) = earlier {
         recording.events.emit(Event::Aborted(format!("one of two starts failed: {earlier}")));
+    }
+    if let Some(message) = panics::first_after(earlier_panics) {
+        recording.events.emit(Event::Panicked(secret::masked(&message)));
     }
     recording.finish().await?;
     Ok(failure)

@@ -39,6 +39,8 @@ pub(super) struct Facts<'a> {
     pub live_check: LiveCheckRecord,
     /// The error that aborted the run.
     pub error: Option<&'a str>,
+    /// The message of a panic in the harness.
+    pub panic: Option<&'a str>,
     pub is_interrupted: bool,
     /// Whether the events reach the end of the run. They do not if the harness was killed.
     pub is_complete: bool,
@@ -70,6 +72,7 @@ impl<'a> Facts<'a> {
             unproxied: UnproxiedTraffic::default(),
             live_check: LiveCheckRecord::default(),
             error: None,
+            panic: None,
             is_interrupted: false,
             is_complete: false,
         };
@@ -112,6 +115,7 @@ impl<'a> Facts<'a> {
                 Event::LiveCheckFailed(why) => run.live_check.failure = Some(why.clone()),
                 Event::StoppedEarly(stop) => run.live_check.stopped = Some(stop.clone()),
                 Event::Aborted(error) => _ = run.error.get_or_insert(error),
+                Event::Panicked(message) => run.panic = Some(message),
                 Event::Interrupted => run.is_interrupted = true,
                 _ => {}
             }

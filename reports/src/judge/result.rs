@@ -58,6 +58,9 @@ pub(super) fn decide(findings: &Findings<'_>) -> Decision {
     if decision.0 == Fail && is_proven && !failed_to_start {
         return decision;
     }
+    if let Some(message) = run.panic {
+        return (HarnessBug, format!("Splitbrain {message}"));
+    }
     let disturbance = match run.error {
         Some(error) if failed_to_start => Some((Environment, error.to_string())),
         _ => findings.disturbance(decision.0),

@@ -98,7 +98,8 @@ fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash(
         ["pass", "gate-broken", "lost-write", "crash"]
             .map(|case| judge_case(case, edits, added).result)
     };
-    use RunResult::{Environment, Fail, Undecided};
+    use RunResult::{Environment, Fail, HarnessBug, Undecided};
+    assert_eq!(results(&[r#"{"panicked":"index"}"#], &[]), [HarnessBug, HarnessBug, Fail, Fail]);
     assert_eq!(results(&[killed], &[]), [Environment, Environment, Fail, Fail]);
     assert_eq!(results(&[r#"{"aborted":"no port"}"#], &[]), [Environment, Environment, Fail, Fail]);
     assert_eq!(results(&[r#"{"backup":{"failed":"no"}}"#], &[]), [Environment, Fail, Fail, Fail]);

@@ -212,6 +212,8 @@ pub enum Event {
     Interrupted,
     /// This error of the environment ended the run early.
     Aborted(String),
+    /// A thread of the harness panicked during the run, with this message.
+    Panicked(String),
     /// A remark for people. No logic reads it.
     Note(String),
 }

@@ -1,0 +1,70 @@
+//! Keeps the exit code, `summary.json` and the last line of the screen in agreement when something goes
+//! wrong outside the runs: a report cannot be written, the cleanup fails, or a thread panics.
+
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::{RunResult, SuiteRecord};
+
+use crate::results::directory::SuiteDirectory;
+
+/// The directory to which this command writes its summary.
+static RESULTS: Mutex<Option<PathBuf>> = Mutex::new(None);
+
+/// Notes the directory of the command's summary.
+pub(super) fn track(directory: &Path) {
+    *RESULTS.lock().expect("no holder of this lock panics") = Some(directory.to_path_buf());
+}
+
+/// Returns the code to exit with, after writing it to the summary and the screen if they have another.
+pub(super) fn reconcile(code: ExitCode) -> ExitCode {
+    let tracked = RESULTS.lock().expect("no holder of this lock panics").take();
+    let Some(directory) = tracked.as_deref().map(SuiteDirectory::at) else { return code };
+    let Ok(mut summary) = directory.read_summary() else { return code };
+
+    let announced = summary.exit_code;
+    let code = amend(&mut summary, code);
+    if summary.exit_code != announced {
+        if let Err(error) = directory.write_summary(&summary) {
+            super::eprint(&format!("error: {error:#}"));
+        }
+        super::print(&format!("exit {}: {}\n", summary.exit_code, summary.exit_reason));
+    }
+    code
+}
+
+/// Puts a problem outside the runs into a summary, unless that would hide a proven failure.
+fn amend(summary: &mut SuiteRecord, code: ExitCode) -> ExitCode {
+    let result = match code {
+        ExitCode::Environment => RunResult::Environment,
+        ExitCode::HarnessBug => RunResult::HarnessBug,
+        ExitCode::Interrupted | ExitCode::Terminated => RunResult::Undecided,
+        ExitCode::Pass | ExitCode::Fail | ExitCode::Undecided | ExitCode::Usage => return code,
+    };
+    if summary.result == RunResult::Fail {
+        return ExitCode::Fail;
+    }
+
+    summary.result = result;
+    summary.exit_code = code as u8;
+    summary.exit_reason = code.meaning().to_string();
+    code
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::summary::empty;
+
+    #[test]
+    fn a_late_error_replaces_a_pass_but_not_a_failure() {
+        let mut passed = empty(RunResult::Pass);
+        assert_eq!(amend(&mut passed, ExitCode::HarnessBug), ExitCode::HarnessBug);
+        assert_eq!((passed.result, passed.exit_code), (RunResult::HarnessBug, 70));
+
+        let mut failed = empty(RunResult::Fail);
+        assert_eq!(amend(&mut failed, ExitCode::Environment), ExitCode::Fail);
+        assert_eq!(failed.result, RunResult::Fail);
+    }
+}
