@@ -15,6 +15,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain::testbed::host::local::process_table::ProcessTable;
 
+use crate::broken_stores::Toy;
+
 /// The timeout of every wait, generous enough for a very busy machine. `scripts/dev/prove-clean.sh`
 /// checks the promise that nothing is left after one second.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -134,6 +136,31 @@ fn a_command_fault_is_healed_once_even_if_the_harness_is_killed() {
         assert!(!directory.path().join("rule").exists());
         assert_eq!(std::fs::read_to_string(directory.path().join("heals")).unwrap(), "\n");
     }
+}
+
+#[test]
+fn an_external_node_is_resumed_if_the_harness_is_killed() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let suite = Toy::new()
+        .command("null")
+        .target(&format!("addresses: ['{address}']"))
+        .target("pause: touch paused\n  resume: rm paused")
+        .target("process: echo 1\n  paused: test -e paused\n  start: 'true'")
+        .run("duration: 110s")
+        .run("faults: [{ pause: { node: n1, at: 100ms, for: 100s } }]")
+        .write_to(&directory);
+
+    let mut node = Command::new("python3");
+    node.args(["toy_store.py", "n1", &address.to_string(), "127.0.0.1:0"]);
+    let _node = KillOnDrop(node.current_dir(&directory).spawn().unwrap());
+    let mut harness = KillOnDrop(start_suite(directory.path(), &suite));
+    until(&harness.0, "the pause", |_| directory.path().join("paused").exists());
+
+    let seen = family(harness.0.id());
+    harness.0.kill().unwrap();
+    all_end(&seen, "SIGKILL");
+    assert!(!directory.path().join("paused").exists());
 }
 
 #[test]

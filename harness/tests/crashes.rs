@@ -59,8 +59,7 @@ fn a_server_that_the_stop_does_not_reach_is_not_blamed() {
 #[test]
 fn a_server_that_its_supervisor_had_to_restart_does_not_pass() {
     let script = r#"while :; do "$@" & echo $! >server; wait; done"#;
-    let task =
-        r#"{ steps: ['sh -c "kill $(cat {folder}/server)"'], observe: 'cat {folder}/server' }"#;
+    let task = r#"{ steps: ['sh -c "kill -KILL $(cat {folder}/server)"'], observe: 'cat {folder}/server' }"#;
     Toy::new()
         .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
         .target(&format!("files: {{ start.sh: '{script}' }}"))

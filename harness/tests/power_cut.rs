@@ -12,6 +12,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use splitbrain::store::disk;
+use splitbrain::testbed::host::local::intercept;
+
+use crate::broken_stores::{Toy, UNDECIDED};
 
 fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };
@@ -54,6 +57,22 @@ fn a_power_failure_loses_unsynced_changes() {
     fs::write(directory.join("orders/orders"), cut).unwrap();
     let found = script(directory, "ls a; cat a/kept a/log");
     assert_eq!(String::from_utf8_lossy(&found.stdout), "kept\nlink\nlog\nkeptone");
+}
+
+#[test]
+fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
+    if !is_possible() || intercept::unavailable().is_some() {
+        return;
+    }
+    let initialize = "mkdir data && echo kept >data/meta && sync -f data/meta";
+    let script = format!(r#"[ -e data ] || ({initialize}); grep kept data/meta && exec "$@""#);
+
+    Toy::new()
+        .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")
+        .target(&format!("files: {{ start.sh: '{script}' }}"))
+        .run("duration: 4s")
+        .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
+        .ends(UNDECIDED, &["no-crash held", "all data had been synced"]);
 }
 
 #[test]

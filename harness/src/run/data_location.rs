@@ -15,7 +15,7 @@ use super::evaluate::read_history;
 use crate::testbed::{DataDir, Testbed as _};
 
 /// The time between two listings of a data directory.
-const INTERVAL: Duration = Duration::from_millis(100);
+const INTERVAL: Duration = Duration::from_millis(40);
 
 /// The number of written keys that are searched for.
 const KEYS: usize = 4;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 
-use super::keys::{self, Scope};
+use super::keys;
 use super::template;
 
 /// The extensions of code that needs neither `#!` nor an ELF header.
@@ -100,14 +100,7 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
 
 /// Returns whether the string at a path of keys is a command line, or a variable for one.
 fn is_command(path: &[&str]) -> bool {
-    match path {
-        ["files", ..] => false,
-        [.., key] if keys::is_sent(key) || *key == "log" => false,
-        [_] | [_, _] | ["tasks", _, "steps", _] | [.., "command" | "run" | "observe"] => {
-            matches!(keys::scope(path), Scope::Node(_) | Scope::BeforeCluster)
-        }
-        _ => false,
-    }
+    matches!(path, ["env" | "vars", _]) || keys::is_command_line(path, keys::scope(path))
 }
 
 struct Anchors<'a> {

@@ -34,7 +34,7 @@ pub(crate) const FAULT: Scope = Scope::Node(&["pid"]);
 /// The scope of the user's checks.
 pub(crate) const CHECK: Scope = Scope::Node(&["run"]);
 
-pub(super) fn is_sent(key: &str) -> bool {
+fn is_sent(key: &str) -> bool {
     ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
 }
 

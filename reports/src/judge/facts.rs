@@ -1,6 +1,6 @@
 //! Collects what the events of a run say about each subject that the judge needs.
 
-use splitbrain_workloads::history::History;
+use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::{NodeId, Reason};
 
 use super::bypass::UnproxiedTraffic;
@@ -150,6 +150,15 @@ impl<'a> Facts<'a> {
     /// Returns the periods since the start of the load in which the harness or a node got no CPU.
     pub(super) fn starvation(&self) -> Starvation {
         Starvation::of(self.events, self.load().from)
+    }
+
+    /// Returns the starved time, if it explains why the wait from the heal to the last event of a kind
+    /// timed out.
+    pub(super) fn starved_until(&self, is_end: fn(&Event) -> bool) -> Option<Micros> {
+        let healed =
+            self.events.iter().find(|record| record.event == Event::Phase(Phase::Quiesce))?;
+        let end = self.events.iter().rfind(|record| is_end(&record.event))?;
+        self.starvation().explains(Window { from: healed.us, to: end.us })
     }
 
     /// Returns the early stop, if the live check caused one.

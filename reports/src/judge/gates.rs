@@ -14,8 +14,8 @@ use crate::measure::starvation::Starvation;
 use crate::measure::{RunMeasures, Window};
 use crate::record::GateOutcome::{Broken, Held, NotMeasured};
 use crate::record::{
-    Bound, Comparison, Convergence, Gate, GateOutcome, GateRecord, Metric, Quantity, Settling,
-    StopRecord,
+    Bound, Comparison, Convergence, Event, Gate, GateOutcome, GateRecord, Metric, Quantity,
+    Settling, StopRecord,
 };
 use crate::units;
 
@@ -70,15 +70,10 @@ pub(super) fn unless_starved(record: GateRecord, starved: Option<Micros>) -> Gat
     GateRecord { observed, outcome: NotMeasured, is_implicit: false, ..record }
 }
 
-/// Returns the starved time if it can make up at least half of a wait of this length.
-pub(super) fn starved_half_of(wait: Micros, starvation: &Starvation) -> Option<Micros> {
-    Some(starvation.at_most_in(wait)).filter(|starved| starved.0 * 2 >= wait.0)
-}
-
 /// Evaluates the gates of every run. The first broken gate becomes the reason of the result, so
 /// `came-back` is first: it explains why a node exited.
 pub(super) fn built_in(run: &Facts<'_>, measures: &RunMeasures) -> Vec<GateRecord> {
-    let starved = starved_half_of(run.setup.settle_bound, &run.starvation());
+    let starved = run.starved_until(|event| matches!(event, Event::Settling(_)));
     let came_back = came_back(run).map(|record| unless_starved(record, starved_in_failures(run)));
     let settled = settled(run).map(|record| unless_starved(record, starved));
     let gates = [came_back, Some(no_crash(run)), settled, converged(run, measures)];
@@ -110,7 +105,7 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     let record = implicit(Metric::Convergence.name(), &rule, Quantity::Micros(timeout), reading);
     // If the nodes can be compared, a run passes only if they were.
     let record = GateRecord { is_implicit: convergence.is_none(), ..record };
-    Some(unless_starved(record, starved_half_of(timeout, &run.starvation())))
+    Some(unless_starved(record, run.starved_until(|event| matches!(event, Event::Compared(_)))))
 }
 
 /// Returns a broken gate if the target failed while a fault was injected or healed, and else none.
@@ -409,7 +404,7 @@ fn format_share(share: f64, bound: f64, comparison: Comparison) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{Event, EventRecord};
+    use crate::record::EventRecord;
 
     fn at_most(metric: Metric, seconds: u64) -> Gate {
         let bound = Bound::Time(Micros(seconds * 1_000_000));

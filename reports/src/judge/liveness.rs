@@ -13,7 +13,7 @@ use super::gates::{self, Reading, implicit, not_measured, unless_starved};
 use crate::measure::groups::Groups;
 use crate::measure::progress::{self, Progress, Stall};
 use crate::record::GateOutcome::{Broken, Held};
-use crate::record::{FinalWrite, GateOutcome, GateRecord, Leaders, Quantity, RunSetup};
+use crate::record::{Event, FinalWrite, GateOutcome, GateRecord, Leaders, Quantity, RunSetup};
 use crate::units;
 
 /// The number of stalls that a message lists.
@@ -141,7 +141,7 @@ fn final_write(run: &Facts<'_>) -> GateRecord {
         }
         Some(FinalWrite::Refused { tried_for, last }) => {
             let observed = format!("none in {}; the last was {last}", units::duration(*tried_for));
-            let starved = gates::starved_half_of(*tried_for, &run.starvation());
+            let starved = run.starved_until(|event| matches!(event, Event::FinalWrite(_)));
             unless_starved(record((Broken, observed, None)), starved)
         }
         // Either the store or its description is wrong, so the run must not pass.

@@ -1,10 +1,11 @@
 //! A fault on data has an effect only if it met the data of the load: a disk fault the files with its
 //! writes, and a move a key that it had written.
 
-use splitbrain_workloads::history::Micros;
+use std::collections::BTreeSet;
+
+use splitbrain_workloads::operation::Key;
 
 use super::facts::Facts;
-use crate::measure::groups::Groups;
 use crate::record::{Effect, Event, FaultRecord, OnData};
 
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
@@ -48,17 +49,17 @@ fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
 }
 
 fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
-    let groups = Groups::of(run.events);
+    // Owners are polled, so a move is only known to lie between two answers.
+    let moved = run.events.iter().filter_map(|record| match &record.event {
+        Event::Owner { key, moved_after: Some(after), .. } => {
+            (Some(*after) <= task.healed && Some(record.us) >= task.requested).then_some(key)
+        }
+        _ => None,
+    });
+    let moved: BTreeSet<&Key> = moved.collect();
 
-    // Owners are polled, so a move counts until the next task could have caused it.
-    let tasks = run.faults.iter().filter(|other| other.on_data == Some(OnData::Moved));
-    let later = tasks.filter_map(|other| other.requested).filter(|at| Some(*at) > task.healed);
-    let period = task.requested.unwrap_or_default()..later.min().unwrap_or(Micros(u64::MAX));
-
-    let operations = run.history.operations.iter();
-    let mut writes = operations.filter(|write| !write.op.is_read() && write.reply().is_some());
-    !writes.any(|write| {
-        let mut moves = write.op.keys().into_iter().flat_map(|key| groups.moves_of(key));
-        Some(write.invoked.at) < task.healed && moves.any(|moved| period.contains(&moved.seen))
-    })
+    let earlier =
+        run.history.operations.iter().filter(|write| Some(write.invoked.at) < task.healed);
+    let writes = earlier.filter(|write| !write.op.is_read() && write.reply().is_some());
+    !writes.flat_map(|write| write.op.keys()).any(|key| moved.contains(key))
 }

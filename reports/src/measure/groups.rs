@@ -39,7 +39,7 @@ impl Groups {
         let mut groups = Groups::NONE;
         for EventRecord { us, event } in events {
             match event {
-                Event::Owner { key, group } => {
+                Event::Owner { key, group, .. } => {
                     groups.owners.entry(key.clone()).or_default().push((*us, *group));
                 }
                 Event::Replicas { node, replicas } => {

@@ -92,6 +92,9 @@ pub enum Event {
         key: Key,
         /// The group that owns it.
         group: GroupId,
+        /// For a move, the time at which the former owner was last confirmed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        moved_after: Option<Micros>,
     },
     /// A node is about to change its files. Only the recordings of a sweep over crash points have these.
     FileCall {

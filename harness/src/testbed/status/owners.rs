@@ -8,12 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use splitbrain_reports::record::Event;
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Key, NodeId};
 use tokio::sync::watch;
 
 use super::ClusterStatus;
 use super::poller::INTERVAL;
 use crate::store::{GroupId, Target, Topology};
+use crate::testbed::clock::micros;
 use crate::testbed::events::EventLog;
 
 /// The time for which an answer counts as recent.
@@ -129,7 +131,10 @@ impl Owners {
                         state.due.remove(&key);
                         let before = state.known.insert(key.clone(), (group, asked));
                         if before.is_none_or(|(before, _)| before != group) {
-                            events.emit(Event::Owner { key, group });
+                            let age = before.map(|(_, asked)| micros(asked.elapsed()));
+                            let moved_after =
+                                age.map(|age| Micros(events.now().0.saturating_sub(age.0)));
+                            events.emit(Event::Owner { key, group, moved_after });
                         }
                     }
                     Err(why) => {

@@ -11,6 +11,9 @@ use super::pidfd::{self, Pidfd};
 use super::process_table::{self, ProcessStat};
 use crate::testbed::host::ExitStatus;
 
+/// A worker's sockets are read at each of this many first surveys, and then once in as many.
+const YOUNG: u32 = 16;
+
 /// The exit of a worker.
 pub(super) struct Ended {
     pub pid: u32,
@@ -69,7 +72,8 @@ impl Workers {
             worker.age += 1;
 
             // Reading sockets is slow, and a server opens its port early.
-            if !worker.listens && !self.is_pool && worker.age.is_power_of_two() {
+            let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
+            if is_due && !worker.listens && !self.is_pool {
                 worker.listens = listens_on(stat.pid, self.client_port);
             }
         }
