@@ -368,7 +368,7 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
     assert_eq!(code, 3, "{stdout}{stderr}");
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("got no new leader within 1.00 s of fault 1"), "{stdout}");
+    assert!(words.contains(r#"another node leads" did not become true"#), "{stdout}");
     assert!(stdout.contains("splitbrain replay 'my runs/"), "{stdout}");
 }
 

@@ -43,7 +43,7 @@ fn a_system_call_can_be_delayed() {
 fn a_trigger_that_never_fires_makes_the_run_undecided() {
     if can_intercept() {
         with_faults("kill: { node: n1, trigger: { event: file-write, match: other }, for: 1s }")
-            .ends(UNDECIDED, &["to begin on file-write `other`, but saw 0 matching events"]);
+            .ends(UNDECIDED, &["on file-write `other`, but saw 0 matching events"]);
     }
 }
 
@@ -56,7 +56,11 @@ fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay()
         "{{ pause: {{ node: n1, at: 1s, for: 100ms }} }}, \
          {{ pause: {{ node: n1, trigger: {trigger}, for: 100ms }} }}"
     );
-    with_faults(&faults).ends_in(&directory, UNDECIDED, &["#2 pause never began", "in step 1"]);
+    with_faults(&faults).ends_in(
+        &directory,
+        UNDECIDED,
+        &["fault 2 (pause) never began", "in step 1"],
+    );
     let mut replay = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output =
         replay.current_dir(&directory).args(["replay", "runs/latest/only"]).output().unwrap();

@@ -261,7 +261,7 @@ pub(super) fn check_files(
 pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
     // If the target cannot start a spare, `check_faults` has refused the fault.
     let can_have = spec.own.as_ref().is_none_or(|own| own.spare.is_some());
-    if spec.settings.contains_key(SPARES) || !can_have {
+    if spec.spares() > 0 || spec.settings.contains_key(SPARES) || !can_have {
         return;
     }
     for (path, FaultSpec { fault, .. }) in
