@@ -79,19 +79,12 @@ pub(crate) async fn stopped(
     ctx: &FaultContext<'_>,
 ) -> Result<Vec<String>, String> {
     const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
-    if let Some((node, _)) = ends.iter().find(|(_, end)| end.is_none()) {
-        let limit = ctx.timeouts().stop;
-        return Err(format!(
-            "{node} did not end within {limit:?}; if it is only slow, raise `timeouts.stop`"
-        ));
-    }
-
     let mut seen = before.replacements(ctx).await?;
-    let exits = ends.iter().filter_map(|(node, end)| Some((node, (*end)?)));
-    for ((node, end), seen) in exits.zip(&mut seen) {
+    for ((node, end), seen) in ends.iter().zip(&mut seen) {
         match end {
-            ExitStatus::Signal(SIGKILL) => return Err(format!("{node} was killed")),
-            end => seen.push_str(&format!(" ({end})")),
+            None => return Err(format!("{node} did not end")),
+            Some(ExitStatus::Signal(SIGKILL)) => return Err(format!("{node} was killed")),
+            Some(end) => seen.push_str(&format!(" ({end})")),
         }
     }
     Ok(seen)
