@@ -114,7 +114,7 @@ impl Run<'_> {
     async fn try_pointers(&self) -> anyhow::Result<()> {
         let (key, value) = (Key::new("preflight/1"), Value(1));
         let consistency = Consistency::Linearizable;
-        let (write, read) = match self.plan.workload.final_operations().first() {
+        let (write, read) = match self.plan.workload.first_reads(Default::default()).first() {
             Some(Op::List { .. }) => {
                 (Op::Write { key, value }, Op::List { prefix: Key::new("preflight/"), consistency })
             }

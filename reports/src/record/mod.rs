@@ -32,6 +32,7 @@ mod invariant;
 pub mod json;
 mod link;
 mod run;
+mod serving;
 mod setup;
 mod suite;
 
@@ -46,6 +47,7 @@ pub use group::*;
 pub use invariant::*;
 pub use link::*;
 pub use run::*;
+pub use serving::*;
 pub use setup::*;
 pub use suite::*;
 

@@ -55,9 +55,25 @@ fn the_writer_writes_the_documented_format() {
         Op::Write { key: key.clone(), value: Value(7) },
         Op::Read { key, consistency: Consistency::Linearizable },
     );
-    writer.invoke(stamp(0, 1520), ClientId(3), Some(NodeId(1)), false, Micros(0), &write).unwrap();
+    writer
+        .invoke(
+            stamp(0, 1520),
+            ClientId(3),
+            Some(NodeId(1)),
+            super::Origin::Load(Micros(0)),
+            &write,
+        )
+        .unwrap();
     writer.complete(stamp(1, 1900), ClientId(3), &Outcome::Ok(Reply::Written)).unwrap();
-    writer.invoke(stamp(2, 2000), ClientId(4), Some(NodeId(2)), false, Micros(300), &read).unwrap();
+    writer
+        .invoke(
+            stamp(2, 2000),
+            ClientId(4),
+            Some(NodeId(2)),
+            super::Origin::Load(Micros(300)),
+            &read,
+        )
+        .unwrap();
     let timeout = Outcome::Info(Reason::new("timeout"));
     writer.complete(stamp(3, 2500), ClientId(4), &timeout).unwrap();
     let text = String::from_utf8(writer.finish().unwrap()).unwrap();
