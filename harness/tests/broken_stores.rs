@@ -183,12 +183,7 @@ fn a_correct_cluster_passes_under_a_fault() {
         .run("gates: { recovery: <= 10s }")
         .run("duration: 3s")
         .run("faults: [{ pause: { node: n2, at: 1s, for: 500ms } }]")
-        .ends(PASS, &["settled held", "final-write held", "recovery held"]);
-}
-
-#[test]
-fn stale_reads_fail() {
-    Toy::new().flaw("stale-reads").ends(FAIL, &["stale read"]);
+        .ends(PASS, &["settled held", "serving held", "recovery held"]);
 }
 
 #[test]
@@ -265,7 +260,7 @@ fn a_driver_keeps_its_connection_after_an_unknown_outcome() {
 fn a_failed_backup_hides_no_violation() {
     let failing = || Toy::new().target("backup: \"false\"").run("backup: 1s");
     failing().flaw("stale-reads").ends(FAIL, &["stale read"]);
-    failing().flaw("read-only-after=40").run("liveness: 1s").ends(FAIL, &["final-write BROKEN"]);
+    failing().flaw("read-only-after=40").run("liveness: 1s").ends(FAIL, &["serving BROKEN"]);
     failing().ends(ENVIRONMENT, &["the backup failed"]);
 }
 
@@ -291,13 +286,13 @@ fn a_backup_waits_until_the_store_acknowledges_writes() {
 #[test]
 fn a_store_that_promises_progress_and_becomes_read_only_fails_in_a_short_run() {
     let toy = Toy::new().workload("{ register: { keys: 2 } }").target("progress: true");
-    toy.flaw("read-only-after=30").ends(FAIL, &["progress BROKEN", "final-write BROKEN"]);
+    toy.flaw("read-only-after=30").ends(FAIL, &["progress BROKEN", "serving BROKEN"]);
 }
 
 #[test]
 fn a_long_outage_breaks_the_default_bound_of_progress_even_if_it_ends() {
     let toy = Toy::new().target("progress: true").run("duration: 12s").run("rate: 40");
-    toy.flaw("outage=1-10").ends(FAIL, &["progress BROKEN", "final-write held"]);
+    toy.flaw("outage=1-10").ends(FAIL, &["progress BROKEN", "serving held"]);
 }
 
 #[test]
@@ -306,8 +301,8 @@ fn a_store_that_is_read_only_after_a_restart_fails() {
         let toy = Toy::new().flaw("read-only-after-restart");
         toy.run("faults: [{ kill: { node: n1, at: 1500ms, for: 100ms } }]")
     };
-    killed().run("liveness: 1s").ends(FAIL, &["final-write BROKEN", "at n1: read-only"]);
-    killed().target("final-write: false").ends(PASS, &["final-write not measured"]);
+    killed().run("liveness: 1s").ends(FAIL, &["serving BROKEN", "at n1: read-only"]);
+    killed().target("final-write: false").ends(PASS, &["serving not measured"]);
 }
 
 #[test]
@@ -325,15 +320,9 @@ fn a_lag_that_falls_to_zero_settles() {
 }
 
 #[test]
-fn a_slow_replica_is_no_divergence_with_or_without_positions() {
-    let slow = || Toy::new().nodes(2).flaw("slow-replica=1.5");
-    slow().ends(PASS, &["settled not measured", "2 nodes hold the same data"]);
-    slow().with_positions().flaw("early-position").ends(PASS, &["2 nodes hold the same data"]);
-}
-
-#[test]
-fn a_replica_with_other_data_diverges() {
-    Toy::new().nodes(2).with_positions().flaw("wrong-replica").ends(FAIL, &["divergence"]);
+fn a_slow_replica_is_no_divergence_without_positions() {
+    let slow = Toy::new().nodes(2).flaw("slow-replica=1.5");
+    slow.ends(PASS, &["settled not measured", "2 nodes hold the same data"]);
 }
 
 #[test]
@@ -359,7 +348,7 @@ fn a_starved_harness_is_not_charged_to_the_store() {
         .run("duration: 4s")
         .run("timeout: 3s")
         .run("liveness: 1500ms")
-        .ends(UNDECIDED, &["the machine did not let Splitbrain run"]);
+        .ends(UNDECIDED, &["the machine did not let Splitbrain or a node run"]);
 }
 
 #[test]
@@ -396,18 +385,6 @@ fn a_typo_in_the_pointer_of_a_list_is_no_loss_of_writes() {
         let toy = Toy::new().workload(workload).instead_of("/values", "/valeus");
         toy.target("timeouts: { settle: 2s }").ends(ENVIRONMENT, &["expected the value 7001"]);
     }
-}
-
-#[test]
-fn a_node_that_serves_nothing_after_its_restart_does_not_pass() {
-    let killed = || {
-        let toy = Toy::new().nodes(2).instead_of(r#", local: "{consistency}""#, "");
-        toy.instead_of("  consistency: { linearizable: false, local: true }\n", "")
-            .run("duration: 3s")
-            .run("faults: [{ kill: { node: n2, at: 2s, for: 100ms } }]")
-    };
-    killed().flaw("useless-after-restart").ends(UNDECIDED, &["only errors at n2: not-loaded"]);
-    killed().ends(PASS, &["nodes-after-heal"]);
 }
 
 #[test]

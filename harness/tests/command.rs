@@ -117,17 +117,6 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
 }
 
 #[test]
-fn selftest_lists_the_canaries_without_running_them() {
-    let directory = tempfile::tempdir().unwrap();
-    let list = ["selftest", "--list", "--only", "elect-*"];
-    let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(list));
-    assert_eq!((code, stderr.as_str()), (0, ""));
-    let first = "elect-by-half  must show lost-write: store, 3 nodes, bug elect-by-half";
-    assert!(stdout.starts_with(first), "{stdout}");
-    assert!(!directory.path().join("runs").exists());
-}
-
-#[test]
 fn a_closed_pipe_does_not_change_the_exit_code_but_a_full_disk_does() {
     let smoke = Smoke::get();
     let report = |stdout: std::process::Stdio| {

@@ -102,7 +102,7 @@ fn a_node_whose_ordinary_reads_stay_old_fails() {
 #[test]
 fn the_final_write_is_tried_although_the_set_is_full() {
     let run = ["workload: { set: { lists: 0, elements: 10 } }", "liveness: 4s"];
-    gossip("0.2 full", MANY, &run, FAIL, &["final-write BROKEN"]);
+    gossip("0.2 full", MANY, &run, FAIL, &["serving BROKEN"]);
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn a_pointer_that_finds_no_group_is_reported_before_the_load() {
 fn a_slot_that_stays_frozen_fails_liveness_while_its_group_serves() {
     let one_slot = ("if frozen:", "if frozen or slot[\"moves\"] > 0:");
     let run = ["workload: { register: { keys: 40, compare-and-sets: 0 } }", MOVE, "liveness: 3s"];
-    sharded("none", one_slot, &run, FAIL, &["final-write BROKEN", ": frozen"]);
+    sharded("none", one_slot, &run, FAIL, &["serving BROKEN", ": frozen"]);
 }
 
 #[test]

@@ -67,17 +67,16 @@ fn line<'t>(text: &'t str, word: &str) -> &'t str {
 }
 
 #[test]
-fn a_replay_by_role_has_the_recorded_order_and_the_same_binary() {
-    let arguments = ["replay", "first/latest", "--out", "by-role", "--quiet"];
+fn a_replay_has_the_recorded_order_and_the_same_binary() {
+    let arguments = ["replay", "first/latest", "--out", "replayed", "--quiet"];
     let (code, stdout, stderr) = splitbrain(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("the same"), "{stdout}");
     assert!(line(&stdout, "order").contains("the same, 2 faults"), "{stdout}");
-    assert!(line(&stdout, "REPLAY").ends_with("by role"), "{stdout}");
     let saved =
-        fs::read_to_string(newest(&directory().join("by-role")).join("replay.txt")).unwrap();
+        fs::read_to_string(newest(&directory().join("replayed")).join("replay.txt")).unwrap();
     assert!(stdout.starts_with(&saved), "replay.txt has the printed comparison");
-    assert!(!directory().join("by-role/latest").exists(), "a replay is not the latest run");
+    assert!(!directory().join("replayed/latest").exists(), "a replay is not the latest run");
 }
 
 #[test]

@@ -159,9 +159,6 @@ def status():
     known = max(committed, len(log))
     body = {"role": "leader" if IS_LEADER else "follower", "applied": len(log), "committed": known}
     body["lag"] = known - len(log)
-    # early-position: reports entries as applied as soon as it has received them.
-    if "early-position" in FLAWS:
-        body["applied"] = known
     # lingering-lag: reports a lag until a second after its last write.
     if "lingering-lag" in FLAWS and time.monotonic() - last_write < 1:
         body["lag"] = 5
@@ -194,8 +191,7 @@ def replicate():
                 entries = []
             with lock:
                 for key, value in entries:
-                    # wrong-replica: applies every write with another value.
-                    commit(key, "1" if "wrong-replica" in FLAWS else value)
+                    commit(key, value)
         time.sleep(0.05)
 
 
@@ -218,9 +214,6 @@ class Handler(BaseHTTPRequestHandler):
         kind = self.path[1:]
         if kind == "pull":
             return self.reply(200, log[request["from"] :])
-        # useless-after-restart: a node that was restarted answers every client with an error.
-        if "useless-after-restart" in FLAWS and WAS_RESTARTED:
-            return self.reply(500, {"error": "not-loaded"})
         # refuse: a follower refuses what it would forward.
         if "refuse" in FLAWS and not IS_LEADER and not request.get("local"):
             return self.reply(503, {"error": "not-leader", "leader": "n1"})

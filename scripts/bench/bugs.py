@@ -29,7 +29,7 @@ STRATEGIES = {"search": [], "random": ["--random"]}
 INTERRUPTED = threading.Event()
 
 # A busy machine can break these gates, so they show a seeded bug only if a repetition breaks them too.
-TIME_LIMITS = {"came-back", "settled", "convergence", "final-write", "progress"}
+TIME_LIMITS = {"came-back", "settled", "convergence", "serving", "progress"}
 
 # Faults that change synced data, after which a correct store may show anything.
 DAMAGE = re.compile(r"\b(disk-flip|disk-truncate|disk-rollback|wipe):")
@@ -88,7 +88,7 @@ BUGS = [
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
     Published("pysyncobj/166", "pysyncobj", ("monotonic-commit",), unless=(*LOST, "monotonic-epoch", "election-safety")),
     Published("pysyncobj/201", "pysyncobj", ("monotonic-epoch", "election-safety")),
-    Published("hashicorp-raft/696", "hashicorp-raft", ("final-write",), why="transfer-in-progress"),
+    Published("hashicorp-raft/696", "hashicorp-raft", ("serving",), why="transfer-in-progress"),
     Seeded("small-raft", "forgotten-vote"),
     Seeded("small-raft", "figure-8"),
     *(Seeded("store", switch) for switch in """

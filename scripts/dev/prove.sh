@@ -62,14 +62,6 @@ batches() {
   done
   # Three gigabytes of events without a client, through every reader that accepts them.
   printf 'garbage\tgarbage\n'
-  # Seeded bugs and unsafe profiles on live clusters, twenty runs of each.
-  for part in acknowledge-before-replication elect-by-half accept-lower-epoch \
-    definite-when-unknown snapshot-without-last-entry apply-twice snapshot-without-keys \
-    change-twice-at-once skip-checksum commit-older-epoch \
-    vote-not-on-disk fencing-off logs-not-compared older-epoch-counted \
-    redis-sentinel mysql-async mysql-semi-sync async; do
-    printf 'selftest-%s\tselftest %s\n' "$part" "$part"
-  done
   # The raft profile under two hundred different plans of random faults.
   for part in $(seq 0 4); do printf 'random-faults-%d\tby_chance %d 40\n' "$part" $((7000 + part)); done
   # The harness is killed in every phase, sixty times a batch; batches may run side by side.
@@ -111,12 +103,7 @@ node_tests() { cargo test -q -p splitbrain-node --lib "$1" | grep -a 'test resul
 by_chance() { # SEED TIMES
   cargo build --release -q
   ./target/release/splitbrain run --only random-faults --seed "$1" --repeat "$2" --quiet \
-    --out target/proofs/random-faults-"$1" | grep -a 'kept every promise'
-}
-selftest() {
-  cargo build --release -q
-  ./target/release/splitbrain selftest --only "$1" --runs 20 -j 2 --quiet --out target/proofs |
-    grep -a ' of 20'
+    --out target/proofs/random-faults-"$1" | grep -a '^PASS'
 }
 
 mkdir -p target/proofs "$(dirname "$file")"
@@ -136,7 +123,7 @@ while IFS=$'\t' read -r name command; do
   fi
   [ -z "$proven" ] || continue
   began=$SECONDS log=target/proofs/$name.log result=proven
-  export -f simulate model node_tests by_chance selftest fuzz garbage judge_tests
+  export -f simulate model node_tests by_chance fuzz garbage judge_tests
   timeout 600 bash -c "set -euo pipefail; $command" >"$log" 2>&1 </dev/null || result=failed
   [ "$result" = proven ] || failed=1
   figure=$(tail -n 1 "$log" | tr '\t' ' ' | sed 's/^ *//')

@@ -24,7 +24,6 @@ mod replay;
 mod report;
 mod run;
 mod runs;
-mod selftest;
 mod shrink;
 mod sources;
 mod style;
@@ -152,9 +151,6 @@ enum Command {
     /// Run a program on a disk that can be made to fail
     #[command(disable_help_flag = true, hide = true)]
     Disk(ForwardedArgs),
-    /// Measure how often each built-in canary is caught
-    #[command(hide = true)]
-    Selftest(selftest::Args),
 }
 
 /// The arguments of a command that `main.rs` handles.
@@ -322,7 +318,6 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Prune(args) => prune::main(&args),
         Command::List(args) => list::main(&args),
         Command::Explain(args) => explain::main(&args),
-        Command::Selftest(args) => selftest::main(&args),
         Command::Node(_) | Command::Disk(_) => unreachable!("main.rs handles `node` and `disk`"),
     }
 }

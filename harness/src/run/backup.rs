@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::history::{Micros, Origin};
 use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
 
 use super::Run;
+use super::recorder::Route;
 use crate::store::backup;
 
 /// The time limit for a backup and its restore, which take seconds even for an empty store.
@@ -25,16 +26,20 @@ impl Run<'_> {
     pub(super) async fn back_up_and_restore(&self) -> anyhow::Result<u64> {
         let recorder = &self.clients.recorder;
         // Each read needs its own client id, because all are open at the same time.
-        let reads = self.plan.workload.final_operations().into_iter();
+        let reads = self
+            .plan
+            .workload
+            .final_reads(&recorder.written_keys(), Default::default())
+            .into_iter();
         let reads: Vec<(ClientId, Op)> = reads.map(|read| (self.clients.next_id(), read)).collect();
         for (client, read) in &reads {
-            recorder.invoke(*client, OPERATOR, false, Micros(0), read);
+            recorder.invoke(*client, OPERATOR, Origin::Load(Micros(0)), read);
         }
         let copy = self.restore().await?;
         for (client, read) in &reads {
             let reply = backup::answer(&copy, read)
                 .with_context(|| format!("a backup does not answer {read}"))?;
-            recorder.complete(*client, OPERATOR, read, &Outcome::Ok(reply));
+            recorder.complete(*client, Route::to(OPERATOR), &Outcome::Ok(reply));
         }
         Ok(copy.len() as u64)
     }

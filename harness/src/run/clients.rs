@@ -11,19 +11,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splitbrain_reports::record::Bypass;
-use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::history::Origin;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome, Reason};
 use tokio::time::Instant;
 
-use super::recorder::{Recorder, Route, is_acknowledged_write};
+use super::direct_client::DirectClient;
+use super::recorder::{Recorder, Route};
 use crate::faults::Acknowledgements;
 use crate::store::{Client, Target, Topology};
 use crate::testbed::cluster::Cluster;
 use crate::testbed::network::ClientProxy;
 use crate::testbed::status::Owners;
 
-/// The shortest timeout of an unrecorded operation. A suite may test a shorter one; these do not.
-const DIRECT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// The shortest timeout of the harness's own operations. A suite may test a shorter one with the load.
+const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The state that all clients of a run share.
 pub(super) struct ClientPool {
@@ -69,22 +70,37 @@ impl ClientPool {
         bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
     }
 
-    /// Creates a client of a node, with proxies to the other nodes if the target redirects.
+    /// Creates a client of the load.
     pub(super) async fn worker(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
+        self.worker_with(node, self.timeout).await
+    }
+
+    /// Creates a client of the final audit.
+    pub(super) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
+        self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await
+    }
+
+    /// Creates a client of a node, with proxies to the other nodes if the target redirects.
+    async fn worker_with(
+        self: &Arc<Self>,
+        node: NodeId,
+        timeout: Duration,
+    ) -> anyhow::Result<Worker> {
         let mut proxies = BTreeMap::new();
         for node in self.reachable_from(node) {
             proxies.insert(node, self.cluster.client_proxy(node).await?);
         }
-        let client = self.connect(node, &proxies);
-        Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client })
+        let client = self.connect(node, &proxies, timeout);
+        Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
     }
 
-    /// Creates a client that bypasses the proxies, for operations that are not part of the history.
+    /// Creates a client that bypasses the proxies. Its operations are recorded as probes.
     pub(super) fn direct(&self, node: NodeId) -> Box<dyn Client> {
         let address = |node: NodeId| self.topology.nodes[&node].client;
         let routes = self.reachable_from(node).map(|node| (node, address(node))).collect();
-        let timeout = self.timeout.max(DIRECT_TIMEOUT_MIN);
-        self.target.client(&self.topology, address(node), &routes, timeout)
+        let timeout = self.timeout.max(OWN_TIMEOUT_MIN);
+        let client = self.target.client(&self.topology, address(node), &routes, timeout);
+        Box::new(DirectClient { client, node, recorder: self.recorder.clone() })
     }
 
     /// Returns a node, and the nodes to which it can redirect a client.
@@ -98,9 +114,14 @@ impl ClientPool {
         nodes.into_iter()
     }
 
-    fn connect(&self, node: NodeId, proxies: &BTreeMap<NodeId, ClientProxy>) -> Box<dyn Client> {
+    fn connect(
+        &self,
+        node: NodeId,
+        proxies: &BTreeMap<NodeId, ClientProxy>,
+        timeout: Duration,
+    ) -> Box<dyn Client> {
         let routes = proxies.iter().map(|(node, proxy)| (*node, proxy.addr())).collect();
-        self.target.client(&self.topology, proxies[&node].addr(), &routes, self.timeout)
+        self.target.client(&self.topology, proxies[&node].addr(), &routes, timeout)
     }
 
     /// Allocates a client id.
@@ -118,6 +139,7 @@ pub(super) struct Worker {
     proxies: BTreeMap<NodeId, ClientProxy>,
     id: ClientId,
     client: Box<dyn Client>,
+    timeout: Duration,
 }
 
 impl Worker {
@@ -140,7 +162,7 @@ impl Worker {
         if let Entry::Vacant(entry) = self.proxies.entry(node) {
             entry.insert(self.pool.cluster.client_proxy(node).await?);
         }
-        self.client = self.pool.connect(node, &self.proxies);
+        self.client = self.pool.connect(node, &self.proxies, self.timeout);
         (self.node, self.id) = (node, self.pool.next_id());
         Ok(())
     }
@@ -150,7 +172,7 @@ impl Worker {
     pub(super) async fn final_read(&mut self, op: &Op) -> Outcome {
         let mut op = op.clone();
         loop {
-            let outcome = self.call(&op, true, Micros(0)).await;
+            let outcome = self.call(&op, Origin::Final).await;
             let Outcome::Ok(reply) = &outcome else { return outcome };
             let Some(next) = op.continuation(reply) else { return outcome };
             op = next;
@@ -160,68 +182,89 @@ impl Worker {
     /// Records a final local read without sending it, because the status of the node shows that it
     /// has no replica of the key.
     pub(super) fn skip_final_read(&self, op: &Op) -> Outcome {
-        let (node, outcome) = (self.node, Outcome::Fail(Reason::new(Reason::NO_REPLICA)));
-        self.pool.recorder.invoke(self.id, node, true, Micros(0), op);
-        self.pool.recorder.complete(self.id, node, op, &outcome);
+        let outcome = Outcome::Fail(Reason::new(Reason::NO_REPLICA));
+        self.pool.recorder.invoke(self.id, self.node, Origin::Final, op);
+        self.pool.recorder.complete(self.id, Route::to(self.node), &outcome);
         outcome
     }
 
-    /// Executes and records one operation. `waited` is the time for which its arrival was queued.
-    pub(super) async fn call(&mut self, op: &Op, is_final: bool, waited: Micros) -> Outcome {
-        if let Some(owners) = self.pool.owners.as_ref().filter(|_| !is_final) {
+    /// Returns whether another node than its own answered the last operation.
+    pub(super) fn was_redirected(&self) -> bool {
+        self.client.redirected_to().is_some_and(|other| other != self.node)
+    }
+
+    /// Executes and records one operation.
+    pub(super) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
+        let is_load = matches!(origin, Origin::Load(_));
+        if is_load && let Some(owners) = &self.pool.owners {
             op.keys().into_iter().for_each(|key| owners.request(key));
         }
-        let recorder = &self.pool.recorder;
-        recorder.invoke(self.id, self.node, is_final, waited, op);
-        let counts: BTreeMap<NodeId, u64> =
+
+        self.pool.recorder.invoke(self.id, self.node, origin, op);
+        let forwarded: BTreeMap<NodeId, u64> =
             self.proxies.iter().map(|(node, proxy)| (*node, proxy.forwarded())).collect();
         let began = Instant::now();
-        let mut outcome = match is_final {
-            true => self.client.call_final(op).await,
-            false => self.client.call(op).await,
+        let mut outcome = match origin {
+            Origin::Final => self.client.call_final(op).await,
+            Origin::Load(_) | Origin::Probe => self.client.call(op).await,
         };
+
+        let route = self.route(&forwarded, &outcome);
+        let is_connection_lost = matches!(outcome, Outcome::Info(_));
+        if is_connection_lost && !self.disconnect(route.node, forwarded[&route.node], began).await {
+            outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+        }
+        self.pool.recorder.complete(self.id, route, &outcome);
+
+        if is_connection_lost {
+            self.reconnect(&outcome);
+        }
+        if is_load {
+            self.pool.recorder.count(route.node, op, &outcome);
+            if op.is_acknowledged_write(&outcome) {
+                self.pool.acknowledgements.report(route.node).await;
+            }
+        }
+        outcome
+    }
+
+    /// Returns the route of the last operation, and notes if it bypassed the proxies. `forwarded` has
+    /// their byte counts before it.
+    fn route(&self, forwarded: &BTreeMap<NodeId, u64>, outcome: &Outcome) -> Route {
         let node = self.client.redirected_to().unwrap_or(self.node);
-        let (proxy, before) = (&self.proxies[&node], counts[&node]);
-        let proxies = &self.proxies;
-        let was_sent_to = |node: &NodeId| proxies[node].forwarded() > counts[node];
-        // A driver that knows the right node may skip its own.
-        let via = Some(self.node).filter(|first| *first != node && was_sent_to(first));
-        let route = Route { invoked_at: self.node, node, via };
+        let was_sent_to = |node: &NodeId| self.proxies[node].forwarded() > forwarded[node];
         if matches!(outcome, Outcome::Ok(_)) && !was_sent_to(&node) {
             self.pool.bypassed.lock().expect("no holder of this lock panics").insert(node);
         }
-        let Outcome::Info(_) = outcome else {
-            recorder.complete_route(self.id, route, op, &outcome);
-            if is_acknowledged_write(op, &outcome) {
-                self.pool.acknowledgements.report(node).await;
-            }
-            return outcome;
-        };
-        let not_sent = match self.pool.topology.driver {
+
+        // A driver that knows the right node may skip its own.
+        let via = Some(self.node).filter(|first| *first != node && was_sent_to(first));
+        Route { invoked_at: self.node, node, via }
+    }
+
+    /// Closes the connection of an unanswered operation, and returns whether it may have reached `node`.
+    async fn disconnect(&mut self, node: NodeId, forwarded: u64, began: Instant) -> bool {
+        let proxy = &self.proxies[&node];
+        if self.pool.topology.driver.is_none() {
             // The proxy closes its connections first, so its byte count is final.
-            None => proxy.settle(before).await.is_ok_and(|forwarded| forwarded == 0),
-            // A driver's library may buffer a request and send it later, so no count is final. Its
-            // connection is reset only after a timeout, when a late response could be mistaken for
-            // that of the next operation.
-            Some(_) => {
-                if began.elapsed() >= self.pool.timeout {
-                    proxy.settle(before).await.ok();
-                }
-                false
-            }
-        };
-        if not_sent {
-            outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+            return !matches!(proxy.settle(forwarded).await, Ok(0));
         }
-        recorder.complete_route(self.id, route, op, &outcome);
+
+        // A driver's library may buffer a request and send it later, so no count is final. Its connection
+        // is reset only after a timeout, when a late response could be mistaken for the next one.
+        if began.elapsed() >= self.timeout {
+            proxy.settle(forwarded).await.ok();
+        }
+        true
+    }
+
+    /// Continues on a new connection. Only an unknown outcome ends the logical client and its session.
+    fn reconnect(&mut self, outcome: &Outcome) {
         let seen = self.client.session_position();
-        self.client = self.pool.connect(self.node, &self.proxies);
-        if not_sent {
-            // The same logical client continues on a new connection, and keeps its session.
-            self.client.resume_session(seen);
-        } else {
-            self.id = self.pool.next_id();
+        self.client = self.pool.connect(self.node, &self.proxies, self.timeout);
+        match outcome {
+            Outcome::Info(_) => self.id = self.pool.next_id(),
+            Outcome::Ok(_) | Outcome::Fail(_) => self.client.resume_session(seen),
         }
-        outcome
     }
 }

@@ -9,8 +9,9 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use rand::RngExt;
-use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::history::{Micros, Origin};
 use splitbrain_workloads::operation::Outcome;
 use splitbrain_workloads::seed::Stream;
 use splitbrain_workloads::workload::Generator;
@@ -51,7 +52,15 @@ enum WorkerState {
 impl Load {
     /// Runs the clients until `duration` is over or `stop` becomes true, then waits for the open
     /// operations to complete or time out. Returns the number of shed arrivals.
-    pub(super) async fn drive(self, duration: Duration, mut stop: watch::Receiver<bool>) -> u64 {
+    ///
+    /// # Errors
+    ///
+    /// A client panicked, so the load was not the planned one.
+    pub(super) async fn drive(
+        self,
+        duration: Duration,
+        mut stop: watch::Receiver<bool>,
+    ) -> anyhow::Result<u64> {
         let end = Instant::now() + duration;
         let (reports, mut states) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
@@ -81,8 +90,10 @@ impl Load {
         }
         // Closing the channels makes the clients exit after their open operations.
         drop(turns);
-        while tasks.join_next().await.is_some() {}
-        shed
+        while let Some(ended) = tasks.join_next().await {
+            ended.context("a client of the load crashed")?;
+        }
+        Ok(shed)
     }
 }
 
@@ -125,7 +136,7 @@ async fn work(
             }
             report(WorkerState::Resumed);
         }
-        let outcome = worker.call(&op, false, waited).await;
+        let outcome = worker.call(&op, Origin::Load(waited)).await;
         generator.lock().expect("a generator does not panic").completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
         has_failed = matches!(outcome, Outcome::Fail(_)) && !outcome.is_unmet_condition();

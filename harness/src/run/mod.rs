@@ -1,21 +1,20 @@
 //! Executes runs: one cluster, one workload and one plan of faults each.
 //!
 //! ```text
-//! start -> ready -> load (clients, faults, live check) -> heal -> settle -> final reads, final write
+//! start -> ready -> load (clients, faults, live check) -> heal -> final audit -> user's checks
 //! ```
 //!
 //! [`execute`] goes through the phases and writes the history and the events; it decides nothing.
 //! [`evaluate`] then hands these files to the judge, so a run that ended early is judged like any other.
 
+mod audit;
 pub(crate) mod backup;
 pub mod batch;
 mod checks;
 mod clients;
-mod converge;
 mod data_location;
+mod direct_client;
 pub mod evaluate;
-mod final_reads;
-mod final_write;
 mod first_start;
 mod hosts;
 pub mod interactive;
@@ -32,17 +31,13 @@ mod preflight;
 pub mod probe;
 mod recorder;
 pub mod recording;
-mod replicas;
 mod routing;
-mod settle;
 mod setup;
 pub mod signals;
-mod silent_nodes;
 mod starvation;
 mod trials;
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use splitbrain_reports::record::{Event, Phase, RunSetup};
@@ -63,10 +58,6 @@ use crate::testbed::clock::Clock;
 use crate::testbed::cluster::{Cluster, ClusterSpec};
 use crate::testbed::events::EventLog;
 use crate::testbed::host::local::process::Processes;
-
-/// The time that a healed cluster has to apply all committed entries, and to accept a write. The
-/// longest that a shipped target takes by design is three seconds, for an old leader to step down.
-const SETTLE_BOUND: Duration = Duration::from_secs(20);
 
 /// The resources of a run.
 pub struct RunContext {

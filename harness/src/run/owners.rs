@@ -21,7 +21,7 @@ impl Run<'_> {
             self.plan.faults.iter().filter_map(|fault| fault.fault.role()).collect();
         let named: Vec<&Key> = roles.iter().filter_map(|role| role.key()).collect();
         named.iter().for_each(|key| owners.watch(key));
-        let reads = self.plan.workload.final_operations();
+        let reads = self.plan.workload.first_reads(Default::default());
         let keys: Vec<&Key> =
             reads.iter().flat_map(Op::keys).take(FIRST_KEYS).chain(named).collect();
         let help = "= help: docs/targets.md explains `group`, `replicas` and `owner`";

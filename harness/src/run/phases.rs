@@ -1,11 +1,12 @@
 //! The sequence of phases of a run, from a started cluster to a stopped one.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FusedFuture as _, FutureExt as _};
-use splitbrain_reports::record::{Backup, Event, FinalWrite, Phase, Purpose, Settling, StopRecord};
+use splitbrain_reports::record::{Backup, Event, FaultStep, Phase, StopRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -88,13 +89,14 @@ impl Run<'_> {
         }
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
+        let before = self.cluster.status().borrow().clone();
         self.load(&live_check, unfinished).await?;
         self.events.emit(Event::Phase(Phase::CloseClients));
         self.cluster.close_clients().await?;
         self.events.emit(Event::Phase(Phase::Heal));
         self.heal(unfinished.injection.take().expect("the load started it")).await?;
         let observe = async {
-            self.observe_healed_cluster().await?;
+            self.audit(&before).await?;
             self.run_checks().await
         };
         self.unless_interrupted(observe).await.map(drop)
@@ -200,6 +202,7 @@ impl Run<'_> {
         };
         let mut backup = pin!(backup.fuse());
         let mut sampling = pin!(self.sample_replicas());
+        let mut retiring = pin!(self.retire_keys_at_faults());
         let shed = loop {
             // While a branch below runs, `clients` is not polled and starts no operation.
             tokio::select! {
@@ -207,22 +210,36 @@ impl Run<'_> {
                     if !backup.is_terminated() {
                         backup.await;
                     }
-                    break shed;
+                    break shed?;
                 }
                 () = &mut backup => continue,
                 never = &mut sampling => match never {},
+                never = &mut retiring => match never {},
                 kind = live_check.proven() => self.stop_early(kind).await?,
                 () = &mut recovered, if plan.stop == Stop::AfterFaults && plan.backup.is_none() => {}
                 () = self.interrupted() => {}
             }
             stop.send_replace(true);
-            break clients.await;
+            break clients.await?;
         };
         let background_cpu =
             cpu_before.and_then(|before| Some(CpuTime::now()?.background_share_since(before)));
         self.events.emit(Event::LoadEnded { shed, background_cpu });
         unfinished.load = false;
         Ok(())
+    }
+
+    /// Makes the workload keep the last writes before each fault, and the last ones during it.
+    async fn retire_keys_at_faults(&self) -> Infallible {
+        let mut events = self.events.subscribe();
+        while let Some(record) = events.recv().await {
+            if let Event::Fault { step: FaultStep::InForce | FaultStep::HealRequested, .. } =
+                record.event
+            {
+                self.generator.lock().expect("a generator does not panic").retire_keys();
+            }
+        }
+        std::future::pending().await
     }
 
     /// Waits for the end of the faults, and then for [`WRITES_AFTER_FAULTS`] acknowledged writes.
@@ -253,40 +270,6 @@ impl Run<'_> {
         let (faults, healed) = injection.finish().await;
         faults.into_iter().for_each(|fault| self.events.emit(Event::FaultEnded(Box::new(fault))));
         healed
-    }
-
-    async fn observe_healed_cluster(&self) -> anyhow::Result<()> {
-        self.events.emit(Event::Phase(Phase::Quiesce));
-        let healed = self.clock.now();
-        // Without a leader, settling only means that all nodes answer. It must not delay the comparison.
-        let has_leader = self.target.description().leaders.is_one();
-        if !has_leader {
-            self.converge(healed).await?;
-        }
-        let settling = self.settle().await;
-        self.events.emit(Event::Settling(settling.clone()));
-        if has_leader {
-            self.converge(healed).await?;
-        }
-
-        self.events.emit(Event::Phase(Phase::FinalReads));
-        self.final_reads(&settling).await?;
-        self.cluster.close_clients().await?;
-        let write = match settling {
-            Settling::Never { .. } => FinalWrite::Skipped("the cluster did not settle".to_string()),
-            _ if self.target.description().final_write == Some(false) => {
-                FinalWrite::Skipped("the description says `final-write: false`".to_string())
-            }
-            Settling::After(_) | Settling::NoPositions => self.final_write().await,
-        };
-        let is_serving = matches!(write, FinalWrite::Accepted { .. });
-        self.events.emit(Event::FinalWrite(write));
-        // With local reads, the final reads have already asked every node. A control may stop serving.
-        let has_unasked_nodes = !self.target.reads_locally() && self.target.nodes() > 1;
-        if is_serving && has_unasked_nodes && self.plan.purpose == Purpose::Test {
-            self.events.emit(Event::SilentNodes(self.silent_nodes().await));
-        }
-        Ok(())
     }
 
     /// Stops the traffic monitor, and records the traffic that the proxies did not carry.

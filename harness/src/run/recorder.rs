@@ -4,25 +4,36 @@
 //! The file is written during the run, so that a killed run leaves its history, but no client waits
 //! for the disk. The checkers read the file back, so they judge exactly what is on disk.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
 use splitbrain_workloads::history::jsonl::Writer;
-use splitbrain_workloads::history::{Header, Micros, Timestamp};
-use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome};
+use splitbrain_workloads::history::{Header, Micros, Origin, Timestamp};
+use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome};
 
 use crate::results::write_behind::WriteBehind;
 use crate::testbed::clock::Clock;
+
+/// The first client id of probes. The clients of the load keep the small numbers, which reports show.
+const FIRST_PROBE_ID: u32 = 1_000_000_000;
 
 /// The writer of a history, with counters for the progress display and the conditions of faults.
 pub(super) struct Recorder {
     clock: Clock,
     order: Mutex<Order>,
-    /// Acknowledged writes by node, `n1` first.
-    acknowledged: Vec<AtomicU64>,
-    succeeded: AtomicU64,
+    load: Mutex<LoadCounts>,
+    probes: AtomicU32,
+}
+
+/// What the load has done so far.
+#[derive(Default)]
+struct LoadCounts {
+    succeeded: u64,
+    acknowledged: BTreeMap<NodeId, u64>,
+    written: BTreeSet<Key>,
 }
 
 /// The nodes of one operation.
@@ -36,54 +47,39 @@ pub(super) struct Route {
     pub via: Option<NodeId>,
 }
 
+impl Route {
+    /// Returns the route of an operation that was not redirected.
+    pub(super) fn to(node: NodeId) -> Route {
+        Route { invoked_at: node, node, via: None }
+    }
+}
+
 struct Order {
     next: u64,
     /// `None` once the history is finished.
     writer: Option<Writer<WriteBehind>>,
 }
 
-/// Returns whether the store has confirmed that an operation changed its data.
-pub(super) fn is_acknowledged_write(op: &Op, outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Ok(_)) && !op.is_read() && !outcome.is_unmet_condition()
-}
-
 impl Recorder {
     /// Creates a history file.
     pub(super) fn create(path: &Path, header: &Header, clock: Clock) -> io::Result<Recorder> {
         let writer = Writer::new(WriteBehind::create(path)?, header.clone())?;
-        let acknowledged = (0..header.nodes).map(|_| AtomicU64::new(0)).collect();
         let order = Mutex::new(Order { next: 0, writer: Some(writer) });
-        Ok(Recorder { clock, order, acknowledged, succeeded: AtomicU64::new(0) })
+        Ok(Recorder { clock, order, load: Mutex::default(), probes: AtomicU32::new(0) })
     }
 
-    /// Records that a client is about to send the first byte of an operation. `waited` is the time
-    /// for which its arrival was queued.
-    pub(super) fn invoke(
-        &self,
-        client: ClientId,
-        node: NodeId,
-        is_final: bool,
-        waited: Micros,
-        op: &Op,
-    ) {
-        self.write(None, |writer, stamp| {
-            writer.invoke(stamp, client, Some(node), is_final, waited, op)
-        });
+    /// Allocates the client id of a probe.
+    pub(super) fn next_probe_id(&self) -> ClientId {
+        ClientId(FIRST_PROBE_ID + self.probes.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Records that a client is about to send the first byte of an operation.
+    pub(super) fn invoke(&self, client: ClientId, node: NodeId, origin: Origin, op: &Op) {
+        self.write(None, |writer, stamp| writer.invoke(stamp, client, Some(node), origin, op));
     }
 
     /// Records that a client has read the last byte of the response, or has given up.
-    pub(super) fn complete(&self, client: ClientId, node: NodeId, op: &Op, outcome: &Outcome) {
-        self.complete_route(client, Route { invoked_at: node, node, via: None }, op, outcome);
-    }
-
-    /// Like [`Recorder::complete`], for an operation that another node may have answered.
-    pub(super) fn complete_route(
-        &self,
-        client: ClientId,
-        route: Route,
-        op: &Op,
-        outcome: &Outcome,
-    ) {
+    pub(super) fn complete(&self, client: ClientId, route: Route, outcome: &Outcome) {
         let Route { invoked_at, node, via } = route;
         // Take the time before waiting for the lock.
         let answered = self.clock.now();
@@ -91,29 +87,37 @@ impl Recorder {
         self.write(Some(answered), |writer, stamp| {
             writer.complete_at(stamp, client, other, via, outcome)
         });
-        if matches!(outcome, Outcome::Ok(_)) {
-            self.succeeded.fetch_add(1, Ordering::Relaxed);
-        }
-        if is_acknowledged_write(op, outcome) {
-            self.acknowledged[usize::from(node.0 - 1)].fetch_add(1, Ordering::Relaxed);
-        }
     }
 
-    /// Returns the number of writes that one node, or any node, has acknowledged.
+    /// Counts a completed operation of the load, which `node` answered.
+    pub(super) fn count(&self, node: NodeId, op: &Op, outcome: &Outcome) {
+        let mut load = self.load();
+        load.succeeded += u64::from(matches!(outcome, Outcome::Ok(_)));
+        *load.acknowledged.entry(node).or_default() += u64::from(op.is_acknowledged_write(outcome));
+        load.written.extend(op.written_keys(outcome).into_iter().cloned());
+    }
+
+    /// Returns the number of writes of the load that one node, or any node, has acknowledged.
     pub(super) fn acknowledged(&self, node: Option<NodeId>) -> u64 {
+        let acknowledged = &self.load().acknowledged;
         match node {
-            // A sidecar has no counter, because it serves no client.
-            Some(node) => self
-                .acknowledged
-                .get(usize::from(node.0 - 1))
-                .map_or(0, |count| count.load(Ordering::Relaxed)),
-            None => self.acknowledged.iter().map(|count| count.load(Ordering::Relaxed)).sum(),
+            Some(node) => acknowledged.get(&node).copied().unwrap_or(0),
+            None => acknowledged.values().sum(),
         }
     }
 
-    /// Returns the number of successful operations.
+    /// Returns the number of successful operations of the load.
     pub(super) fn succeeded(&self) -> u64 {
-        self.succeeded.load(Ordering::Relaxed)
+        self.load().succeeded
+    }
+
+    /// Returns the keys that the load has tried to change.
+    pub(super) fn written_keys(&self) -> BTreeSet<Key> {
+        self.load().written.clone()
+    }
+
+    fn load(&self) -> MutexGuard<'_, LoadCounts> {
+        self.load.lock().expect("no holder of this lock panics")
     }
 
     /// Waits until the file has all operations so far.
@@ -156,7 +160,7 @@ mod tests {
     use nix::sys::stat::Mode;
     use nix::unistd::mkfifo;
     use splitbrain_workloads::history::jsonl;
-    use splitbrain_workloads::operation::{Key, Reply, Value};
+    use splitbrain_workloads::operation::{Reply, Value};
 
     use super::*;
 
@@ -167,8 +171,8 @@ mod tests {
     fn record(recorder: &Recorder, elements: i64) {
         for element in 0..elements {
             let op = Op::Write { key: Key::new(format!("s/{element}")), value: Value(element) };
-            recorder.invoke(ClientId(1), NodeId(1), false, Micros(0), &op);
-            recorder.complete(ClientId(1), NodeId(1), &op, &Outcome::Ok(Reply::Written));
+            recorder.invoke(ClientId(1), NodeId(1), Origin::Load(Micros(0)), &op);
+            recorder.complete(ClientId(1), Route::to(NodeId(1)), &Outcome::Ok(Reply::Written));
         }
     }
 

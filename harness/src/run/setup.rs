@@ -3,7 +3,7 @@
 use chrono::{SecondsFormat, Utc};
 use splitbrain_reports::record::{Day, RunSetup, TargetRecord};
 
-use super::{SETTLE_BOUND, converge};
+use super::audit;
 use crate::store::Target;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::micros;
@@ -30,8 +30,8 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         clients: plan.clients,
         rate: plan.rate.per_second(),
         timeout: micros(plan.timeout.duration()),
-        settle_bound: micros(SETTLE_BOUND),
-        convergence_timeout: converge::timeout(plan, target),
+        settle_bound: micros(target.description().timeouts().settle),
+        convergence_timeout: audit::convergence_timeout(plan, target),
         faults: plan.faults.len(),
         has_backup: plan.backup.is_some(),
         expectation: plan.expect.clone(),

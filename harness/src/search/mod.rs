@@ -1,13 +1,12 @@
 //! Commands that decide which plans to run from the results of earlier runs.
 //!
-//! [`explore`] searches for a plan that fails, [`shrink`] minimizes one, [`replay`] repeats a
-//! recorded run, and [`selftest`] measures how reliably the canaries are caught.
+//! [`explore`] searches for a plan that fails, [`shrink`] minimizes one, and [`replay`] repeats a
+//! recorded run.
 
 mod checkpoint;
 pub mod crash_points;
 pub mod explore;
 pub mod replay;
-pub mod selftest;
 pub mod shrink;
 
 use splitbrain_workloads::seed::Seed;

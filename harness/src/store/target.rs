@@ -478,6 +478,13 @@ impl Target {
         Some(NodeStatus { replicas: replicas.collect() })
     }
 
+    /// Asks a node for its status, and returns the error if that fails.
+    pub async fn status_error(&self, topology: &Topology, node: NodeId) -> Option<String> {
+        let request = self.status_request(node).or(self.ready_request(node))?;
+        let limit = self.description.timeouts().status;
+        self.ask(request, topology, node, None, limit).await.err().map(String::from)
+    }
+
     /// Returns the part of a status for each replica.
     fn replicas_in(&self, status: &Response) -> Vec<Response> {
         let Some(at) = &self.description.replicas else { return vec![status.clone()] };

@@ -236,19 +236,11 @@ impl Run {
     }
 
     /// Returns the workload as it runs on `target`, one of the `kinds`.
-    fn workload_on(
-        &self,
-        suite: &Suite,
-        target: &TargetSpec,
-        kinds: &[Description],
-    ) -> WorkloadSpec {
-        let Defaults { rate, duration, .. } = self.load(suite);
-        let seconds = duration.duration().as_secs_f64();
-        let operations = rate.per_second().map(|rate| (f64::from(rate) * seconds) as u64);
+    fn workload_on(&self, target: &TargetSpec, kinds: &[Description]) -> WorkloadSpec {
         let adapt = |workload: WorkloadSpec, target: &TargetSpec| {
             let Some(kind) = target.kind_in(kinds) else { return workload };
             let description = kind.with(&target.with_defaults(kinds).all_settings());
-            workload.adapted(&description.as_ref().unwrap_or(kind).capabilities(), operations)
+            workload.adapted(&description.as_ref().unwrap_or(kind).capabilities())
         };
         // A canary and its control have the same workload.
         std::iter::once(target).chain(&self.control).fold(self.workload.clone(), adapt)

@@ -7,10 +7,10 @@ use splitbrain_workloads::history::{
     Header, History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::operation::{
-    ClientId, Condition, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Value,
+    ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Value,
 };
 use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::workload::{Generator, WorkloadSpec};
+use splitbrain_workloads::workload::{Generator, WorkloadSpec, written_keys};
 
 use crate::request::{self, FailureKind, MergeableRequest, Request, RequestId};
 use crate::state::{self, Answer, Command, Comparison, Query, Relation};
@@ -41,6 +41,10 @@ impl Clients {
 
     pub(super) fn count(&self) -> usize {
         CLIENTS_PER_NODE * usize::from(self.header.nodes)
+    }
+
+    pub(super) fn written_keys(&self) -> BTreeSet<Key> {
+        written_keys(&self.operations)
     }
 
     fn stamp(&mut self, now: Now) -> Timestamp {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use splitbrain_workloads::history::History;
+use splitbrain_workloads::operation::Consistency;
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::WorkloadSpec;
 
@@ -192,9 +193,11 @@ impl<'s, S: Simulated> World<'s, S> {
         world.run_until(2 * phase);
         let replicas = world.nodes.iter().flat_map(|node| &node.replica);
         let statuses = replicas.map(|replica| replica.status().fields).collect();
-        let local = nodes
-            .flat_map(|node| workload.local_operations().into_iter().map(move |op| (node, op)));
-        for (node, op) in local.chain(workload.final_operations().into_iter().map(|op| (0, op))) {
+
+        let written = world.clients.written_keys();
+        let reads = |consistency| workload.final_reads(&written, consistency).into_iter();
+        let local = nodes.flat_map(|node| reads(Consistency::Local).map(move |op| (node, op)));
+        for (node, op) in local.chain(reads(Consistency::Linearizable).map(|op| (0, op))) {
             let request = world.clients.invoke_final(node, op, world.now);
             world.submit(node, request);
             while world.clients.is_waiting(request) {

@@ -4,10 +4,10 @@
 //! The checkers pass an empty history, which says nothing about the store; such a run is undecided.
 //! These checks never read a verdict.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::{NodeId, Op, OpKind, Outcome, Reason};
+use splitbrain_workloads::operation::{NodeId, OpKind, Outcome, Reason};
 
 use super::facts::Facts;
 use super::schedule;
@@ -43,7 +43,7 @@ const AROUND_EACH_FAULT: u64 = 5;
 
 /// The length of "shortly before", unless the rate is so low that it holds fewer than 20 arrivals.
 /// Successes after a fault are required only if the load continues this long after the heal;
-/// otherwise the final reads and the final write show what became of the store.
+/// otherwise the final audit shows what became of the store.
 const MARGIN: Micros = Micros(2_000_000);
 
 /// The result of checking one requirement.
@@ -65,6 +65,13 @@ impl Check {
             .then(|| format!("not enough evidence for {name}: required {rule}, got {observed}"));
         let record = EvidenceRecord { name, rule, observed, outcome: Some(is_met).into() };
         Check { record, shortfall }
+    }
+
+    /// Records something that this target or plan does not let a run check. A pass names it.
+    pub(super) fn not_measured(name: &str, rule: &str, why: &str) -> Check {
+        let mut check = Check::new(name, rule, why, true);
+        check.record.outcome = Sufficiency::NotMeasured;
+        check
     }
 
     pub(super) fn with_help(self, help: &str) -> Check {
@@ -100,12 +107,6 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     }
     checks.extend(schedule::waits(faults, &setup.purpose));
     checks.extend(setup.require.iter().map(|required| covered(required, hits)));
-    let mut reads = setup.workload.final_operations();
-    if setup.reads_locally {
-        reads.extend(setup.workload.local_operations());
-    }
-    checks.push(final_reads(history, &reads));
-    checks.extend(run.silent_nodes.map(nodes_after_heal));
     checks.extend(setup.has_backup.then(|| backup(run.backup)));
     checks.extend(run.regions.map(distances));
     if let Some(found) = run.unproxied.describe() {
@@ -116,12 +117,6 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
             found,
             is_clean,
         ));
-    }
-    if !setup.reads_locally && history.header.nodes > 1 {
-        let rule = "all nodes hold the same data";
-        let mut agreement = Check::new("agreement", rule, "the target has no local reads", true);
-        agreement.record.outcome = Sufficiency::NotMeasured;
-        checks.push(agreement);
     }
     checks
 }
@@ -281,33 +276,6 @@ fn covered(required: &Requirement, hits: &[Hit]) -> Check {
     };
     let count = hits.iter().filter(matches).count() as u64;
     Check::new("coverage", required.to_string(), count.to_string(), count >= required.at_least)
-}
-
-/// Requires an answer to every final read, at any attempt; to a local read from every node.
-fn final_reads(history: &History, reads: &[Op]) -> Check {
-    let is_answered = |read: &Operation| read.reply().is_some() || read.outcome.is_no_replica();
-    let finals = history.operations.iter().filter(|read| read.is_final && is_answered(read));
-    let key = |op: &Op, node: Option<NodeId>| (op.to_string(), node.filter(|_| op.is_local()));
-    let answered: HashSet<_> = finals.map(|read| key(&read.op, read.node)).collect();
-    let required = reads.iter().flat_map(|op| {
-        let count = if op.is_local() { usize::MAX } else { 1 };
-        history.header.client_nodes().take(count).map(move |node| key(op, Some(node)))
-    });
-    let required: Vec<_> = required.collect();
-    let count = required.iter().filter(|read| answered.contains(*read)).count();
-    let observed = format!("{count} of {}", required.len());
-    let rule = "every key and every node answers after the heal";
-    Check::new("final-reads", rule, observed, count == required.len())
-}
-
-fn nodes_after_heal(silent: &[(NodeId, Reason)]) -> Check {
-    let observed = match silent {
-        [] => "all".to_string(),
-        _ => join(silent.iter().map(|(node, why)| format!("only errors at {node}: {why}"))),
-    };
-    let rule = "every node serves or refuses a read after the heal";
-    Check::new("nodes-after-heal", rule, observed, silent.is_empty())
-        .with_help("see the node's log, or add the answer to `fails` if it means \"not leader\"")
 }
 
 fn backup(backup: Option<&Backup>) -> Check {

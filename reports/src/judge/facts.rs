@@ -1,14 +1,14 @@
 //! Collects what the events of a run say about each subject that the judge needs.
 
 use splitbrain_workloads::history::{History, Micros};
-use splitbrain_workloads::operation::{NodeId, Reason};
+use splitbrain_workloads::operation::NodeId;
 
 use super::bypass::UnproxiedTraffic;
 use crate::measure::Window;
 use crate::measure::starvation::Starvation;
 use crate::record::{
-    Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, FinalWrite, LiveCheckRecord,
-    Phase, ProcessChange, RegionsRecord, RunSetup, Settling, StopRecord, WorkerExit,
+    Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord, Phase,
+    ProcessChange, RegionsRecord, RunSetup, Serving, Settling, StopRecord, WorkerExit,
 };
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
@@ -30,8 +30,7 @@ pub(super) struct Facts<'a> {
     /// The first node that another program killed, with its exit status.
     pub external_kill: Option<(NodeId, &'a str)>,
     pub settling: Option<&'a Settling>,
-    pub final_write: Option<&'a FinalWrite>,
-    pub silent_nodes: Option<&'a [(NodeId, Reason)]>,
+    pub serving: Option<&'a Serving>,
     pub checks: Vec<CheckRecord>,
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
@@ -64,8 +63,7 @@ impl<'a> Facts<'a> {
             overdue_stop: None,
             external_kill: None,
             settling: None,
-            final_write: None,
-            silent_nodes: None,
+            serving: None,
             checks: Vec::new(),
             backup: None,
             regions: None,
@@ -102,8 +100,7 @@ impl<'a> Facts<'a> {
                     run.crashes.push(format!("{node} logged: {line}"));
                 }
                 Event::Settling(settling) => run.settling = Some(settling),
-                Event::FinalWrite(write) => run.final_write = Some(write),
-                Event::SilentNodes(nodes) => run.silent_nodes = Some(nodes),
+                Event::Serving(serving) => run.serving = Some(serving),
                 Event::Check(check) => run.checks.push(check.clone()),
                 Event::Backup(backup) => run.backup = Some(backup),
                 Event::Regions(regions) => run.regions = Some(regions),

@@ -10,6 +10,7 @@
 //! run, on any machine and any day. [`evaluate`] judges one run; [`with_controls`] and [`worst`]
 //! combine the runs of a suite.
 
+mod audit;
 mod baseline;
 mod bypass;
 mod check_crash;
@@ -25,6 +26,7 @@ mod missed_data;
 mod recheck;
 mod result;
 mod schedule;
+mod serving;
 pub(crate) mod shards;
 #[cfg(test)]
 mod tests;
@@ -97,7 +99,8 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         checks.clone(),
     ]
     .concat();
-    let evidence = evidence::check(&run, &hits);
+    let mut evidence = evidence::check(&run, &hits);
+    evidence.extend(audit::evidence(&run, &judgements));
     let (mut result, mut why) = result::decide(&Findings {
         run: &run,
         verdict,

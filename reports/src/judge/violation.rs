@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::checker::counter::totals::FINAL_TOTAL;
+use splitbrain_workloads::checker::final_state::sums;
 use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
 use splitbrain_workloads::operation::{Op, Reply, Value};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
@@ -182,7 +182,9 @@ fn found(judgements: &[Judgement]) -> String {
     });
     let acknowledged = counter.and_then(|judgement| judgement.counts.get("acknowledged")).copied();
     // This checker finds one anomaly for each counter, however many adds it lacks.
-    let totals = judgements.iter().find(|judgement| judgement.checker == FINAL_TOTAL);
+    let totals = judgements
+        .iter()
+        .find(|judgement| judgement.checker == sums::NAME && judgement.verdict == Verdict::Fail);
     let adds =
         totals.and_then(|totals| totals.counts.get("lost").zip(totals.counts.get("acknowledged")));
     let counts = found.into_iter().map(|(kind, number)| match (kind, acknowledged) {
@@ -225,7 +227,7 @@ impl<'h> AnomalyTimes<'h> {
     ) -> Option<AnomalyTimes<'h>> {
         let main = main_anomaly(judgements, expected)?;
         // A total does not show which adds are lost, and so not when they were sent.
-        if main.judgement.checker == FINAL_TOTAL {
+        if main.judgement.checker == sums::NAME {
             return None;
         }
         let kind = main.anomaly.kind;

@@ -17,8 +17,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_workloads::checker::final_state::lost_write;
-use splitbrain_workloads::history::{History, Kind, Micros, Operation, OperationId};
+use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
 use splitbrain_workloads::operation::{NodeId, Op, Reply, Value};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
@@ -63,20 +62,13 @@ pub struct Blame {
     pub after: Option<Micros>,
 }
 
-/// Returns all lost writes in order of invocation. Returns `None` if that is unknown: the workload
-/// has no writes to lose, or the checkers did not decide.
-pub fn lost_writes(history: &History, judgements: &[Judgement]) -> Option<Vec<OperationId>> {
-    let is_decided = |judgement: &Judgement| judgement.verdict != Verdict::Unknown;
+/// Returns all lost writes in order of invocation. Returns `None` if that is unknown: no checker names
+/// them, or it did not decide.
+pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
     let own =
-        judgements.iter().find(|judgement| judgement.checker == AnomalyKind::LostWrite.name());
-    let is_convergent = history.header.consistency.is_some_and(|level| level.is_convergent());
-    if is_convergent || history.header.kind == Kind::Siblings {
-        let lost = own.filter(|own| is_decided(own))?.culprits.get(&AnomalyKind::LostWrite);
-        return Some(lost.cloned().unwrap_or_default());
-    }
-    let decided = own.map_or_else(|| judgements.iter().any(is_decided), is_decided);
-    let decided = decided && lost_write::applies_to(&history.header.kind);
-    decided.then(|| lost_write::lost_writes(history).lost)
+        judgements.iter().find(|judgement| judgement.checker == AnomalyKind::LostWrite.name())?;
+    let lost = own.culprits.get(&AnomalyKind::LostWrite).cloned().unwrap_or_default();
+    (own.verdict != Verdict::Unknown).then_some(lost)
 }
 
 /// Counts the lost writes that each node still returns in its final local read. They are lost even
@@ -368,19 +360,8 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_that_cannot_lose_writes_has_no_count() {
-        let passed = Judgement {
-            verdict: Verdict::Pass,
-            ..Judgement::unknown("counter", "every sum is explained")
-        };
-        let history = |workload| HistoryBuilder::new(workload, 3).history();
-        assert_eq!(lost_writes(&history("counter"), std::slice::from_ref(&passed)), None);
-        assert_eq!(lost_writes(&history("set"), &[passed]), Some(Vec::new()));
-    }
-
-    #[test]
     fn an_undecided_history_has_no_number_of_lost_writes() {
         let judgements = [Judgement::unknown("lost-write", "cut off")];
-        assert_eq!(lost_writes(&builder().history(), &judgements), None);
+        assert_eq!(lost_writes(&judgements), None);
     }
 }

@@ -127,7 +127,7 @@ pub struct FaultMeasures {
 impl RunMeasures {
     /// Computes all measures of a run.
     pub fn of(run: MeasureInput<'_>) -> RunMeasures {
-        let lost = loss::lost_writes(run.history, run.judgements);
+        let lost = loss::lost_writes(run.judgements);
         let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
         let loss = |lost: &Vec<_>| loss::of(run.history, lost, run.faults, &cluster);
         let loss = lost.as_ref().map(loss);

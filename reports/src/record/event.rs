@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{Key, NodeId, Reason};
+use splitbrain_workloads::operation::{Key, NodeId};
 
 use super::{
     Bypass, CheckRecord, Decrease, DroppedUdp, EarlyViolation, FaultId, FaultRecord, GroupId,
-    Leadership, Link, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, StopRecord,
+    Leadership, Link, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, Serving,
+    StopRecord,
 };
 
 /// One line of `events.jsonl`.
@@ -176,15 +177,12 @@ pub enum Event {
         /// The share of CPU time that other programs used during the load, from 0 to 1.
         background_cpu: Option<f64>,
     },
-    /// The result of waiting for the healed cluster. If the final reads differ between nodes, the run
-    /// waits again and emits this event again only for a failure.
+    /// The result of waiting for the healed cluster.
     Settling(Settling),
     /// The nodes' data was compared: a sample during the load, or all of it after the heal.
     Compared(ReplicaComparison),
-    /// The result of the write after the final reads.
-    FinalWrite(FinalWrite),
-    /// The nodes that neither served nor refused a read after the heal, each with its last error.
-    SilentNodes(Vec<(NodeId, Reason)>),
+    /// The result of the probes after the final reads.
+    Serving(Serving),
     /// A user's check ended.
     Check(CheckRecord),
     /// Traffic bypassed the proxies at some time during the load.
@@ -249,30 +247,6 @@ pub enum Settling {
         /// A description of their states.
         why: String,
     },
-}
-
-/// The outcome of a write to the healed cluster. That write is not part of the history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FinalWrite {
-    /// A node acknowledged it.
-    Accepted {
-        /// That node.
-        node: NodeId,
-        /// The time since the first attempt.
-        after: Micros,
-    },
-    /// No node acknowledged it.
-    Refused {
-        /// The total time of all attempts.
-        tried_for: Micros,
-        /// A description of the last attempt and its outcome.
-        last: String,
-    },
-    /// A node reported success with this invalid answer.
-    NotUnderstood(String),
-    /// No write was tried, for this reason.
-    Skipped(String),
 }
 
 /// The phases of a run, in order.

@@ -1,9 +1,9 @@
 //! Reads and writes `summary.json` and `events.jsonl`.
 //!
-//! Both carry [`SCHEMA_VERSION`], and a file of another version is rejected rather than misread.
+//! Both carry a version, and a file of another version is rejected rather than misread.
 //!
 //! ```text
-//! {"events":2}
+//! {"events":3}
 //! {"us":1520,"event":{"phase":"load"}}
 //! {"us":2104000,"event":{"fault":{"fault":1,"step":"in-force"}}}
 //! ```
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::error::Category;
 use thiserror::Error;
 
-use crate::record::{EventRecord, SCHEMA_VERSION, SuiteRecord};
+use crate::record::{EVENTS_VERSION, EventRecord, SCHEMA_VERSION, SuiteRecord};
 
 /// The longest accepted line of `events.jsonl`. Real lines are far shorter.
 const EVENT_LINE_MAX: u64 = 1 << 20;
@@ -27,10 +27,12 @@ pub enum ReadError {
     Io(#[from] io::Error),
     /// The file has another schema version.
     #[error(
-        "expected schema version {SCHEMA_VERSION}, got {found}\n  \
+        "expected schema version {expected}, got {found}\n  \
          = help: use the release of splitbrain that wrote the file"
     )]
     Version {
+        /// The version that this build reads.
+        expected: u32,
         /// The version in the file.
         found: u64,
     },
@@ -90,7 +92,7 @@ pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
     let json: serde_json::Value = serde_json::from_str(&text).map_err(malformed)?;
     match json.get("schema_version").and_then(serde_json::Value::as_u64) {
         Some(version) if version == u64::from(SCHEMA_VERSION) => {}
-        Some(found) => return Err(ReadError::Version { found }),
+        Some(found) => return Err(ReadError::Version { expected: SCHEMA_VERSION, found }),
         None => {
             return Err(ReadError::NoVersion {
                 what: "the summary of a suite",
@@ -110,7 +112,7 @@ struct EventsHeader {
 
 /// Writes the first line of `events.jsonl`, which holds its version.
 pub fn write_events_header(mut to: impl Write) -> io::Result<()> {
-    serde_json::to_writer(&mut to, &EventsHeader { events: u64::from(SCHEMA_VERSION) })?;
+    serde_json::to_writer(&mut to, &EventsHeader { events: u64::from(EVENTS_VERSION) })?;
     to.write_all(b"\n")
 }
 
@@ -144,11 +146,11 @@ pub fn read_events(mut from: impl BufRead) -> Result<Vec<EventRecord>, ReadError
 
 fn read_header(bytes: &[u8]) -> Result<Option<EventRecord>, ReadError> {
     match serde_json::from_slice::<EventsHeader>(bytes) {
-        Ok(header) if header.events == u64::from(SCHEMA_VERSION) => Ok(None),
-        Ok(header) => Err(ReadError::Version { found: header.events }),
+        Ok(header) if header.events == u64::from(EVENTS_VERSION) => Ok(None),
+        Ok(header) => Err(ReadError::Version { expected: EVENTS_VERSION, found: header.events }),
         Err(_) => Err(ReadError::NoVersion {
             what: "a file of events",
-            expected: "the first line {\"events\":2}",
+            expected: "the first line {\"events\":3}",
         }),
     }
 }

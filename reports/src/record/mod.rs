@@ -33,6 +33,7 @@ pub mod json;
 mod link;
 mod run;
 mod scenario;
+mod serving;
 mod setup;
 mod suite;
 
@@ -48,8 +49,12 @@ pub use invariant::*;
 pub use link::*;
 pub use run::*;
 pub use scenario::*;
+pub use serving::*;
 pub use setup::*;
 pub use suite::*;
 
-/// The version of `summary.json` and `events.jsonl` that this build writes.
+/// The version of `summary.json` that this build writes.
 pub const SCHEMA_VERSION: u32 = 2;
+
+/// The version of `events.jsonl` that this build writes.
+pub const EVENTS_VERSION: u32 = 3;

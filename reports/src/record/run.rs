@@ -250,6 +250,9 @@ pub struct EvidenceRecord {
     pub outcome: Sufficiency,
 }
 
+/// The name of the evidence that several replicas were compared.
+pub const REPLICAS_EVIDENCE: &str = "replicas";
+
 impl EvidenceRecord {
     /// Returns whether it keeps the run from passing.
     pub fn is_missed(&self) -> bool {

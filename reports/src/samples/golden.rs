@@ -110,7 +110,7 @@ fn a_loss_with_default_settings_comes_before_the_tests_that_passed() {
     canary.target.defaults.insert("profile".to_string());
     let screen = on_screen(&(suite, details), 80, &PLAIN);
     assert!(screen.starts_with("FINDINGS"), "{screen}");
-    assert!(screen.contains("Apart from the canaries, store raft kept every promise"), "{screen}");
+    assert!(screen.contains("Apart from the canaries, store raft passed"), "{screen}");
 }
 
 #[test]

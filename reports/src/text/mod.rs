@@ -8,6 +8,7 @@
 
 pub(crate) mod answer;
 mod brief;
+mod checked;
 mod counterexample;
 mod coverage;
 mod crash_points;
@@ -28,7 +29,6 @@ mod regression;
 mod replay;
 mod run;
 mod scenarios;
-mod selftest;
 mod shrink;
 mod stored_runs;
 mod summary;
@@ -53,7 +53,6 @@ pub use model_report::{ModelReport, model_report};
 pub use page::{fitted, of_width};
 pub use regression::{RegressionReport, gated};
 pub use replay::{Replay, ReplayedFault, replay};
-pub use selftest::{CanaryResult, Power, Selftest, selftest};
 pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
 pub use stored_runs::{StoredRun, stored_runs};
 pub use table::wrapped;

@@ -172,7 +172,7 @@ fn evidence(run: &RunRecord) -> String {
 
 /// Renders the section LOSS: the lost writes and the recovery point.
 fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    let lost = loss::lost_writes(&detail.history, &run.judgements).unwrap_or_default();
+    let lost = loss::lost_writes(&run.judgements).unwrap_or_default();
     let cluster = ClusterHistory::of(run.target.nodes, &detail.events, &run.faults);
     let Some(loss) = loss::of(&detail.history, &lost, &run.faults, &cluster) else {
         return Vec::new();

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::history::level::Level;
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
+use splitbrain_workloads::verdict::AnomalyKind;
 
-use super::{RunDetail, UnfinishedSuite, findings, page, table, words};
+use super::{RunDetail, UnfinishedSuite, checked, findings, page, table, words};
 use crate::judge::violation;
 use crate::record::{Expectation, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
 use crate::units;
@@ -377,20 +376,6 @@ fn sentences(suite: &SuiteRecord) -> Vec<String> {
     sentences
 }
 
-/// Counts the acknowledged writes that a run proves were not lost. Overwritten writes count only if
-/// the history is linearizable.
-fn surviving_writes(run: &RunRecord) -> u64 {
-    let lost_write = AnomalyKind::LostWrite.name();
-    let judged = run.judgements.iter().find(|judgement| judgement.checker == lost_write);
-    let Some(judged) = judged else { return 0 };
-    let counted = |name| judged.counts.get(name).copied().unwrap_or(0);
-    let is_strongest =
-        |judgement: &Judgement| judgement.checker.parse().is_ok_and(Level::is_strongest);
-    let is_ordered = run.judgements.iter().any(is_strongest);
-    let overwritten = if is_ordered { 0 } else { counted("superseded") };
-    counted("acknowledged").saturating_sub(overwritten)
-}
-
 /// Returns the summary sentences of a suite that passed. The losses of its canaries are in the
 /// section FINDINGS.
 fn proven(suite: &SuiteRecord) -> Vec<String> {
@@ -403,41 +388,40 @@ fn proven(suite: &SuiteRecord) -> Vec<String> {
     };
     match (&tests[..], canaries) {
         ([], 0) => vec![suite.exit_reason.clone()],
-        (_, 0) => vec![promises_kept(&tests)],
+        (_, 0) => vec![tests_passed(&tests)],
         ([], _) => vec![format!("The suite ended as predicted: {predicted}.")],
         _ if findings::come_first(suite) => vec![
             format!("The suite ended as predicted: {predicted}."),
-            format!("Apart from the canaries, {}", promises_kept(&tests)),
+            format!("Apart from the canaries, {}", tests_passed(&tests)),
         ],
-        _ => vec![promises_kept(&tests), format!("As predicted, {predicted}.")],
+        _ => vec![tests_passed(&tests), format!("As predicted, {predicted}.")],
     }
 }
 
 /// Summarizes the tests of a suite that passed, with the amount of evidence.
-fn promises_kept(tests: &[&RunRecord]) -> String {
+fn tests_passed(tests: &[&RunRecord]) -> String {
     let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
     let faults = match tests.iter().map(|run| words::faults_seen(run).0).sum() {
         0 => "but no fault took effect, so the store was not tested under faults".to_string(),
         faults => format!("{} that took effect", units::counted(faults, "fault")),
     };
+
     // A run that passes with an anomaly lists it as a known bug.
-    let (with_known_bugs, clean): (Vec<&RunRecord>, Vec<&RunRecord>) =
-        tests.iter().partition(|run| !words::found(&run.judgements).is_empty());
-    let (outcome, known) = match with_known_bugs.len() as u64 {
-        0 => ("kept every promise", String::new()),
+    let with_known_bugs = tests.iter().filter(|run| !words::found(&run.judgements).is_empty());
+    let (outcome, known) = match with_known_bugs.count() as u64 {
+        0 => ("passed", String::new()),
         runs => (
-            "showed no new anomaly",
+            "showed no new anomaly in",
             format!(" Known bugs showed in {}.", units::counted(runs, "run")),
         ),
     };
-    let lost = match clean.iter().map(|run| surviving_writes(run)).sum::<u64>() {
-        all if all == 0 || !with_known_bugs.is_empty() => String::new(),
-        all => format!(" None of {} is lost.", units::counted(all, "acknowledged write")),
-    };
-    format!(
-        "{} {outcome} in {}: {}, {faults}.{lost}{known}",
+
+    let mut lines = vec![format!(
+        "{} {outcome} {}: {}, {faults}.{known}",
         words::targets(tests),
         units::counted(tests.len() as u64, "run"),
         units::counted(successes, "successful operation"),
-    )
+    )];
+    lines.extend(checked::lines(tests));
+    lines.join("\n")
 }

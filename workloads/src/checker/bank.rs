@@ -223,7 +223,7 @@ fn find_impossible_balance(
 }
 
 /// Returns the amounts that a transfer adds to accounts, unless it certainly had no effect.
-fn balance_changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> {
+pub(super) fn balance_changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> {
     let is_done = match &operation.outcome {
         Outcome::Ok(Reply::Transacted { succeeded, .. }) => *succeeded,
         Outcome::Ok(_) | Outcome::Info(_) => true,
@@ -247,7 +247,7 @@ fn balance_changes(operation: &Operation) -> impl Iterator<Item = (&Key, i128)> 
 
 /// Recognizes a transaction that opens the accounts, and returns its ID, the total and the number
 /// of accounts. All openings of a run write the same balances.
-fn as_opening(operation: &Operation) -> Option<(OperationId, i128, usize)> {
+pub(super) fn as_opening(operation: &Operation) -> Option<(OperationId, i128, usize)> {
     let Op::Transaction(transaction) = &operation.op else { return None };
     let must_be_absent = transaction.conditions.iter().all(|condition| condition.1.is_none());
     if transaction.conditions.is_empty() || !must_be_absent {

@@ -72,7 +72,7 @@ impl ListCounts {
     fn judge(self, history: &History, lists: &[List<'_>]) -> Judgement {
         let mut findings = Findings::new();
         for (index, list) in lists.iter().enumerate().filter(|(_, list)| list.undecided.is_none()) {
-            ListChecker { list, index, findings: &mut findings }.check();
+            ListChecker { history, list, index, findings: &mut findings }.check();
         }
         let undecided = lists.iter().find_map(|list| list.undecided.clone());
         if let Some(why) = undecided.filter(|_| findings.is_empty()) {
@@ -289,6 +289,7 @@ enum ListViolation {
 
 /// The state of the check of one list.
 struct ListChecker<'a, 'h> {
+    history: &'a History,
     list: &'a List<'h>,
     index: usize,
     findings: &'a mut Findings<KeyedViolation>,
@@ -412,7 +413,11 @@ impl ListChecker<'_, '_> {
             {
                 let (by, span) = (append.time.by, last.time.begin - append.time.begin);
                 let proof = ListViolation::Lost { by, value: *value, read: last.time.by };
-                self.push(AnomalyKind::LostWrite, by, (2, span), proof);
+                if self.history.shows_final_state(last.time.by) {
+                    self.push(AnomalyKind::LostWrite, by, (2, span), proof);
+                } else {
+                    self.push(AnomalyKind::StaleRead, last.time.by, (2, span), proof);
+                }
             }
         }
     }

@@ -113,12 +113,13 @@ fn run_each(checkers: &[Checker], history: &History) -> Vec<Judgement> {
 }
 
 /// Returns whether a checker judges only the final reads.
-pub(crate) fn needs_final_reads(checker: &str) -> bool {
+pub fn needs_final_reads(checker: &str) -> bool {
     [
         final_state::lost_write::NAME,
         agreement::NAME,
         siblings::SUPERSEDED,
-        counter::totals::FINAL_TOTAL,
+        final_state::sums::NAME,
+        streams::watches::data::NAME,
     ]
     .contains(&checker)
 }

@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
+use super::final_state::tally;
 use super::search::adapter::{self, SearchResult};
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings, with_anomalies};
@@ -100,7 +101,7 @@ pub fn check(history: &History) -> Judgement {
     });
     let mut judgement = with_anomalies(judgement, searched);
     judgement.counts = counts;
-    judgement
+    tally::count_messages(history, judgement)
 }
 
 /// An element, with the intervals of its enqueue and dequeue.

@@ -1,6 +1,6 @@
 //! The checkers of each kind of history, and the anomalies that each can find.
 
-use super::final_state::{agreement, lost_write};
+use super::final_state::{agreement, lost_write, sums, transfers};
 use super::staleness::bounded;
 use super::streams::{jobs, log, watches};
 use super::{
@@ -17,21 +17,21 @@ pub fn for_kind(kind: &Kind) -> &'static [Checker] {
         Kind::Register => &[REGISTERS, LOST_REGISTER_WRITES, AGREEMENT],
         Kind::Set => &[SET, LOST_SET_ELEMENTS, AGREEMENT],
         Kind::Append => &[LISTS, TRANSACTIONS, LOST_APPENDS, AGREEMENT],
-        Kind::Counter => &[COUNTER, AGREEMENT],
-        Kind::Bank => &[BANK, AGREEMENT],
-        Kind::UniqueIds => &[UNIQUE_IDS, AGREEMENT],
-        Kind::Sessions => &[SESSIONS, AGREEMENT],
-        Kind::BoundedReads => &[BOUNDED_READS, AGREEMENT],
-        Kind::Deletes => &[REGISTERS, AGREEMENT],
+        Kind::Counter => &[COUNTER, FINAL_TOTAL, AGREEMENT],
+        Kind::Bank => &[BANK, LOST_TRANSFERS, AGREEMENT],
+        Kind::UniqueIds => &[UNIQUE_IDS, FINAL_TOTAL, AGREEMENT],
+        Kind::Sessions => &[SESSIONS, LOST_REGISTER_WRITES, AGREEMENT],
+        Kind::BoundedReads => &[BOUNDED_READS, LOST_REGISTER_WRITES, AGREEMENT],
+        Kind::Deletes => &[REGISTERS, LOST_WRITES_AND_DELETES, AGREEMENT],
         Kind::IdempotentRetry => &[LISTS, LOST_APPENDS, AGREEMENT],
         Kind::Queue => &[QUEUE, AGREEMENT],
         Kind::Lock => &[LOCK, LOCKED_VALUES, LOST_LOCKED_WRITES, AGREEMENT],
         Kind::Siblings => &[SIBLINGS, LOST_SIBLINGS, SUPERSEDED, AGREEMENT],
         Kind::CounterWithoutSums => &[TOTALS, FINAL_TOTAL, AGREEMENT],
-        Kind::Watch => &[WATCH],
+        Kind::Watch => &[WATCH, WATCHED_DATA, LOST_WRITES_AND_DELETES, AGREEMENT],
         Kind::Log => &[LOG],
         Kind::LogWithDuplicates => &[LOG_WITH_DUPLICATES],
-        Kind::Jobs => &[JOBS, AGREEMENT],
+        Kind::Jobs => &[JOBS, LOCK, LOST_APPENDS, AGREEMENT],
         Kind::SolventBank => &[SOLVENT_BANK],
         Kind::InsertionOrder => &[INSERTION_ORDER],
         Kind::RwRegister => &[RW_REGISTERS],
@@ -85,7 +85,7 @@ checkers! {
     RW_REGISTERS: transactions::NAME, rw_register::check, TRANSACTIONS.finds;
     COUNTER: counter::NAME, counter::check, &[LostWrite, StaleRead, Phantom, LostUpdate];
     TOTALS: counter::NAME, counter::totals::check, &[StaleRead, Phantom, NonLinearizable];
-    FINAL_TOTAL: counter::totals::FINAL_TOTAL, counter::totals::check_final, &[LostWrite];
+    FINAL_TOTAL: sums::NAME, sums::check, &[LostWrite];
     SIBLINGS: siblings::NAME, siblings::check_reads, &[FutureRead, Phantom, AbortedRead];
     LOST_SIBLINGS: lost_write::NAME, siblings::check_lost, &[LostWrite];
     SUPERSEDED: siblings::SUPERSEDED, siblings::check_superseded, &[Resurrected];
@@ -107,6 +107,7 @@ checkers! {
         PollSkip, NonmonotonicPoll, Duplicate, OutOfOrder, InconsistentOffsets, FutureRead, Phantom,
         AbortedRead,
     ];
+    WATCHED_DATA: watches::data::NAME, watches::data::check, &[LostWrite];
     LOG: log::NAME, log::check_run, &[
         LostWrite, PollSkip, NonmonotonicPoll, Duplicate, OutOfOrder, InconsistentOffsets, FutureRead,
         Phantom, AbortedRead,
@@ -117,6 +118,8 @@ checkers! {
     ];
     JOBS: jobs::NAME, jobs::check_run, &[LostWrite, Duplicate, FutureRead, Phantom];
     pub(crate) LOST_REGISTER_WRITES: lost_write::NAME, lost_write::check_registers, &[LostWrite];
+    LOST_WRITES_AND_DELETES: lost_write::NAME, eventual::check_ordered_writes, &[LostWrite, Resurrected];
+    LOST_TRANSFERS: lost_write::NAME, transfers::check, &[LostWrite];
     LOST_SET_ELEMENTS: lost_write::NAME, lost_write::check_set, &[LostWrite];
     LOST_APPENDS: lost_write::NAME, lost_write::check_lists, &[LostWrite];
     LOST_LOCKED_WRITES: lost_write::NAME, lock::check_lost, &[LostWrite];

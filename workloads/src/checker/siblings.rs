@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::final_state::final_reads::FinalReads;
-use super::final_state::lost_write::{self, LostWrites};
+use super::final_state::lost_write;
+use super::final_state::tally::Tally;
 use super::support::explanation;
 use super::support::findings::Findings;
 use super::support::time::{begin, end};
@@ -23,7 +24,7 @@ use super::unjudged;
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Siblings, Value};
-use crate::verdict::{AnomalyKind, DiscardedWrites, Judgement, Verdict};
+use crate::verdict::{AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "siblings";
 pub(crate) const SUPERSEDED: &str = "superseded";
@@ -118,41 +119,31 @@ pub fn check_reads(history: &History) -> Judgement {
     judgement.with_counts(&[("reads", reads), ("with-siblings", with_siblings)])
 }
 
-/// Classifies the acknowledged writes by the final reads. Also returns the first reason why the
-/// final state of a key is not known.
-fn classify<'h>(
-    writes: BTreeMap<&'h Key, Vec<Write<'h>>>,
-    finals: &FinalReads<'h>,
-) -> (LostWrites, Option<String>) {
-    let (mut result, mut undecided) = (LostWrites::default(), None);
-    for (key, writes) in writes {
-        let replicas = match finals.of_key(key.as_str(), false) {
-            Ok(replicas) => replicas,
-            Err(why) => {
-                undecided.get_or_insert(why);
-                &[]
+/// Counts what became of the writes of one key, given the values that remain on its replicas.
+fn classify(
+    writes: &[Write<'_>],
+    remaining: &FxHashSet<Value>,
+    tally: &mut Tally,
+    findings: &mut Findings<()>,
+) {
+    let mut superseded: FxHashSet<Value> = FxHashSet::default();
+
+    // A write begins after those that it had seen, so one pass backwards is enough.
+    for Write { operation, value, seen } in writes.iter().rev() {
+        let remains = remaining.contains(value);
+        let is_superseded = superseded.contains(value);
+        match operation.outcome {
+            Outcome::Info(_) if remains || is_superseded => {}
+            Outcome::Info(_) | Outcome::Fail(_) => continue,
+            Outcome::Ok(_) if remains => tally.observed += 1,
+            Outcome::Ok(_) if is_superseded => tally.superseded += 1,
+            Outcome::Ok(_) => {
+                tally.lost += 1;
+                findings.add(AnomalyKind::LostWrite, operation.id, (2, 0), ());
             }
-        };
-        let remaining: FxHashSet<Value> = replicas.iter().flat_map(|read| values(read)).collect();
-        let mut superseded: FxHashSet<Value> = FxHashSet::default();
-        // A write begins after those that it had seen, so one pass backwards is enough.
-        for Write { operation, value, seen } in writes.into_iter().rev() {
-            let (remains, is_superseded) =
-                (remaining.contains(&value), superseded.contains(&value));
-            match operation.outcome {
-                Outcome::Fail(_) => continue,
-                Outcome::Info(_) if remains || is_superseded => {}
-                Outcome::Info(_) => continue,
-                Outcome::Ok(_) if remains => result.observed += 1,
-                Outcome::Ok(_) if is_superseded => result.superseded += 1,
-                Outcome::Ok(_) if replicas.is_empty() => result.unjudged += 1,
-                Outcome::Ok(_) => result.lost.push(operation.id),
-            }
-            result.acknowledged += u64::from(operation.reply().is_some());
-            superseded.extend(&seen.values);
         }
+        superseded.extend(&seen.values);
     }
-    (result, undecided)
 }
 
 /// Finds acknowledged writes that are on no replica at the end, although no write superseded them.
@@ -161,28 +152,24 @@ pub fn check_lost(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let finals = FinalReads::of(history);
-    let (writes, undecided) = match writes(history) {
-        Ok(writes) => classify(writes, &finals),
+    let writes = match writes(history) {
+        Ok(writes) => writes,
         Err(why) => return Judgement::unknown(NAME, why),
     };
+
+    let finals = FinalReads::for_durability(history);
+    let mut tally = Tally { discarded: Some(0), ..Tally::default() };
     let mut findings = Findings::new();
-    for lost in &writes.lost {
-        findings.add(AnomalyKind::LostWrite, *lost, (2, 0), ());
-    }
-    let LostWrites { acknowledged, observed, superseded, unjudged, .. } = writes;
-    let (verdict, summary) = match (acknowledged, undecided) {
-        (0, _) => (Verdict::Unknown, "no write was acknowledged".to_string()),
-        (_, None) => {
-            let all = counted(acknowledged, "acknowledged write");
-            (
-                Verdict::Pass,
-                format!("none of {all} is lost: {superseded} superseded, {observed} kept"),
-            )
+    for (key, writes) in writes {
+        let operations = writes.iter().map(|write| write.operation);
+        let acknowledged: Vec<_> = operations.filter(|write| write.reply().is_some()).collect();
+        if let Some(replicas) = tally.admit(&acknowledged, finals.of_key(key.as_str(), false)) {
+            let remaining = replicas.iter().flat_map(|read| values(read)).collect();
+            classify(&writes, &remaining, &mut tally, &mut findings);
         }
-        (_, Some(why)) => (Verdict::Unknown, why),
-    };
-    let judgement = findings.judge(NAME, verdict, summary, |candidate| {
+    }
+
+    tally.judge(NAME, findings, |candidate| {
         let write = history.operation(candidate.culprit);
         let replicas = &finals.keys[&(write.op.key().as_str(), false)].reads;
         let sentence = format!(
@@ -192,15 +179,7 @@ pub fn check_lost(history: &History) -> Judgement {
             if replicas.len() > 1 { ", and no other replica has it" } else { "" }
         );
         candidate.anomaly(write.op.key(), [replicas[0].id], vec![sentence])
-    });
-    judgement.with_counts(&[
-        ("acknowledged", acknowledged),
-        ("observed", observed),
-        ("superseded", superseded),
-        ("lost", writes.lost.len() as u64),
-        ("unjudged", unjudged),
-        (DiscardedWrites::COUNT, 0),
-    ])
+    })
 }
 
 /// Finds values that all replicas hold at the end, although a write superseded them. If only some

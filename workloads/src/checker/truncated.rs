@@ -114,7 +114,7 @@ mod tests {
             ";
         insta::assert_snapshot!(summaries(&history("set", lines)), @"
         linearizable: fail: 1 stale-read
-        lost-write: unknown: 1 acknowledged write cannot be checked: no final list was answered
+        lost-write: unknown: 1 acknowledged write cannot be checked: no final read shows what the nodes hold
         agreement: unknown: no node was asked for its own data: the history has no final local reads (not every target offers them)
         ");
         insta::assert_snapshot!(summaries(&cut("set", lines, 3)), @"

@@ -11,7 +11,8 @@ use serde_json::error::Category;
 
 use super::error::HistoryError;
 use super::{
-    FORMAT_VERSION, Header, History, Micros, Operation, OperationId, Operations, SEQ_MAX, Timestamp,
+    FORMAT_VERSION, Header, History, Micros, Operation, OperationId, Operations, Origin, SEQ_MAX,
+    Timestamp,
 };
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply};
 
@@ -35,19 +36,27 @@ impl<W: Write> Writer<W> {
         Ok(writer)
     }
 
-    /// Records an invocation. See [`Operation`] for `is_final` and `waited`.
+    /// Records an invocation.
     pub fn invoke(
         &mut self,
         stamp: Timestamp,
         client: ClientId,
         node: Option<NodeId>,
-        is_final: bool,
-        waited: Micros,
+        origin: Origin,
         op: &Op,
     ) -> io::Result<()> {
         self.events += 1;
         let Timestamp { seq, at: us } = stamp;
-        self.put(&InvokeLine { seq, us, client, node, is_final, waited, invoke: op })
+        self.put(&InvokeLine {
+            seq,
+            us,
+            client,
+            node,
+            is_final: origin == Origin::Final,
+            probe: origin == Origin::Probe,
+            waited: origin.waited(),
+            invoke: op,
+        })
     }
 
     /// Records the completion of a client's open operation.
@@ -111,15 +120,16 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
             let node = operation.via.and(operation.node);
             writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
         } else {
-            let Operation { is_final, waited, ref op, .. } = *operation;
-            writer.invoke(stamp, client, operation.first_node(), is_final, waited, op)?;
+            let origin =
+                if operation.is_final { Origin::Final } else { Origin::Load(operation.waited) };
+            writer.invoke(stamp, client, operation.first_node(), origin, &operation.op)?;
         }
     }
     writer.finish()
 }
 
 /// Reads a history. If the trailer is missing or the last line is torn, the history has `complete:
-/// false`, and its open operations are `Info("open")`.
+/// false`, and its open operations are `Info("open")`. Probes are left out.
 ///
 /// # Errors
 ///
@@ -228,6 +238,7 @@ struct Reader {
     clients: FxHashMap<ClientId, ClientState>,
     line: u64,
     events: u64,
+    probe_events: u64,
     last_seq: Option<u64>,
     /// The line of the trailer, once it has been read.
     trailer: Option<u64>,
@@ -237,6 +248,8 @@ enum ClientState {
     Idle,
     /// The client's open operation, and the line of its invocation.
     Open(OperationId, u64),
+    /// The line on which the client invoked its open probe.
+    Probing(u64),
     /// The line of the `info` that retired the client.
     Retired(u64),
 }
@@ -259,6 +272,7 @@ impl Reader {
             clients: FxHashMap::default(),
             line: 1,
             events: 0,
+            probe_events: 0,
             last_seq: None,
             trailer: None,
         })
@@ -271,8 +285,21 @@ impl Reader {
                 format!("expected nothing after the trailer of line {trailer}"),
             );
         }
-        let AnyLine { seq, us, client, node, via, is_final, waited, invoke, ok, fail, info, end } =
-            line;
+        let AnyLine {
+            seq,
+            us,
+            client,
+            node,
+            via,
+            is_final,
+            probe,
+            waited,
+            invoke,
+            ok,
+            fail,
+            info,
+            end,
+        } = line;
         if let Some(end) = end {
             let alone = seq.is_none() && us.is_none() && client.is_none();
             if !alone || invoke.is_some() || ok.is_some() || fail.is_some() || info.is_some() {
@@ -309,9 +336,16 @@ impl Reader {
         self.last_seq = Some(seq);
         self.events += 1;
         let stamp = Timestamp { seq, at };
+        let origin = if probe {
+            Origin::Probe
+        } else if is_final {
+            Origin::Final
+        } else {
+            Origin::Load(waited)
+        };
         let mut complete = |outcome| self.complete(stamp, client, node, via, outcome);
         match (invoke, ok, fail, info) {
-            (Some(op), None, None, None) => self.invoke(stamp, client, node, is_final, waited, op),
+            (Some(op), None, None, None) => self.invoke(stamp, client, node, origin, op),
             (None, Some(reply), None, None) => complete(Outcome::Ok(reply)),
             (None, None, Some(why), None) => complete(Outcome::Fail(why)),
             (None, None, None, Some(why)) => complete(Outcome::Info(why)),
@@ -327,13 +361,12 @@ impl Reader {
         invoked: Timestamp,
         client: ClientId,
         node: Option<NodeId>,
-        is_final: bool,
-        waited: Micros,
+        origin: Origin,
         op: Op,
     ) -> Result<(), EventError> {
         match self.clients.get(&client) {
             None | Some(ClientState::Idle) => {}
-            Some(ClientState::Open(_, line)) => {
+            Some(ClientState::Open(_, line) | ClientState::Probing(line)) => {
                 let what = format!(
                     "client {client} invokes an operation, but its operation of line {line} is \
                      still open"
@@ -348,6 +381,14 @@ impl Reader {
                 return event_error("client", what);
             }
         }
+
+        if origin == Origin::Probe {
+            self.clients.insert(client, ClientState::Probing(self.line));
+            self.probe_events += 1;
+            return Ok(());
+        }
+        self.header.probe_events = self.probe_events;
+
         let Ok(number) = u32::try_from(self.operations.len()) else {
             return event_error("invoke", format!("more than {} operations", u32::MAX));
         };
@@ -359,8 +400,8 @@ impl Reader {
             node,
             via: None,
             op,
-            is_final,
-            waited,
+            is_final: origin == Origin::Final,
+            waited: origin.waited(),
             invoked,
             completed: None,
             outcome: Outcome::Info(Reason::new("open")),
@@ -376,6 +417,13 @@ impl Reader {
         via: Option<NodeId>,
         outcome: Outcome,
     ) -> Result<(), EventError> {
+        if let Some(ClientState::Probing(_)) = self.clients.get(&client) {
+            self.clients.insert(client, ClientState::Idle);
+            self.probe_events += 1;
+            return Ok(());
+        }
+        self.header.probe_events = self.probe_events;
+
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
             let what = format!(
                 "client {client} ends an operation that it has not begun; help: a line before this \
@@ -417,6 +465,8 @@ struct InvokeLine<'a> {
     node: Option<NodeId>,
     #[serde(rename = "final", skip_serializing_if = "std::ops::Not::not")]
     is_final: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    probe: bool,
     #[serde(skip_serializing_if = "is_zero")]
     waited: Micros,
     invoke: &'a Op,
@@ -468,6 +518,8 @@ struct AnyLine {
     via: Option<NodeId>,
     #[serde(rename = "final", default)]
     is_final: bool,
+    #[serde(default)]
+    probe: bool,
     #[serde(default)]
     waited: Micros,
     invoke: Option<Op>,

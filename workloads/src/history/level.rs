@@ -404,6 +404,11 @@ impl Level {
         )
     }
 
+    /// Returns whether a checker can show that lists keep this level. Staleness is not measured for them.
+    pub(crate) fn applies_to_lists(self) -> bool {
+        !matches!(self.spec.rule, Rule::Stale | Rule::Atomicity)
+    }
+
     /// Returns whether this is linearizability or strict serializability.
     pub fn is_strongest(self) -> bool {
         [&STRICT_SERIALIZABLE, &LINEARIZABLE].contains(&self.spec)

@@ -17,6 +17,9 @@
 //!
 //! `waited` is present only if all clients were busy when the operation was due. A completion has `node`
 //! if another node than that of the invocation answered, and `via` if the client was redirected to it.
+//!
+//! An invocation with `"final":true` is a final read. One with `"probe":true` is another operation of the
+//! harness, which the checkers do not judge; see [`Origin`].
 
 mod error;
 pub mod jsonl;
@@ -64,6 +67,10 @@ pub struct Header {
     /// arbitrary, and no verdict may depend on it.
     #[serde(skip)]
     pub lacks_real_time: bool,
+    /// The number of events of probes that the reader left out before the last other event. They explain
+    /// as many gaps in the sequence numbers.
+    #[serde(skip)]
+    pub probe_events: u64,
 }
 
 impl Header {
@@ -78,6 +85,7 @@ impl Header {
             reads_by_condition: false,
             no_pass_reason: None,
             lacks_real_time: false,
+            probe_events: 0,
         }
     }
 
@@ -112,6 +120,27 @@ impl Micros {
     /// Returns the time in seconds.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e6
+    }
+}
+
+/// Why an operation was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// It is part of the load, and was queued this long for a free client.
+    Load(Micros),
+    /// It reads the final state.
+    Final,
+    /// The harness examines the store: in the preflight, for a sample of the replicas, or to see whether
+    /// the healed cluster serves. A probe changes no key of the workload before the final reads.
+    Probe,
+}
+
+impl Origin {
+    fn waited(self) -> Micros {
+        match self {
+            Origin::Load(waited) => waited,
+            Origin::Final | Origin::Probe => Micros(0),
+        }
     }
 }
 
@@ -187,6 +216,13 @@ impl History {
         &self.operations[id.0 as usize]
     }
 
+    /// Returns whether the last read of some data shows its final state, so that a write which it lacks
+    /// is lost and not merely late. Other tools seldom mark their final reads, so in an imported
+    /// history, which has no nodes, every last read does.
+    pub(crate) fn shows_final_state(&self, last_read: OperationId) -> bool {
+        self.header.nodes == 0 || self.operation(last_read).is_final
+    }
+
     /// Returns the number of operations, not counting those that set up initial values.
     pub fn client_operations(&self) -> usize {
         let initial = self.operations.iter().take_while(|op| op.client == ClientId::INITIAL);
@@ -212,7 +248,8 @@ impl History {
         for (stamp, seq) in stamps.into_iter().zip(0..) {
             stamp.seq = seq;
         }
-        History { operations: Operations::in_order(operations), complete: false, ..self }
+        let header = Header { probe_events: 0, ..self.header };
+        History { header, operations: Operations::in_order(operations), complete: false }
     }
 
     /// Returns whether the sequence numbers run from 0 without a gap. A truncated history can prove
@@ -224,7 +261,7 @@ impl History {
         // Sequence numbers are distinct, so the largest one reveals any gap.
         let (count, last) =
             seqs.fold((0, None), |(count, last), stamp| (count + 1, last.max(Some(stamp.seq))));
-        last.is_none_or(|last| last + 1 == count)
+        last.is_none_or(|last| last + 1 == count + self.header.probe_events)
     }
 }
 

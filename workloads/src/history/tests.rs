@@ -55,9 +55,25 @@ fn the_writer_writes_the_documented_format() {
         Op::Write { key: key.clone(), value: Value(7) },
         Op::Read { key, consistency: Consistency::Linearizable },
     );
-    writer.invoke(stamp(0, 1520), ClientId(3), Some(NodeId(1)), false, Micros(0), &write).unwrap();
+    writer
+        .invoke(
+            stamp(0, 1520),
+            ClientId(3),
+            Some(NodeId(1)),
+            super::Origin::Load(Micros(0)),
+            &write,
+        )
+        .unwrap();
     writer.complete(stamp(1, 1900), ClientId(3), &Outcome::Ok(Reply::Written)).unwrap();
-    writer.invoke(stamp(2, 2000), ClientId(4), Some(NodeId(2)), false, Micros(300), &read).unwrap();
+    writer
+        .invoke(
+            stamp(2, 2000),
+            ClientId(4),
+            Some(NodeId(2)),
+            super::Origin::Load(Micros(300)),
+            &read,
+        )
+        .unwrap();
     let timeout = Outcome::Info(Reason::new("timeout"));
     writer.complete(stamp(3, 2500), ClientId(4), &timeout).unwrap();
     let text = String::from_utf8(writer.finish().unwrap()).unwrap();
@@ -181,7 +197,7 @@ fn inconsistencies_are_reported_with_their_line() {
       = help: continue with a new client number
     line 3, column 2: expected a "seq" greater than 5, that of the event before, got 5
     line 3, column 28: this reply does not fit the operation "read r"
-    line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `via`, `final`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
+    line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `via`, `final`, `probe`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
     line 2, column 43: unknown name `reed`, expected one of `read`, `write`, `compare-and-set`, `delete`, `list`, `increment`, `add`, `read-siblings`, `write-siblings`, `append`, `read-list`, `enqueue`, `dequeue`, `read-queue`, `acquire`, `renew`, `release`, `write-guarded`, `read-guarded`, `watch`, `send`, `poll`, `transaction`, `once`
     line 2, column 38: expected a node such as "n1", got "x1"
     line 2, column 1: expected exactly one of "invoke", "ok", "fail" and "info"

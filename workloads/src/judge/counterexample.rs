@@ -1,5 +1,6 @@
 //! Extracts the small history that proves an anomaly, so that the brute-force checker can confirm it.
 
+use crate::checker::final_state::sums;
 use crate::checker::{self, Checker, answers, consistency, eventual, queue, recheck};
 use crate::history::level::{Level, STRONG_SESSION_SERIALIZABLE};
 use crate::history::{History, Kind};
@@ -76,6 +77,10 @@ fn why_not_minimal(
         (Kind::Counter, AnomalyKind::Phantom) => {
             "all increments together prove how high a counter can be, not a few of them"
         }
+        (Kind::Counter | Kind::UniqueIds, _) if judgement.checker == sums::NAME => {
+            "the total comes from all increments, not from the order of a few operations"
+        }
+        (Kind::Bank, AnomalyKind::LostWrite) => "it does not know the transfers of a bank",
         (_, AnomalyKind::WrongTotal) => {
             "the total comes from all transfers, not from the order of a few operations"
         }
@@ -85,7 +90,7 @@ fn why_not_minimal(
         (Kind::Bank, AnomalyKind::LostUpdate) => {
             "the accounts were opened twice, which needs no order of operations"
         }
-        (Kind::Sessions, kind) if kind != AnomalyKind::Divergence => {
+        (Kind::Sessions, _) if !checker::needs_final_reads(&judgement.checker) => {
             "session guarantees need no single order of all operations"
         }
         (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind)

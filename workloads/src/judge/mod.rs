@@ -132,6 +132,17 @@ pub fn judge<'h>(subject: impl Into<Subject<'h>>, options: Options) -> Assessmen
     checker::without_panic(|| dispatch(subject, options)).unwrap_or_else(Assessment::undecided)
 }
 
+/// Returns whether the final reads so far show a violation. The history may be that of a run in progress,
+/// which can then give a store more time before it reads again.
+pub fn final_state_fails(mut history: History) -> bool {
+    history.complete = true;
+
+    let checkers = registry::for_promise(&history.header.kind, history.header.consistency).iter();
+    checkers.filter(|checker| checker::needs_final_reads(checker.name)).any(|checker| {
+        checker::without_panic(|| (checker.check)(&history).verdict) == Ok(Verdict::Fail)
+    })
+}
+
 fn dispatch(subject: Subject<'_>, options: Options) -> Assessment {
     let (parsed, level) = match subject {
         Subject::Imported(parsed, level) => (parsed, level),

@@ -328,6 +328,17 @@ impl Op {
         }
     }
 
+    /// Returns the keys that the operation tried to change. Those of a refused write are among them,
+    /// because a store can be wrong about a refusal.
+    pub fn written_keys(&self, outcome: &Outcome) -> Vec<&Key> {
+        if self.is_read() || outcome.is_unmet_condition() { Vec::new() } else { self.keys() }
+    }
+
+    /// Returns whether the store has confirmed that the operation changed its data.
+    pub fn is_acknowledged_write(&self, outcome: &Outcome) -> bool {
+        matches!(outcome, Outcome::Ok(_)) && !self.is_read() && !outcome.is_unmet_condition()
+    }
+
     /// Returns whether this is a read with [`Consistency::Local`].
     pub fn is_local(&self) -> bool {
         matches!(

@@ -209,6 +209,15 @@ pub struct DiscardedWrites {
     pub acknowledged: u64,
 }
 
+/// How many acknowledged writes the final reads have shown to be durable.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct VerifiedWrites {
+    /// The writes that were read back. Overwritten ones are not among them.
+    pub verified: u64,
+    /// The number of all acknowledged writes.
+    pub acknowledged: u64,
+}
+
 impl DiscardedWrites {
     /// The name of `discarded` in [`Judgement::counts`].
     pub(crate) const COUNT: &str = "discarded";
@@ -239,6 +248,12 @@ impl Judgement {
         let (discarded, acknowledged) = (count(DiscardedWrites::COUNT)?, count("acknowledged")?);
         (acknowledged > 0 && count("unjudged").unwrap_or(0) == 0)
             .then_some(DiscardedWrites { discarded, acknowledged })
+    }
+
+    /// Returns the verified writes, if this is the judgement on durability. Every workload has one.
+    pub fn verified_writes(&self) -> Option<VerifiedWrites> {
+        let count = |name: &str| self.counts.get(name).copied();
+        Some(VerifiedWrites { verified: count("observed")?, acknowledged: count("acknowledged")? })
     }
 
     /// Creates an undecided judgement.

@@ -2,6 +2,8 @@
 //! optionally in transactions. A full list is replaced by the next one, so reads stay short and the
 //! history's size is linear.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,8 +18,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
-    /// The number of lists, named from `l0`. Clients stop when all are full.
-    pub keys: u32,
+    /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u32>,
     /// The maximum number of elements per list.
     pub elements: u32,
     /// The percentage of steps that are reads.
@@ -29,7 +32,7 @@ pub struct AppendSpec {
 
 impl Default for AppendSpec {
     fn default() -> Self {
-        AppendSpec { keys: 100, elements: 100, reads: 40, steps: 1 }
+        AppendSpec { keys: None, elements: 100, reads: 40, steps: 1 }
     }
 }
 
@@ -43,7 +46,7 @@ const ELEMENTS_MAX: u32 = 5_000;
 const STEPS_MAX: u8 = 16;
 
 /// The number of lists in use at a time; small, so that transactions conflict.
-const OPEN: usize = 4;
+const OPEN: u32 = 4;
 
 impl Workload for AppendSpec {
     fn describe(&self) -> String {
@@ -51,13 +54,13 @@ impl Workload for AppendSpec {
             1 => String::new(),
             steps => format!(", transactions of up to {steps} steps"),
         };
-        let lists = counted(self.keys.into(), "list");
+        let lists = self.keys.map_or("lists".to_string(), |keys| counted(keys.into(), "list"));
         format!("append, {lists} of up to {}{steps}", counted(self.elements.into(), "element"))
     }
 
     fn validate(&self) -> Result<(), String> {
         let ranges = [
-            ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
+            ("keys", self.keys.unwrap_or(1), 1, KEYS_MAX, "each is read at the end"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),
             ("reads", u32::from(self.reads), 0, 99, "a run that appends nothing proves nothing"),
             (
@@ -87,22 +90,23 @@ impl Workload for AppendSpec {
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
+        let open = self.keys.map_or(OPEN, |keys| keys.min(OPEN));
         Box::new(AppendGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
-            open: (0..self.keys).take(OPEN).map(|list| (list, 0)).collect(),
-            next_list: self.keys.min(OPEN as u32),
+            open: (0..open).map(|list| (list, 0)).collect(),
+            next_list: open,
             next_element: 1,
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.keys).map(|list| Op::ReadList { key: key(list), consistency }).collect()
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        written.iter().map(|key| Op::ReadList { key: key.clone(), consistency }).collect()
     }
 
     fn supports(&self, level: Level) -> bool {
         // The convergent levels are not defined for transactions.
-        self.steps == 1 || !level.is_convergent()
+        level.applies_to_lists() && (self.steps == 1 || !level.is_convergent())
     }
 }
 
@@ -134,7 +138,7 @@ impl AppendGenerator {
         }
         *count += 1;
         if *count == self.spec.elements {
-            if self.next_list < self.spec.keys {
+            if self.spec.keys.is_none_or(|keys| self.next_list < keys) {
                 self.open[place] = (self.next_list, 0);
                 self.next_list += 1;
             } else {
@@ -163,6 +167,19 @@ impl Generator for AppendGenerator {
         (!then.is_empty()).then(|| Op::transaction(then))
     }
 
+    /// Replaces the longer half of the lists. A limited number of lists would be used up too early.
+    fn retire_keys(&mut self) {
+        if self.spec.keys.is_some() {
+            return;
+        }
+
+        self.open.sort_by_key(|(_, elements)| *elements);
+        for list in &mut self.open[OPEN as usize / 2..] {
+            *list = (self.next_list, 0);
+            self.next_list += 1;
+        }
+    }
+
     /// A failed append frees its slot. Otherwise nodes that reject every request would use up the
     /// lists before a fault is injected.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
@@ -189,7 +206,7 @@ mod tests {
 
     #[test]
     fn elements_are_unique_and_lists_end_when_they_are_full() {
-        let spec = AppendSpec { keys: 6, elements: 10, ..Default::default() };
+        let spec = AppendSpec { keys: Some(6), elements: 10, ..Default::default() };
         let mut generator = spec.generator(Seed(1));
         let (mut elements, mut lists) = (HashSet::new(), HashMap::new());
         while let Some(op) = generator.next(ClientId(0)) {
@@ -204,7 +221,7 @@ mod tests {
 
     #[test]
     fn failed_appends_do_not_fill_a_list() {
-        let spec = AppendSpec { keys: 1, elements: 3, reads: 0, steps: 1 };
+        let spec = AppendSpec { keys: Some(1), elements: 3, reads: 0, steps: 1 };
         let mut generator = spec.generator(Seed(1));
         let refused = Outcome::Fail(crate::operation::Reason::new("not-leader"));
         for _ in 0..10 {
@@ -231,7 +248,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            AppendSpec { keys: 0, ..Default::default() }.validate().unwrap_err(),
+            AppendSpec { keys: Some(0), ..Default::default() }.validate().unwrap_err(),
             @"keys: expected 1 to 10000 (each is read at the end), got 0"
         );
         assert!(AppendSpec { steps: 17, ..Default::default() }.validate().is_err());

@@ -3,6 +3,11 @@
 //!
 //! A transfer is a conditional transaction on the two balances that were last seen. If they have
 //! changed, it only reads them. Balances may become negative.
+//!
+//! Losing a whole transfer keeps the total right. So each transfer also writes a *receipt*, a key of its
+//! own with the value 0, which the final reads must find.
+
+use std::collections::BTreeSet;
 
 use rand::RngExt;
 use schemars::JsonSchema;
@@ -64,15 +69,23 @@ impl Workload for BankSpec {
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
         let balances = vec![None; usize::from(self.accounts)];
-        Box::new(BankGenerator { spec: self.clone(), random: seed.stream("workload"), balances })
+        Box::new(BankGenerator {
+            spec: self.clone(),
+            random: seed.stream("workload"),
+            balances,
+            transfers: 0,
+        })
     }
 
     /// Only linearizable reads can use a transaction; local reads go account by account.
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        match consistency {
-            Consistency::Linearizable => vec![self.read_all()],
-            _ => self.keys().map(|key| Op::Read { key, consistency }).collect(),
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        let read = |key: &Key| Op::Read { key: key.clone(), consistency };
+        if consistency == Consistency::Local {
+            return written.iter().map(read).collect();
         }
+
+        let accounts: BTreeSet<Key> = self.keys().collect();
+        written.difference(&accounts).map(read).chain([self.read_all()]).collect()
     }
 }
 
@@ -96,6 +109,7 @@ struct BankGenerator {
     random: Stream,
     /// The last observed balance of each account.
     balances: Vec<Option<Value>>,
+    transfers: u64,
 }
 
 impl BankGenerator {
@@ -115,11 +129,15 @@ impl BankGenerator {
         let to = (from + self.random.random_range(1..count)) % count;
         let (held, other) = (self.balances[from]?, self.balances[to]?);
         let amount = self.random.random_range(1..=AMOUNT_MAX);
+
+        self.transfers += 1;
+        let receipt = Key::new(format!("{}-{}", key(from), self.transfers));
         Some(Op::Transaction(Box::new(Transaction {
             conditions: vec![Condition(key(from), Some(held)), Condition(key(to), Some(other))],
             then: vec![
                 Step::Write(key(from), Value(held.0 - amount)),
                 Step::Write(key(to), Value(other.0 + amount)),
+                Step::Write(receipt, Value(0)),
             ],
             otherwise: vec![Step::Read(key(from)), Step::Read(key(to))],
         })))

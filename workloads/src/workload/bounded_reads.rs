@@ -4,17 +4,18 @@ use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Workload};
 use crate::names::counted;
-use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Value};
+use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `bounded-reads` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BoundedReadsSpec {
-    /// The number of registers, named from `r0`.
+    /// The number of registers in use at a time. The first are named from `r0`.
     pub keys: u32,
     /// The percentage of operations that are reads.
     pub reads: u8,
@@ -60,31 +61,39 @@ impl Workload for BoundedReadsSpec {
         Box::new(BoundedReadsGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
+            keys: (0..self.keys).map(key).collect(),
             next_value: 1,
         })
-    }
-
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.keys).map(|index| Op::Read { key: key(index), consistency }).collect()
     }
 }
 
 struct BoundedReadsGenerator {
     spec: BoundedReadsSpec,
     random: Stream,
+    keys: Keys,
     /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
 impl Generator for BoundedReadsGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
-        let key = key(self.random.random_range(0..self.spec.keys));
+        let slot = self.random.random_range(0..self.keys.len());
         if self.random.random_range(0..100) < self.spec.reads {
+            let key = self.keys.for_read(slot);
             return Some(Op::Read { key, consistency: Consistency::Bounded(self.spec.within_ms) });
         }
+
         let value = Value(self.next_value);
         self.next_value += 1;
-        Some(Op::Write { key, value })
+        Some(Op::Write { key: self.keys.for_write(slot), value })
+    }
+
+    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        self.keys.completed(op, outcome);
+    }
+
+    fn retire_keys(&mut self) {
+        self.keys.retire_recent();
     }
 }
 

@@ -7,6 +7,7 @@ use rustc_hash::FxHashSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::history::level::Level;
 use crate::names::counted;
@@ -17,7 +18,8 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
-    /// The number of counters, named from `n0`: by default 4, or 32 without sums.
+    /// The number of counters in use at a time: by default 4, or 32 without sums. The first are named
+    /// from `n0`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
     /// The percentage of operations that are reads.
@@ -69,12 +71,12 @@ impl Workload for CounterSpec {
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
-        let (random, served) = (seed.stream("workload"), FxHashSet::default());
-        Box::new(CounterGenerator { spec: self.clone(), random, served })
-    }
-
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.keys()).map(|counter| Op::Read { key: key(counter), consistency }).collect()
+        Box::new(CounterGenerator {
+            spec: self.clone(),
+            random: seed.stream("workload"),
+            keys: (0..self.keys()).map(key).collect(),
+            served: FxHashSet::default(),
+        })
     }
 
     fn supports(&self, level: Level) -> bool {
@@ -89,6 +91,7 @@ fn key(counter: u32) -> Key {
 struct CounterGenerator {
     spec: CounterSpec,
     random: Stream,
+    keys: Keys,
     /// The clients that have had an add acknowledged. A client gets a new ID after an unknown
     /// outcome, so the others are new, or their node does not answer.
     served: FxHashSet<ClientId>,
@@ -96,18 +99,25 @@ struct CounterGenerator {
 
 impl Generator for CounterGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
-        let key = key(self.random.random_range(0..self.spec.keys()));
+        let slot = self.random.random_range(0..self.keys.len());
         Some(if self.random.random_range(0..100) < self.spec.reads {
-            Op::Read { key, consistency: Consistency::Linearizable }
+            Op::Read { key: self.keys.for_read(slot), consistency: Consistency::Linearizable }
         } else if self.spec.sums {
-            Op::Increment { key, by: 1 }
+            Op::Increment { key: self.keys.for_write(slot), by: 1 }
+        } else if self.served.contains(&client) {
+            Op::Add { key: self.keys.for_write(slot), by: 1 }
         } else {
-            // The adds that are likely to time out go to `n0`, which keeps the other totals exact.
-            Op::Add { key: if self.served.contains(&client) { key } else { self::key(0) }, by: 1 }
+            // The adds that are likely to time out go to one counter, which keeps the other totals exact.
+            Op::Add { key: self.keys.current(0), by: 1 }
         })
     }
 
+    fn retire_keys(&mut self) {
+        self.keys.retire_recent();
+    }
+
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
+        self.keys.completed(op, outcome);
         if let (Op::Add { .. }, Outcome::Ok(_)) = (op, outcome) {
             self.served.insert(client);
         }

@@ -1,25 +1,23 @@
 //! The `deletes` workload: keys are written, deleted and written again. It finds deleted values
 //! that come back because a snapshot or a replica missed the delete.
-//!
-//! It has no lost-write checker, because a final read cannot distinguish a lost write from a
-//! deleted one.
 
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Workload};
 use crate::history::level::Level;
 use crate::names::counted;
-use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Value};
+use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `deletes` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct DeletesSpec {
-    /// The number of keys, named from `r0`.
+    /// The number of keys in use at a time. The first are named from `r0`.
     pub keys: u32,
     /// The percentage of operations that are reads.
     pub reads: u8,
@@ -62,12 +60,9 @@ impl Workload for DeletesSpec {
         Box::new(DeletesGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
+            keys: (0..self.keys).map(key).collect(),
             next_value: 1,
         })
-    }
-
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.keys).map(|index| Op::Read { key: key(index), consistency }).collect()
     }
 
     fn supports(&self, _level: Level) -> bool {
@@ -78,23 +73,34 @@ impl Workload for DeletesSpec {
 struct DeletesGenerator {
     spec: DeletesSpec,
     random: Stream,
+    keys: Keys,
     /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
 impl Generator for DeletesGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
-        let key = key(self.random.random_range(0..self.spec.keys));
+        let slot = self.random.random_range(0..self.keys.len());
         let kind = self.random.random_range(0..100);
         if kind < self.spec.reads {
+            let key = self.keys.for_read(slot);
             return Some(Op::Read { key, consistency: Consistency::Linearizable });
         }
         if kind - self.spec.reads < self.spec.deletes {
-            return Some(Op::Delete { key });
+            return Some(Op::Delete { key: self.keys.current(slot) });
         }
+
         let value = Value(self.next_value);
         self.next_value += 1;
-        Some(Op::Write { key, value })
+        Some(Op::Write { key: self.keys.for_write(slot), value })
+    }
+
+    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        self.keys.completed(op, outcome);
+    }
+
+    fn retire_keys(&mut self) {
+        self.keys.retire_recent();
     }
 }
 

@@ -3,7 +3,7 @@
 //! element twice. Each retry is a separate operation in the history, because clients never retry by
 //! themselves.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
@@ -21,8 +21,9 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
-    /// The number of lists, named from `l0`. Clients stop when all are full.
-    pub keys: u32,
+    /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u32>,
     /// The maximum number of elements per list.
     pub elements: u32,
     /// The percentage of operations that read a list.
@@ -36,7 +37,7 @@ pub struct IdempotentRetrySpec {
 
 impl Default for IdempotentRetrySpec {
     fn default() -> Self {
-        IdempotentRetrySpec { keys: 100, elements: 100, reads: 20, again: 10, apart: 0 }
+        IdempotentRetrySpec { keys: None, elements: 100, reads: 20, again: 10, apart: 0 }
     }
 }
 
@@ -56,13 +57,13 @@ const APART_MAX: u32 = 10_000;
 
 impl Workload for IdempotentRetrySpec {
     fn describe(&self) -> String {
-        let lists = counted(self.keys.into(), "list");
+        let lists = self.keys.map_or("lists".to_string(), |keys| counted(keys.into(), "list"));
         format!("idempotent-retry, {lists} of up to {}", counted(self.elements.into(), "element"))
     }
 
     fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
-            ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
+            ("keys", self.keys.unwrap_or(1), 1, KEYS_MAX, "each is read at the end"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),
             ("reads", u32::from(self.reads), 0, 90, "a run that appends little proves little"),
             ("again", u32::from(self.again), 0, 100, "this is a percentage"),
@@ -86,14 +87,15 @@ impl Workload for IdempotentRetrySpec {
             spec: self.clone(),
             random: seed.stream("workload"),
             appended: 0,
+            position: 0,
             again: VecDeque::new(),
             later: VecDeque::new(),
             sent: FxHashMap::default(),
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.keys).map(|list| Op::ReadList { key: key(list), consistency }).collect()
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        written.iter().map(|key| Op::ReadList { key: key.clone(), consistency }).collect()
     }
 }
 
@@ -106,6 +108,8 @@ struct RetryGenerator {
     random: Stream,
     /// The number of elements appended to all lists, which fill up in order.
     appended: u32,
+    /// Like `appended`, plus the unused room of retired lists.
+    position: u32,
     /// The requests to resend as soon as possible.
     again: VecDeque<Op>,
     /// The requests to resend once `appended` reaches their number.
@@ -119,14 +123,14 @@ impl Generator for RetryGenerator {
         if let Some(op) = self.again.pop_front() {
             return Some(op);
         }
-        let all = self.spec.keys * self.spec.elements;
+        let all = self.spec.keys.map_or(u32::MAX, |keys| keys * self.spec.elements);
         let is_due = |(due, _): &(u32, Op)| *due <= self.appended || self.appended == all;
         if self.later.front().is_some_and(is_due)
             && let Some((_, op)) = self.later.pop_front()
         {
             return Some(op);
         }
-        let list = self.appended.min(all - 1) / self.spec.elements;
+        let list = self.position.min(all - 1) / self.spec.elements;
         if self.random.random_range(0..100) < self.spec.reads {
             let consistency = Consistency::Linearizable;
             return Some(Op::ReadList { key: key(list), consistency });
@@ -135,9 +139,17 @@ impl Generator for RetryGenerator {
             return None;
         }
         self.appended += 1;
+        self.position += 1;
         let number = u64::from(self.appended);
         let op = Op::Append { key: key(list), value: Value(number as i64) };
         Some(Op::Once { request: RequestKey(number), op: Box::new(op) })
+    }
+
+    /// Continues with the next list. A limited number of lists would be used up too early.
+    fn retire_keys(&mut self) {
+        if self.spec.keys.is_none() {
+            self.position = self.position.next_multiple_of(self.spec.elements);
+        }
     }
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
@@ -170,7 +182,7 @@ mod tests {
 
     /// Returns the number of attempts of each request if every attempt has this outcome.
     fn sendings(outcome: &Outcome) -> HashMap<RequestKey, u32> {
-        let spec = IdempotentRetrySpec { keys: 4, elements: 50, ..Default::default() };
+        let spec = IdempotentRetrySpec { keys: Some(4), elements: 50, ..Default::default() };
         let mut generator = spec.generator(Seed(1));
         let mut sent = HashMap::new();
         while let Some(op) = generator.next(ClientId(0)) {
@@ -202,7 +214,8 @@ mod tests {
 
     #[test]
     fn repetitions_come_the_configured_number_of_requests_later() {
-        let spec = IdempotentRetrySpec { keys: 4, elements: 50, reads: 0, again: 50, apart: 30 };
+        let spec =
+            IdempotentRetrySpec { keys: Some(4), elements: 50, reads: 0, again: 50, apart: 30 };
         let mut generator = spec.generator(Seed(1));
         let (mut last_new, mut repeated) = (0, 0);
         while let Some(op) = generator.next(ClientId(0)) {

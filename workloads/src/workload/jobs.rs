@@ -1,9 +1,10 @@
 //! The `jobs` workload: workers take the lease of a job, do the job, and release the lease.
 //!
-//! The lease of job N is the lock `jN`. Doing the job appends N to the list `done`, under the idempotency
-//! key of the job. Some workers crash before or after that, without releasing the lease. When it has
+//! The lease of job N is the lock `jN`. Doing the job appends N to a list such as `done-3`, under the
+//! idempotency key of the job. Some workers crash before or after that, without releasing the lease. When it has
 //! expired, a successor does the job again under the same key, and the list must have N once.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -33,8 +34,8 @@ impl Default for JobsSpec {
     }
 }
 
-/// The number of jobs after which the clients stop. One value holds the whole list.
-const JOBS_MAX: i64 = 5_000;
+/// The number of jobs that share a list. It is small, so that some lists are last written during a fault.
+const JOBS_PER_LIST: i64 = 4;
 
 /// The maximum number of open jobs, so that an outage leaves no backlog.
 const OPEN_MAX: usize = 24;
@@ -70,13 +71,19 @@ impl Workload for JobsSpec {
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        vec![Op::ReadList { key: done(), consistency }]
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        let jobs = written.iter().filter_map(job_of_lease);
+        let lists: BTreeSet<Key> = jobs.map(list_of_job).collect();
+        lists.into_iter().map(|key| Op::ReadList { key, consistency }).collect()
     }
 }
 
-fn done() -> Key {
-    Key::new("done")
+fn list_of_job(job: Value) -> Key {
+    Key::new(format!("done-{}", job.0 / JOBS_PER_LIST))
+}
+
+fn job_of_lease(lease: &Key) -> Option<Value> {
+    lease.as_str().strip_prefix('j')?.parse().ok().map(Value)
 }
 
 fn lease(job: Value) -> Key {
@@ -107,14 +114,14 @@ struct JobsGenerator {
 impl JobsGenerator {
     /// Chooses an open job, whose worker may have crashed, or a new one. The more jobs are open, the less
     /// often it is a new one.
-    fn choose(&mut self) -> Option<Value> {
+    fn choose(&mut self) -> Value {
         let index = self.random.random_range(0..OPEN_MAX);
-        if index >= self.open.len() && self.started < JOBS_MAX {
+        if index >= self.open.len() {
             self.started += 1;
             self.open.push(Value(self.started));
-            return Some(Value(self.started));
+            return Value(self.started);
         }
-        Some(self.open[index.checked_rem(self.open.len())?])
+        self.open[index]
     }
 
     /// Decides at one of the two points at which a worker can crash.
@@ -128,14 +135,14 @@ impl Generator for JobsGenerator {
         let worker = self.workers.get(&client).copied();
         Some(match worker {
             Some(Worker::Running(job, _)) => {
-                let op = Box::new(Op::Append { key: done(), value: job });
+                let op = Box::new(Op::Append { key: list_of_job(job), value: job });
                 Op::Once { request: RequestKey(job.0 as u64), op }
             }
             Some(Worker::Releasing(job, token)) => {
                 Op::Release { lock: lease(job), holder: client, token }
             }
             None | Some(Worker::Acquiring(_) | Worker::Crashed) => {
-                let job = self.choose()?;
+                let job = self.choose();
                 if let Some(Worker::Crashed) = self.workers.insert(client, Worker::Acquiring(job)) {
                     self.restarting = Some(client);
                 }

@@ -2,6 +2,7 @@
 //! locks. Some holders sleep past their time to live and then write anyway, like a process that was
 //! paused between checking its lease and writing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -9,6 +10,7 @@ use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::names::counted;
 use crate::operation::{
@@ -49,6 +51,8 @@ const TTL_MS_MIN: u32 = 100;
 
 /// The maximum number of writes per grant. Many short grants test more than a few long ones.
 const WRITES_MAX: u8 = 3;
+
+const RESOURCE_PREFIX: char = 'g';
 
 impl Workload for LockSpec {
     fn describe(&self) -> String {
@@ -91,21 +95,24 @@ impl Workload for LockSpec {
         Box::new(LockGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
+            resources: (0..self.locks).map(resource).collect(),
             next_value: 1,
             holders: FxHashMap::default(),
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.locks).map(|lock| self.read(lock, consistency)).collect()
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        let resources = written.iter().filter(|key| key.as_str().starts_with(RESOURCE_PREFIX));
+        resources.map(|resource| self.read(resource.clone(), consistency)).collect()
     }
 }
 
 impl LockSpec {
-    fn read(&self, lock: u32, consistency: Consistency) -> Op {
-        match self.fencing {
-            true => Op::ReadGuarded { resource: resource(lock), consistency },
-            false => Op::Read { key: resource(lock), consistency },
+    fn read(&self, resource: Key, consistency: Consistency) -> Op {
+        if self.fencing {
+            Op::ReadGuarded { resource, consistency }
+        } else {
+            Op::Read { key: resource, consistency }
         }
     }
 }
@@ -115,7 +122,7 @@ fn lock_key(lock: u32) -> Key {
 }
 
 fn resource(lock: u32) -> Key {
-    Key::new(format!("g{lock}"))
+    Key::new(format!("{RESOURCE_PREFIX}{lock}"))
 }
 
 /// The lock that a client believes it holds.
@@ -132,6 +139,8 @@ struct Holder {
 struct LockGenerator {
     spec: LockSpec,
     random: Stream,
+    /// The slot of a resource is the number of its lock.
+    resources: Keys,
     next_value: i64,
     holders: FxHashMap<ClientId, Holder>,
 }
@@ -140,9 +149,12 @@ impl LockGenerator {
     fn write(&mut self, lock: u32, token: Token) -> Op {
         let value = Value(self.next_value);
         self.next_value += 1;
-        match self.spec.fencing {
-            true => Op::WriteGuarded { resource: resource(lock), value, token },
-            false => Op::Write { key: resource(lock), value },
+
+        let resource = self.resources.for_write(lock as usize);
+        if self.spec.fencing {
+            Op::WriteGuarded { resource, value, token }
+        } else {
+            Op::Write { key: resource, value }
         }
     }
 
@@ -156,7 +168,9 @@ impl Generator for LockGenerator {
         let Some(holder) = self.holders.get(&client).copied() else {
             let lock = self.random.random_range(0..self.spec.locks);
             return Some(match self.percent() {
-                0..15 => self.spec.read(lock, Consistency::Linearizable),
+                0..15 => self
+                    .spec
+                    .read(self.resources.for_read(lock as usize), Consistency::Linearizable),
                 _ => Op::Acquire { lock: lock_key(lock), holder: client, ttl_ms: self.spec.ttl_ms },
             });
         };
@@ -176,7 +190,13 @@ impl Generator for LockGenerator {
         Some(Duration::from_millis(u64::from(self.spec.ttl_ms) * percent / 100))
     }
 
+    fn retire_keys(&mut self) {
+        self.resources.retire_recent();
+    }
+
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
+        self.resources.completed(op, outcome);
+
         match (op, outcome) {
             (Op::Acquire { lock, .. }, Outcome::Ok(Reply::Granted { token })) => {
                 let writes = self.random.random_range(1..=WRITES_MAX);

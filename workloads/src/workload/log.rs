@@ -3,6 +3,8 @@
 //! Each client is a consumer of every log. It keeps its own offsets and names one in each poll, so a store
 //! needs no consumer groups.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
@@ -63,7 +65,7 @@ impl Workload for LogSpec {
     }
 
     /// A poll cannot ask for the data of one replica.
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
+    fn final_reads(&self, _written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
         match consistency {
             Consistency::Local => Vec::new(),
             _ => (0..self.logs).map(|log| Op::Poll { log: key(log), from: 0 }).collect(),

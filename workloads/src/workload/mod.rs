@@ -10,6 +10,7 @@ mod counter;
 mod deletes;
 mod idempotent_retry;
 mod jobs;
+mod keys;
 mod lock;
 mod log;
 mod queue;
@@ -21,6 +22,7 @@ mod siblings;
 mod unique_ids;
 mod watch;
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::time::Duration;
 
@@ -28,9 +30,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::checker::{Checker, registry};
-use crate::history::Kind;
 use crate::history::level::Level;
-use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome};
+use crate::history::{Kind, Operation};
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome};
 use crate::seed::Seed;
 use crate::verdict::AnomalyKind;
 
@@ -112,8 +114,13 @@ pub trait Workload {
     /// Returns the generator for all clients of a run. It uses the seed's stream `workload`.
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send>;
 
-    /// Returns reads that together cover all of the workload's data.
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op>;
+    /// Returns reads that together cover all data under the `written` keys; see [`written_keys`].
+    ///
+    /// The default reads each key as a register. There are no local reads if the workload's data cannot
+    /// be read from one replica.
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect()
+    }
 
     /// Returns whether the workload's histories can be checked against a consistency level.
     fn supports(&self, _level: Level) -> bool {
@@ -126,8 +133,8 @@ pub trait Workload {
 /// All clients of a run share one generator, so values are unique across the run. Its output depends only on
 /// the seed and the order of the calls.
 pub trait Generator {
-    /// Returns a client's next operation, or `None` if the workload is exhausted. The client then idles until
-    /// the run ends.
+    /// Returns a client's next operation, or `None` if a limit that the suite has set is reached. The
+    /// client then idles until the run ends.
     fn next(&mut self, client: ClientId) -> Option<Op>;
 
     /// Returns how long the client must sleep before it sends `op`, to simulate a paused process. If the run
@@ -138,6 +145,10 @@ pub trait Generator {
 
     /// Records an outcome, so that later operations can build on it. Call this in completion order.
     fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
+
+    /// Stops writing to the most recently written keys, so that no later write repairs them. Call this
+    /// when a fault has taken effect, and when its heal begins.
+    fn retire_keys(&mut self) {}
 }
 
 impl WorkloadSpec {
@@ -153,24 +164,23 @@ impl WorkloadSpec {
         }
     }
 
-    /// Returns the workload as it runs on a target with these capabilities. `operations` is the expected
-    /// number of operations, if the load has a fixed rate.
-    pub fn adapted(&self, capabilities: &[Capability], operations: Option<u64>) -> WorkloadSpec {
+    /// Returns the workload as it runs on a target with these capabilities.
+    pub fn adapted(&self, capabilities: &[Capability]) -> WorkloadSpec {
         match self {
-            WorkloadSpec::Set(set) => WorkloadSpec::Set(set.adapted(capabilities, operations)),
+            WorkloadSpec::Set(set) => WorkloadSpec::Set(set.adapted(capabilities)),
             other => other.clone(),
         }
     }
 
-    /// Returns the linearizable reads that follow the heal. The history must mark them as final.
-    pub fn final_operations(&self) -> Vec<Op> {
-        self.read_everything(Consistency::Linearizable)
-    }
+    /// Returns the final reads of the workload's first keys, as examples before a run has a history.
+    pub fn first_reads(&self, consistency: Consistency) -> Vec<Op> {
+        const OPERATIONS: u32 = 64;
 
-    /// Returns the local reads that every node answers after the final reads. The history must mark them as
-    /// final and name their nodes.
-    pub fn local_operations(&self) -> Vec<Op> {
-        self.read_everything(Consistency::Local)
+        let mut generator = self.generator(Seed(0));
+        let operations: Vec<Op> =
+            (0..OPERATIONS).map_while(|_| generator.next(ClientId(0))).collect();
+        let keys = operations.iter().flat_map(Op::keys).cloned().collect();
+        self.final_reads(&keys, consistency)
     }
 
     /// Returns the workload's checkers under a promise, in the order of their judgements.
@@ -184,6 +194,12 @@ impl WorkloadSpec {
             || level.is_some_and(|level| !level.is_convergent())
                 && registry::FOUND_BY_LEVELS.contains(&anomaly)
     }
+}
+
+/// Returns the keys that these operations tried to change.
+pub fn written_keys(operations: &[Operation]) -> BTreeSet<Key> {
+    let keys = operations.iter().flat_map(|write| write.op.written_keys(&write.outcome));
+    keys.cloned().collect()
 }
 
 /// A parameter's name, value, minimum, maximum, and the reason for this range.
@@ -210,7 +226,8 @@ mod tests {
                 serde_json::from_value(serde_json::json!({ name: {} })).unwrap();
             assert_eq!(spec.validate(), Ok(()));
             assert_eq!(spec.name(), name);
-            assert!(!spec.checkers(None).is_empty() && !spec.final_operations().is_empty());
+            assert!(!spec.checkers(None).is_empty());
+            assert!(!spec.first_reads(Consistency::Linearizable).is_empty(), "{name}");
         }
     }
 
@@ -218,7 +235,7 @@ mod tests {
     fn descriptions_are_short() {
         let register = WorkloadSpec::Register(RegisterSpec { hot: 50, ..Default::default() });
         assert_eq!(register.describe(), "register, 8 keys, 50 % on r0");
-        assert_eq!(WorkloadSpec::Set(Default::default()).describe(), "set, up to 50000 elements");
+        assert_eq!(WorkloadSpec::Set(Default::default()).describe(), "set");
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! The `queue` workload: enqueues and dequeues on a few FIFO queues. Each operation states the
 //! position at which the tail or head was last seen; see [`crate::operation::queue`].
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
@@ -70,7 +72,7 @@ impl Workload for QueueSpec {
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
+    fn final_reads(&self, _written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
         (0..self.queues).map(|queue| Op::ReadQueue { queue: key(queue), consistency }).collect()
     }
 }

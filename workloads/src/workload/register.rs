@@ -6,6 +6,7 @@ use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::history::level::Level;
 use crate::names::counted;
@@ -16,7 +17,7 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RegisterSpec {
-    /// The number of registers, named from `r0`.
+    /// The number of registers in use at a time. The first are named from `r0`.
     pub keys: u32,
     /// The percentage of operations that are reads.
     pub reads: u8,
@@ -89,27 +90,22 @@ impl Workload for RegisterSpec {
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
-        let keys = self.keys().map(|key| Register { key, last: None, before: None }).collect();
+        let mut keys: Keys = (0..self.keys).map(key).collect();
+        if self.hot > 0 {
+            keys.pin(0);
+        }
+
         Box::new(RegisterGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
-            registers: keys,
+            registers: vec![Register::default(); keys.len()],
+            keys,
             next_value: 1,
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        self.keys().map(|key| Op::Read { key, consistency }).collect()
-    }
-
     fn supports(&self, _level: Level) -> bool {
         true
-    }
-}
-
-impl RegisterSpec {
-    fn keys(&self) -> impl Iterator<Item = Key> + use<> {
-        (0..self.keys).map(key)
     }
 }
 
@@ -121,42 +117,54 @@ pub(super) fn key(index: u32) -> Key {
 struct RegisterGenerator {
     spec: RegisterSpec,
     random: Stream,
+    keys: Keys,
+    /// By slot.
     registers: Vec<Register>,
     /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
 /// The last two values that any client observed in a register.
+#[derive(Clone, Default)]
 struct Register {
-    key: Key,
     last: Option<Value>,
     before: Option<Value>,
 }
 
 impl Generator for RegisterGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
-        let index = if self.random.random_range(0..100) < self.spec.hot {
+        let slot = if self.random.random_range(0..100) < self.spec.hot {
             0
         } else {
             self.random.random_range(0..self.registers.len())
         };
-        let register = &self.registers[index];
-        let key = register.key.clone();
+
         let kind = self.random.random_range(0..100);
         if kind < self.spec.reads {
+            let key = self.keys.for_read(slot);
             return Some(Op::Read { key, consistency: Consistency::Linearizable });
         }
+
         let value = Value(self.next_value);
         self.next_value += 1;
         if kind - self.spec.reads < self.spec.compare_and_sets {
+            let register = &self.registers[slot];
             let outdated = self.random.random_range(0..100) < OUTDATED;
             let expect = if outdated { register.before } else { register.last };
-            return Some(Op::CompareAndSet { key, expect, value });
+            return Some(Op::CompareAndSet { key: self.keys.current(slot), expect, value });
         }
-        Some(Op::Write { key, value })
+        Some(Op::Write { key: self.keys.for_write(slot), value })
+    }
+
+    fn retire_keys(&mut self) {
+        for slot in self.keys.retire_recent() {
+            self.registers[slot] = Register::default();
+        }
     }
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        self.keys.completed(op, outcome);
+
         let Outcome::Ok(reply) = outcome else { return };
         let seen = match (op, reply) {
             (Op::Read { .. }, Reply::Read(value)) => *value,
@@ -167,8 +175,8 @@ impl Generator for RegisterGenerator {
             (Op::CompareAndSet { .. }, Reply::Compared { swapped: false, observed }) => *observed,
             _ => return,
         };
-        let index = op.key().as_str().strip_prefix('r').and_then(|digits| digits.parse().ok());
-        let register = index.and_then(|index: usize| self.registers.get_mut(index));
+
+        let register = self.keys.slot_of(op.key()).map(|slot| &mut self.registers[slot]);
         if let Some(register) = register.filter(|register| register.last != seen) {
             register.before = register.last;
             register.last = seen;

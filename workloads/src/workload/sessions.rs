@@ -7,16 +7,18 @@ use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
-use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
+use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
 
 /// Parameters of the `sessions` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SessionsSpec {
-    /// The number of sessions that may write. Further clients only read.
-    pub sessions: u32,
+    /// The number of sessions that may write. Further clients only read. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sessions: Option<u32>,
     /// The percentage of operations that are reads.
     pub reads: u8,
     /// The consistency that reads request.
@@ -37,7 +39,7 @@ pub enum Reads {
 
 impl Default for SessionsSpec {
     fn default() -> Self {
-        SessionsSpec { sessions: 200, reads: 70, consistency: Reads::Linearizable }
+        SessionsSpec { sessions: None, reads: 70, consistency: Reads::Linearizable }
     }
 }
 
@@ -51,14 +53,15 @@ impl Workload for SessionsSpec {
             Reads::Session => ", session reads",
             Reads::Local => ", local reads",
         };
-        format!("sessions, up to {}{reads}", self.sessions)
+        let limit = self.sessions.map_or(String::new(), |limit| format!(", up to {limit}"));
+        format!("sessions{limit}{reads}")
     }
 
     fn validate(&self) -> Result<(), String> {
         super::in_ranges(&[
             (
                 "sessions",
-                self.sessions,
+                self.sessions.unwrap_or(1),
                 1,
                 SESSIONS_MAX,
                 "the keys of each client are read at the end",
@@ -84,54 +87,78 @@ impl Workload for SessionsSpec {
             spec: self.clone(),
             random: seed.stream("workload"),
             sessions: FxHashMap::default(),
+            keys: Keys::default(),
             next_value: 1,
         })
     }
-
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        let keys = (0..self.sessions).flat_map(|session| [key(session, 0), key(session, 1)]);
-        keys.map(|key| Op::Read { key, consistency }).collect()
-    }
 }
 
-fn key(session: u32, which: u32) -> Key {
-    Key::new(format!("p{session}.{}", if which == 0 { "a" } else { "b" }))
+/// Reads of other sessions' keys go to this many of the newest sessions.
+const NEWEST: usize = 20;
+
+/// A client that may write.
+struct Session {
+    number: usize,
+    writes: usize,
 }
 
 struct SessionsGenerator {
     spec: SessionsSpec,
     random: Stream,
-    /// Each client's session number and number of writes.
-    sessions: FxHashMap<ClientId, (u32, u32)>,
+    /// Two slots for each session that may write.
+    keys: Keys,
+    sessions: FxHashMap<ClientId, Session>,
     /// Unique across keys, so that a value identifies one operation.
     next_value: i64,
 }
 
+impl SessionsGenerator {
+    /// Gives a new client its keys, unless the limit on sessions is reached.
+    fn begin_session(&mut self, client: ClientId) {
+        let number = self.sessions.len();
+        let has_room = self.spec.sessions.is_none_or(|limit| number < limit as usize);
+        if has_room && !self.sessions.contains_key(&client) {
+            self.sessions.insert(client, Session { number, writes: 0 });
+            self.keys.push(Key::new(format!("p{number}.a")));
+            self.keys.push(Key::new(format!("p{number}.b")));
+        }
+    }
+}
+
 impl Generator for SessionsGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
-        let started = self.sessions.len() as u32;
-        let (own, written) = self.sessions.entry(client).or_insert((started, 0));
+        self.begin_session(client);
+
         let is_write = self.random.random_range(0..100) >= self.spec.reads;
-        if is_write && *own < self.spec.sessions {
-            let key = key(*own, *written % 2);
-            *written += 1;
+        if is_write && let Some(session) = self.sessions.get_mut(&client) {
+            let key = self.keys.for_write(2 * session.number + session.writes % 2);
             let value = Value(self.next_value);
+            session.writes += 1;
             self.next_value += 1;
             return Some(Op::Write { key, value });
         }
+
         // Half of the reads go to the session's own keys, the rest to those of the newest sessions.
-        let last = (started.max(*own + 1)).min(self.spec.sessions);
-        let session = match self.random.random_range(0..2) {
-            0 if *own < self.spec.sessions => *own,
-            _ => self.random.random_range(last.saturating_sub(20)..last),
+        let begun = self.sessions.len();
+        let session = match self.sessions.get(&client) {
+            Some(own) if self.random.random_ratio(1, 2) => own.number,
+            _ => self.random.random_range(begun.saturating_sub(NEWEST)..begun),
         };
-        let key = key(session, self.random.random_range(0..2));
+        let key = self.keys.for_read(2 * session + self.random.random_range(0..2));
         let consistency = match self.spec.consistency {
             Reads::Linearizable => Consistency::Linearizable,
             Reads::Session => Consistency::Session,
             Reads::Local => Consistency::Local,
         };
         Some(Op::Read { key, consistency })
+    }
+
+    fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        self.keys.completed(op, outcome);
+    }
+
+    fn retire_keys(&mut self) {
+        self.keys.retire_recent();
     }
 }
 
@@ -143,7 +170,8 @@ mod tests {
 
     #[test]
     fn each_key_has_one_writer_that_alternates_between_two_keys() {
-        let mut generator = SessionsSpec { sessions: 5, ..Default::default() }.generator(Seed(1));
+        let mut generator =
+            SessionsSpec { sessions: Some(5), ..Default::default() }.generator(Seed(1));
         let mut writers: HashMap<Key, ClientId> = HashMap::new();
         let mut last: HashMap<ClientId, Key> = HashMap::new();
         for turn in 0..2000 {
@@ -153,6 +181,6 @@ mod tests {
                 assert_ne!(last.insert(client, key.clone()), Some(key));
             }
         }
-        assert_eq!(writers.len(), 10, "two keys of five sessions");
+        assert_eq!(last.len(), 5);
     }
 }

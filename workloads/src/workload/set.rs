@@ -2,18 +2,21 @@
 //! `e` is the key `s/<e>` with the value `e`. A set with removes, or on a store without an atomic
 //! list, is read key by key instead; see [`super::set_by_key`].
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::set_by_key::{self, ByKeyGenerator};
+use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
 use crate::history::level::Level;
 use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
 use crate::seed::Seed;
 
-/// The key prefix of all elements.
-const PREFIX: &str = "s/";
+/// The size at which a set without a limit is followed by another one, with the prefix `s1/` and so on.
+/// Stores limit the length of an answer.
+const SET_SIZE: u32 = 50_000;
 
 /// Parameters of the `set` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,13 +26,13 @@ pub struct SetSpec {
     /// size linear. With 0, a set without removes is read only at the end, also `by-key`.
     pub lists: u32,
     /// The maximum number of elements. Once all are added, clients only perform the remaining
-    /// whole-set reads.
-    pub elements: u32,
+    /// whole-set reads. Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub elements: Option<u32>,
     /// The percentage of elements that are removed. Some of those are added again. Implies `by-key`.
     #[serde(skip_serializing_if = "is_zero")]
     pub removes: u8,
-    /// Whether each element is read by itself, which is so anyway if the target has no `list`. The
-    /// set then has at most 10,000 elements, and no more than the load is expected to add.
+    /// Whether each element is read by itself, which is so anyway if the target has no `list`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
 }
@@ -39,23 +42,32 @@ fn is_zero(percentage: &u8) -> bool {
 }
 
 impl SetSpec {
-    /// See [`super::WorkloadSpec::adapted`]. The final reads ask for every element that may exist,
-    /// so there should be few that the load does not add.
-    pub(super) fn adapted(&self, capabilities: &[Capability], operations: Option<u64>) -> SetSpec {
-        if !self.is_by_key() && capabilities.contains(&Capability::AtomicList) {
-            return self.clone();
-        }
-        let expected = set_by_key::elements_for(self, operations.unwrap_or(u64::MAX));
-        SetSpec { by_key: true, elements: self.elements.min(expected), ..self.clone() }
+    /// See [`super::WorkloadSpec::adapted`].
+    pub(super) fn adapted(&self, capabilities: &[Capability]) -> SetSpec {
+        let by_key = self.is_by_key() || !capabilities.contains(&Capability::AtomicList);
+        SetSpec { by_key, ..self.clone() }
     }
 
     fn is_by_key(&self) -> bool {
         self.by_key || self.removes > 0
     }
 
-    /// Returns the number of elements of a set that is read key by key.
-    pub(super) fn key_count(&self) -> u32 {
-        self.elements.min(set_by_key::ELEMENTS_MAX)
+    /// Returns the number of elements that share a prefix.
+    fn size(&self) -> u32 {
+        self.elements.unwrap_or(SET_SIZE)
+    }
+
+    /// Returns the prefix of the set to which an element belongs. Elements are numbered from 1.
+    fn prefix(&self, element: u32) -> Key {
+        match element.saturating_sub(1) / self.size() {
+            0 => Key::new("s/"),
+            set => Key::new(format!("s{set}/")),
+        }
+    }
+
+    /// Returns the key of an element. It is zero-padded, so that keys sort numerically.
+    pub(super) fn key(&self, element: u32) -> Key {
+        Key::new(format!("{}{element:010}", self.prefix(element)))
     }
 
     pub(super) fn is_read_during_load(&self) -> bool {
@@ -65,7 +77,7 @@ impl SetSpec {
 
 impl Default for SetSpec {
     fn default() -> Self {
-        SetSpec { lists: 20, elements: 50_000, removes: 0, by_key: false }
+        SetSpec { lists: 20, elements: None, removes: 0, by_key: false }
     }
 }
 
@@ -84,19 +96,22 @@ const BETWEEN_LISTS: f64 = 4.0;
 
 impl Workload for SetSpec {
     fn describe(&self) -> String {
-        let keys = counted(self.key_count().into(), "element");
-        match (self.removes, self.by_key) {
-            (0, false) => format!("set, up to {}", counted(self.elements.into(), "element")),
-            (0, true) => format!("set, up to {keys}, read key by key"),
-            (removes, _) => format!("set, up to {keys}, {removes} % removed"),
+        let name = match self.elements {
+            Some(limit) => format!("set, up to {}", counted(limit.into(), "element")),
+            None => "set".to_string(),
+        };
+        match self.removes {
+            0 if self.by_key => format!("{name}, read key by key"),
+            0 => name,
+            removes => format!("{name}, {removes} % removed"),
         }
     }
 
     fn validate(&self) -> Result<(), String> {
-        if self.elements == 0 || self.elements > ELEMENTS_MAX {
+        if !(1..=ELEMENTS_MAX).contains(&self.size()) {
             return Err(format!(
                 "elements: expected 1 to {ELEMENTS_MAX} (one read returns all of them), got {}",
-                self.elements
+                self.size()
             ));
         }
         if self.lists > LISTS_MAX {
@@ -115,10 +130,10 @@ impl Workload for SetSpec {
         // The run's duration is unknown here, so the lists are spaced geometrically, up to the full
         // set. Their total size is then a small multiple of the largest, and a run of any length
         // gets some.
-        let span = (f64::from(self.elements) / FIRST_LIST).max(1.0);
+        let span = (f64::from(self.size()) / FIRST_LIST).max(1.0);
         let ratio = span.powf(1.0 / f64::from(self.lists.saturating_sub(1).max(1)));
         Box::new(SetGenerator {
-            elements: self.elements,
+            spec: self.clone(),
             lists_left: self.lists,
             next_element: 1,
             list_at: FIRST_LIST,
@@ -137,12 +152,17 @@ impl Workload for SetSpec {
         [OpKind::Write].into_iter().chain(read).chain(remove).collect()
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        let read = |element| Op::Read { key: element_key(element), consistency };
-        match self.is_by_key() {
-            true => (1..=self.key_count()).map(read).collect(),
-            false => vec![list_of_all(consistency)],
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        if self.is_by_key() {
+            return written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect();
         }
+
+        let prefixes = written.iter().filter_map(|key| key.as_str().split_inclusive('/').next());
+        let prefixes: BTreeSet<&str> = prefixes.collect();
+        prefixes
+            .into_iter()
+            .map(|prefix| Op::List { prefix: Key::new(prefix), consistency })
+            .collect()
     }
 
     fn supports(&self, level: Level) -> bool {
@@ -150,17 +170,8 @@ impl Workload for SetSpec {
     }
 }
 
-/// Returns the key of an element. It is zero-padded, so that keys sort numerically.
-pub(super) fn element_key(element: u32) -> Key {
-    Key::new(format!("{PREFIX}{element:010}"))
-}
-
-fn list_of_all(consistency: Consistency) -> Op {
-    Op::List { prefix: Key::new(PREFIX), consistency }
-}
-
 struct SetGenerator {
-    elements: u32,
+    spec: SetSpec,
     lists_left: u32,
     next_element: u32,
     list_at: f64,
@@ -170,18 +181,19 @@ struct SetGenerator {
 impl Generator for SetGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
         let added = self.next_element - 1;
-        let full = added >= self.elements;
+        let full = Some(added) == self.spec.elements;
         if self.lists_left > 0 && (full || f64::from(added) >= self.list_at) {
             self.lists_left -= 1;
             self.list_at = (self.list_at * self.ratio).max(f64::from(added) + BETWEEN_LISTS);
-            return Some(list_of_all(Consistency::Linearizable));
+            let prefix = self.spec.prefix(added);
+            return Some(Op::List { prefix, consistency: Consistency::Linearizable });
         }
         if full {
             return None;
         }
         let element = self.next_element;
         self.next_element += 1;
-        Some(Op::Write { key: element_key(element), value: Value(i64::from(element)) })
+        Some(Op::Write { key: self.spec.key(element), value: Value(i64::from(element)) })
     }
 }
 
@@ -208,7 +220,7 @@ mod tests {
 
     #[test]
     fn lists_are_spaced_geometrically_and_have_linear_total_size() {
-        let (lists, added) = lists_of(&SetSpec::default());
+        let (lists, added) = lists_of(&SetSpec { elements: Some(50_000), ..Default::default() });
         assert_eq!(added, 50_000);
         assert!((18..=20).contains(&lists.len()), "{lists:?}");
         assert!(lists.iter().filter(|size| **size < 5_000).count() >= 10, "{lists:?}");
@@ -218,7 +230,8 @@ mod tests {
     #[test]
     fn the_generator_terminates_for_any_parameters() {
         for (lists, elements) in [(0, 10), (1, 1), (1, 100), (1000, 30), (1000, 3000)] {
-            let (seen, added) = lists_of(&SetSpec { lists, elements, ..Default::default() });
+            let (seen, added) =
+                lists_of(&SetSpec { lists, elements: Some(elements), ..Default::default() });
             assert_eq!(added, elements);
             assert!(seen.len() <= lists as usize);
         }
@@ -226,7 +239,8 @@ mod tests {
 
     #[test]
     fn the_remaining_lists_are_read_when_the_set_is_full() {
-        let (seen, _) = lists_of(&SetSpec { lists: 1000, elements: 30, ..Default::default() });
+        let (seen, _) =
+            lists_of(&SetSpec { lists: 1000, elements: Some(30), ..Default::default() });
         assert_eq!(seen.len(), 1000);
         assert_eq!(seen[..2], [25, 29]);
         assert_eq!(seen[2..], [30; 998]);
@@ -242,20 +256,26 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_read_key_by_key_if_the_target_has_no_list_and_the_final_reads_are_bounded() {
+    fn a_set_is_read_key_by_key_if_the_target_has_no_list() {
         let set = SetSpec::default();
-        assert_eq!(set.adapted(&[Capability::AtomicList], Some(1000)), set);
-        let by_key = set.adapted(&[], Some(1000));
-        assert_eq!(by_key.describe(), "set, up to 800 elements, read key by key");
-        assert_eq!(by_key.read_everything(Consistency::Local).len(), 800);
-        assert_eq!(by_key.adapted(&[], Some(1000)), by_key, "a plan plans to itself");
-        assert_eq!(set.adapted(&[], None).read_everything(Consistency::Local).len(), 10_000);
+        assert_eq!(set.adapted(&[Capability::AtomicList]), set);
+        assert_eq!(set.adapted(&[]).describe(), "set, read key by key");
+    }
+
+    #[test]
+    fn a_full_set_is_followed_by_another_and_both_are_read() {
+        let spec = SetSpec { lists: 0, ..Default::default() };
+        let mut generator = spec.generator(Seed(1));
+        let written = (0..=SET_SIZE).map(|_| generator.next(ClientId(0)).unwrap().key().clone());
+
+        let reads = spec.final_reads(&written.collect(), Consistency::Local);
+        assert_eq!(Vec::from_iter(reads.iter().map(Op::to_string)), ["list s/*", "list s1/*"]);
     }
 
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            SetSpec { elements: 0, ..Default::default() }.validate().unwrap_err(),
+            SetSpec { elements: Some(0), ..Default::default() }.validate().unwrap_err(),
             @"elements: expected 1 to 1000000 (one read returns all of them), got 0"
         );
         assert!(SetSpec { lists: 1001, ..Default::default() }.validate().is_err());

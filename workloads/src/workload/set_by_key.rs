@@ -9,12 +9,12 @@ use rand::RngExt;
 use rustc_hash::FxHashMap;
 
 use super::Generator;
-use super::set::{SetSpec, element_key};
+use super::set::SetSpec;
 use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reply, Value};
 use crate::seed::Stream;
 
-/// The maximum number of elements. Limited because each is read at the end, at every node.
-pub(super) const ELEMENTS_MAX: u32 = 10_000;
+/// An element that is added again gets a value above this, so that all values are unique.
+const SECOND_VALUES: u32 = 100_000_000;
 
 /// The number of reads for every 100 adds, not counting those before a remove.
 const READS: u32 = 25;
@@ -28,13 +28,6 @@ const REMOVE_DELAY: usize = 200;
 
 /// The percentage of removed elements that are added again.
 const ADDED_AGAIN: u32 = 30;
-
-/// Returns the number of elements that about `operations` operations add.
-pub(super) fn elements_for(spec: &SetSpec, operations: u64) -> u32 {
-    let reads = if spec.is_read_during_load() { READS } else { 0 };
-    let per_hundred = 100 + reads + 2 * u32::from(spec.removes);
-    (operations.saturating_mul(100) / u64::from(per_hundred)).clamp(1, ELEMENTS_MAX.into()) as u32
-}
 
 pub(super) struct ByKeyGenerator {
     spec: SetSpec,
@@ -70,7 +63,10 @@ impl Generator for ByKeyGenerator {
         }
         if let Some(key) = self.to_add_again.pop() {
             self.added_again += 1;
-            return Some(Op::Write { key, value: Value((ELEMENTS_MAX + self.added_again).into()) });
+            return Some(Op::Write {
+                key,
+                value: Value((SECOND_VALUES + self.added_again).into()),
+            });
         }
         let index = self.random.random_range(0..REMOVE_DELAY);
         if index < self.to_remove.len() {
@@ -78,18 +74,18 @@ impl Generator for ByKeyGenerator {
             self.removing.insert(client, key.clone());
             return read(key);
         }
-        let is_full = self.added == self.spec.key_count();
+        let is_full = Some(self.added) == self.spec.elements;
         let is_due = is_full || (self.added > 0 && self.random.random_ratio(READS, 100 + READS));
         if is_due && self.spec.is_read_during_load() {
-            return read(element_key(
-                self.added - self.random.random_range(0..self.added.min(NEWEST)),
-            ));
+            return read(
+                self.spec.key(self.added - self.random.random_range(0..self.added.min(NEWEST))),
+            );
         }
         if is_full {
             return None;
         }
         self.added += 1;
-        Some(Op::Write { key: element_key(self.added), value: Value(self.added.into()) })
+        Some(Op::Write { key: self.spec.key(self.added), value: Value(self.added.into()) })
     }
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
@@ -97,7 +93,7 @@ impl Generator for ByKeyGenerator {
             (Op::Read { .. }, Outcome::Ok(Reply::Read(Some(_)))) => {}
             (Op::Read { .. }, _) => drop(self.removing.remove(&client)),
             (Op::Write { key, value }, Outcome::Ok(_))
-                if value.0 <= ELEMENTS_MAX.into()
+                if value.0 <= SECOND_VALUES.into()
                     && self.random.random_ratio(self.spec.removes.into(), 100) =>
             {
                 self.to_remove.push(key.clone());
@@ -120,8 +116,7 @@ mod tests {
 
     #[test]
     fn an_element_is_removed_only_by_a_client_that_has_just_read_it() {
-        let mut spec = SetSpec { removes: 30, ..SetSpec::default() };
-        spec.elements = elements_for(&spec, 5000);
+        let spec = SetSpec { removes: 30, ..SetSpec::default() };
         let mut generator = spec.generator(Seed(1));
         let (mut stored, mut values, mut last_seen) =
             (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
@@ -132,7 +127,8 @@ mod tests {
             let reply = match &op {
                 Op::Write { key, value } => {
                     assert!(values.insert(*value) && stored.insert(key.clone(), *value).is_none());
-                    *if value.0 > ELEMENTS_MAX.into() { &mut added_again } else { &mut added } += 1;
+                    *if value.0 > SECOND_VALUES.into() { &mut added_again } else { &mut added } +=
+                        1;
                     Reply::Written
                 }
                 Op::Delete { key } => {
@@ -150,10 +146,7 @@ mod tests {
             };
             generator.completed(client, &op, &Outcome::Ok(reply));
         }
-        assert!(added > spec.elements * 9 / 10 && added <= spec.elements, "{added}");
+        assert!((2400..3000).contains(&added), "{added}");
         assert!((400..700).contains(&removed) && (100..250).contains(&added_again));
-        let finals = spec.read_everything(Consistency::Local);
-        let finals: BTreeSet<&Key> = finals.iter().map(Op::key).collect();
-        assert!(stored.keys().all(|key| finals.contains(key)));
     }
 }

@@ -2,11 +2,14 @@
 //! key and then writes it with the context of that read, which replaces the values that it saw.
 //! Some writes are blind: they replace nothing.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::history::level::{EVENTUAL, Level};
 use crate::names::counted;
@@ -19,7 +22,7 @@ use crate::seed::{Seed, Stream};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SiblingsSpec {
-    /// The number of keys, named from `k0`.
+    /// The number of keys in use at a time. The first are named from `k0`.
     pub keys: u32,
     /// The percentage of writes that have no read before them.
     pub blind: u8,
@@ -34,7 +37,7 @@ impl Default for SiblingsSpec {
 /// The maximum number of keys. Limited because each is read at the end, at every node.
 const KEYS_MAX: u32 = 10_000;
 
-/// A key is no longer used once a read returns more values than this. A store that never removes
+/// A key is retired once a read returns more values than this. A store that never removes
 /// any would otherwise make the history grow quadratically.
 const SIBLINGS_MAX: usize = 100;
 
@@ -72,8 +75,8 @@ impl Workload for SiblingsSpec {
         })
     }
 
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        (0..self.keys).map(|index| Op::ReadSiblings { key: key(index), consistency }).collect()
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        written.iter().map(|key| Op::ReadSiblings { key: key.clone(), consistency }).collect()
     }
 
     fn supports(&self, level: Level) -> bool {
@@ -87,8 +90,7 @@ fn key(index: u32) -> Key {
 
 struct SiblingsGenerator {
     blind: u8,
-    /// The keys that are still in use.
-    keys: Vec<Key>,
+    keys: Keys,
     random: Stream,
     /// Unique across keys, so that a value identifies one write.
     next_value: i64,
@@ -102,13 +104,13 @@ impl Generator for SiblingsGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let (key, seen) = match self.own_reads.remove(&client).or_else(|| self.shared_reads.pop()) {
             Some(read) => read,
-            None if self.keys.is_empty() => return None,
             None => {
-                let key = self.keys[self.random.random_range(0..self.keys.len())].clone();
+                let slot = self.random.random_range(0..self.keys.len());
                 if self.random.random_range(0..100) >= self.blind {
+                    let key = self.keys.current(slot);
                     return Some(Op::ReadSiblings { key, consistency: Consistency::Linearizable });
                 }
-                (key, Box::default())
+                (self.keys.for_write(slot), Box::default())
             }
         };
         let value = Value(self.next_value);
@@ -116,11 +118,20 @@ impl Generator for SiblingsGenerator {
         Some(Op::WriteSiblings { key, value, seen })
     }
 
+    fn retire_keys(&mut self) {
+        self.keys.retire_recent();
+        self.own_reads.retain(|_, (key, _)| self.keys.slot_of(key).is_some());
+        self.shared_reads.retain(|(key, _)| self.keys.slot_of(key).is_some());
+    }
+
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
+        self.keys.completed(op, outcome);
+
         let Outcome::Ok(Reply::Siblings(seen)) = outcome else { return };
+        let Some(slot) = self.keys.slot_of(op.key()) else { return };
         let read = (op.key().clone(), seen.clone());
         if seen.values.len() > SIBLINGS_MAX {
-            self.keys.retain(|key| key != op.key());
+            self.keys.retire(slot);
         } else if self.random.random_range(0..100) < HANDED_OVER {
             self.shared_reads.push(read);
         } else {
@@ -134,16 +145,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_load_ends_if_a_store_never_removes_a_sibling() {
+    fn a_key_is_retired_if_the_store_never_removes_a_sibling() {
         let mut generator = SiblingsSpec { keys: 1, blind: 20 }.generator(Seed(1));
-        let (mut stored, mut blind) = (Siblings::default(), 0);
-        while let Some(op) = generator.next(ClientId(0)) {
+        let mut store = FxHashMap::<Key, Siblings>::default();
+        for _ in 0..10 * SIBLINGS_MAX {
+            let op = generator.next(ClientId(0)).unwrap();
+            let stored = store.entry(op.key().clone()).or_default();
             let reply = match &op {
                 Op::WriteSiblings { value, seen, .. } => {
-                    assert!(seen.values.is_empty() || **seen == stored);
-                    blind += usize::from(seen.values.is_empty());
+                    assert!(seen.values.is_empty() || **seen == *stored);
                     stored.values.insert(*value);
-                    stored.context = value.to_string();
                     Reply::Written
                 }
                 _ => Reply::Siblings(Box::new(stored.clone())),
@@ -151,6 +162,5 @@ mod tests {
             generator.completed(ClientId(0), &op, &Outcome::Ok(reply));
             assert!(stored.values.len() < 2 * SIBLINGS_MAX);
         }
-        assert!((5..40).contains(&blind), "{blind}");
     }
 }

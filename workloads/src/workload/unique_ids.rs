@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
-use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind};
+use crate::operation::{Capability, ClientId, Key, Op, OpKind};
 use crate::seed::Seed;
 
 /// The key of the counter.
@@ -31,10 +31,6 @@ impl Workload for UniqueIdsSpec {
 
     fn generator(&self, _seed: Seed) -> Box<dyn Generator + Send> {
         Box::new(UniqueIdsGenerator)
-    }
-
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        vec![Op::Read { key: Key::new(KEY), consistency }]
     }
 }
 

@@ -6,10 +6,13 @@
 //!
 //! Every value is written once and every key is deleted at most once, so an event identifies its write.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Value};
@@ -77,19 +80,17 @@ impl Workload for WatchSpec {
             spec: self.clone(),
             random: seed.stream("workload"),
             watchers: (0..self.watchers).map(watcher).collect(),
-            keys: std::array::from_fn(|index| (key(index), false)),
-            next_key: KEYS,
+            keys: (0..KEYS).map(key).collect(),
             next_value: 1,
             newest: 0,
         })
     }
 
-    /// Every node gets the final watch, so there are no separate local reads.
-    fn read_everything(&self, consistency: Consistency) -> Vec<Op> {
-        match consistency {
-            Consistency::Local => Vec::new(),
-            _ => vec![watch(1, FINAL_WAIT_MS)],
-        }
+    /// The keys are read too, so that the events can be compared with the data.
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        let reads = written.iter().map(|key| Op::Read { key: key.clone(), consistency });
+        let watch = (consistency != Consistency::Local).then(|| watch(1, FINAL_WAIT_MS));
+        reads.chain(watch).collect()
     }
 }
 
@@ -113,9 +114,7 @@ struct WatchGenerator {
     random: Stream,
     /// Those with an even index always resume.
     watchers: Vec<Watcher>,
-    /// The keys in use, and whether a write of each was acknowledged.
-    keys: [(Key, bool); KEYS],
-    next_key: usize,
+    keys: Keys,
     next_value: i64,
     /// The greatest revision of an event.
     newest: u64,
@@ -134,23 +133,24 @@ impl Generator for WatchGenerator {
             let from = watcher.next.unwrap_or_else(|| self.random.random_range(around));
             return Some(watch(from, self.spec.wait_ms));
         }
-        let slot = &mut self.keys[self.random.random_range(0..KEYS)];
+
         // Only the deletion of an existing key is a change.
-        if slot.1 && self.random.random_range(0..100) < self.spec.deletes {
-            let (key, _) = std::mem::replace(slot, (key(self.next_key), false));
-            self.next_key += 1;
-            return Some(Op::Delete { key });
+        let slot = self.random.random_range(0..KEYS);
+        if self.keys.is_written(slot) && self.random.random_range(0..100) < self.spec.deletes {
+            return Some(Op::Delete { key: self.keys.retire(slot) });
         }
+
         self.next_value += 1;
-        Some(Op::Write { key: slot.0.clone(), value: Value(self.next_value - 1) })
+        Some(Op::Write { key: self.keys.for_write(slot), value: Value(self.next_value - 1) })
+    }
+
+    fn retire_keys(&mut self) {
+        self.keys.retire_recent();
     }
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
-        if let (Op::Write { key, .. }, Outcome::Ok(_)) = (op, outcome)
-            && let Some((_, is_written)) = self.keys.iter_mut().find(|(other, _)| other == key)
-        {
-            *is_written = true;
-        }
+        self.keys.completed(op, outcome);
+
         let mut watchers = self.watchers.iter_mut().enumerate();
         let Some((index, watcher)) = watchers.find(|(_, one)| one.client == Some(client)) else {
             return;
@@ -168,8 +168,6 @@ impl Generator for WatchGenerator {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
     use crate::operation::Reason;
     use crate::operation::stream::{Event, Watched};

@@ -28,7 +28,10 @@ const REQUIRED: &[(&str, &str, &str)] = &[
     ("register", "values", "phantom aborted-read future-read"),
     ("register", "regular", "stale-read"),
     ("set", "regular", "stale-read"),
-    ("deletes", "lost-write", "resurrected"),
+    ("deletes", "lost-write", "lost-write resurrected"),
+    ("sessions", "lost-write", "lost-write"),
+    ("bank", "lost-write", "lost-write"),
+    ("watch", "watched-data", "lost-write"),
     ("register", "agreement", "divergence"),
     ("set", "agreement", "divergence"),
     (

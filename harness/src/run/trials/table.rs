@@ -72,10 +72,10 @@ fn has_conditional_transactions(usage: &Usage) -> bool {
 }
 
 fn register(scratch: &Scratch<'_>) -> Vec<Probe> {
-    let [key, other, absent] = ['a', 'b', 'c'].map(|label| scratch.key(label, OpKind::Write));
+    let [key, absent] = ['a', 'b'].map(|label| scratch.key(label, OpKind::Write));
 
-    // The second write exposes a request that lacks `{key}`.
-    let mut probes = vec![write(&key, FIRST), write(&other, SECOND)];
+    // The second write exposes a request that lacks `{key}`. It is never read, so attempts share its key.
+    let mut probes = vec![write(&key, FIRST), write(&Key::new("preflight"), SECOND)];
     probes.extend(at_each_level(scratch, read, &key, Expect::Value(FIRST)));
     probes.push((read(absent, Consistency::Linearizable), Expect::Valid));
     probes

@@ -22,7 +22,7 @@ const RERUNS_OF_PLAN: usize = 3;
 const RERUNS_OF_KIND: usize = 12;
 
 /// The gates that are broken if the store is too slow, which a busy machine can cause.
-const TIME_LIMITS: [&str; 5] = ["came-back", "settled", "convergence", "final-write", "progress"];
+const TIME_LIMITS: [&str; 5] = ["came-back", "settled", "convergence", "serving", "progress"];
 
 /// The evidence that a correct store may lack because of the faults that were drawn.
 const ABOUT_FAULTS: [&str; 4] =

@@ -251,7 +251,7 @@ impl Space {
         }
         let timeout: Time = read(&draw.value("timeout")?)?;
         let mut rate = draw.value("rate")?;
-        let adapted = workload.adapted(&self.description.capabilities(), None);
+        let adapted = workload.adapted(&self.description.capabilities());
         if matches!(adapted, WorkloadSpec::Set(set) if set.by_key) {
             let most =
                 u64::from(ELEMENTS_BY_KEY * 1000).div_ceil(duration.as_millis().max(1).into());
@@ -272,7 +272,7 @@ impl Space {
     /// Returns the workload if the target can run it, and its promise can be checked with it.
     fn supported(&self, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
         let (level, can) = (self.base.consistency, self.description.capabilities());
-        let adapted = workload.adapted(&can, None);
+        let adapted = workload.adapted(&can);
         let keeps_siblings = level.and_then(|level| level.conflicts()) == Some(Conflicts::Siblings);
         let is_supported = adapted.needs().iter().all(|need| can.contains(need))
             && level.is_none_or(|level| adapted.supports(level))

@@ -222,7 +222,7 @@ fn plan(
 ) -> PlannedRun {
     let Defaults { clients, rate, duration, timeout, checks } = run.load(suite);
     let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
-    let workload = run.workload_on(suite, &target, kinds);
+    let workload = run.workload_on(&target, kinds);
     PlannedRun {
         name: run.name.clone(),
         purpose: match run.expect {

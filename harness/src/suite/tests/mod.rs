@@ -152,7 +152,6 @@ fn the_reference_names_every_key_default_and_limit() {
         format!("| `compare-and-sets` | of 100 | {} |", register.compare_and_sets),
         format!("| `hot` | of 100 | {} |", register.hot),
         format!("| `lists` | number | {} |", set.lists),
-        format!("| `elements` | number | {} |", set.elements),
         format!("waits {} s at most", crate::faults::MAX_WAIT.as_secs()),
     ]);
     let missing: Vec<&String> = words.iter().filter(|word| !reference.contains(*word)).collect();

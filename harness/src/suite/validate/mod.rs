@@ -131,8 +131,7 @@ fn check_run(
         report_unused_conflicts(problems, path);
     }
     let spec = run.target.as_ref().or(suite.target.as_ref());
-    let adapted =
-        spec.map(|spec| Run { workload: run.workload_on(suite, spec, kinds), ..run.clone() });
+    let adapted = spec.map(|spec| Run { workload: run.workload_on(spec, kinds), ..run.clone() });
     let run = adapted.as_ref().unwrap_or(run);
     if let Some(level) = level
         && !run.workload.supports(level)
@@ -229,7 +228,7 @@ fn check_backup(
     let Some(at) = run.backup else { return };
     let (label, help) = if at >= duration {
         (format!("it would begin at {at}, when the load has ended"), "make it earlier")
-    } else if !backup::can_answer(&run.workload.final_operations()) {
+    } else if !backup::can_answer(&run.workload.first_reads(Default::default())) {
         let label = format!("a copy cannot answer the final reads of `{}`", run.workload.name());
         (label, "choose the workload `set` or `register`")
     } else if description.is_some_and(|known| known.backup.is_none()) {

@@ -9,10 +9,10 @@ use splitbrain_workloads::history::{
     Header, History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::operation::{
-    ClientId, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Value,
+    ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Value,
 };
 use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::workload::WorkloadSpec;
+use splitbrain_workloads::workload::{WorkloadSpec, written_keys};
 
 const CLIENTS: u32 = 20;
 
@@ -73,8 +73,9 @@ pub fn history(spec: &WorkloadSpec, count: usize) -> anyhow::Result<History> {
         generator.completed(operation.client, &operation.op, &operation.outcome);
         operations.push(operation);
     }
+    let written = written_keys(&operations);
     for node in 1..=3 {
-        for op in spec.local_operations() {
+        for op in spec.final_reads(&written, Consistency::Local) {
             let outcome = Outcome::Ok(store.execute(&op)?);
             let read = invoke(ClientId(u32::MAX - 1), node, op, true, now());
             operations.push(Operation { completed: Some(now()), outcome, ..read });

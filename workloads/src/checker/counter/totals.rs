@@ -7,12 +7,11 @@
 //! | `regular` | also no less than the adds that were acknowledged before it began |
 //! | linearizable | what one order of all operations gives; see [`super::additions`] |
 //!
-//! At every level the final total includes all acknowledged adds. The checks take O(n log n) time.
+//! The checks take O(n log n) time.
 
 use std::collections::BTreeMap;
 
 use super::{NAME, additions};
-use crate::checker::final_state::final_reads::FinalReads;
 use crate::checker::search::{Budget, Decision};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Findings, with_anomalies};
@@ -25,9 +24,6 @@ use crate::model::counter::{Action, Counter, Input, Output};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
-
-/// The name of [`check_final`] in judgements.
-pub const FINAL_TOTAL: &str = "final-total";
 
 /// The number of adds that a counterexample shows. Its explanation counts all of them.
 const ADDS_SHOWN: usize = 4;
@@ -59,7 +55,7 @@ fn counters(history: &History) -> Result<BTreeMap<&Key, CounterOperations<'_>>, 
 }
 
 /// Returns the total that a read returned. An absent counter is 0.
-fn total(read: &Operation) -> i64 {
+pub(crate) fn total(read: &Operation) -> i64 {
     match read.reply() {
         Some(Reply::Read(Some(total))) => total.0,
         _ => 0,
@@ -169,63 +165,4 @@ impl<'h> CounterOperations<'h> {
             explanation: proof.sentences,
         })
     }
-}
-
-/// Checks that the final total of each counter includes all acknowledged adds. It is one anomaly if
-/// it does not, because a total does not say which adds are missing.
-pub fn check_final(history: &History) -> Judgement {
-    if let Some(unknown) = unjudged(FINAL_TOTAL, history) {
-        return unknown;
-    }
-    let counters = match counters(history) {
-        Ok(counters) => counters,
-        Err(why) => return Judgement::unknown(FINAL_TOTAL, why),
-    };
-    let finals = FinalReads::of(history);
-    let (mut findings, mut undecided) = (Findings::new(), None);
-    let (mut acknowledged, mut lost, mut exact) = (0, 0, 0);
-    for (key, counter) in &counters {
-        let Some(last_add) = counter.acknowledged().last() else { continue };
-        let least = counter.acknowledged().count() as i64;
-        acknowledged += least as u64;
-        // An add of unknown outcome that took effect hides a lost one.
-        exact += if least == counter.adds.len() as i64 { least as u64 } else { 0 };
-        match finals.of_key(key.as_str(), false) {
-            Ok(replicas) if replicas.iter().any(|read| total(read) >= least) => {}
-            Ok([first, others @ ..]) if others.iter().all(|read| total(read) == total(first)) => {
-                lost += (least - total(first).max(0)) as u64;
-                findings.add(AnomalyKind::LostWrite, first.id, (2, 0), (least, last_add.id));
-            }
-            // Replicas that differ may have all adds between them.
-            Ok(_) => undecided = Some(format!("the replicas of {key} have different totals")),
-            Err(why) => undecided = Some(why),
-        }
-    }
-    let all = counted(acknowledged, "acknowledged add");
-    let (verdict, summary) = match (undecided, acknowledged) {
-        (Some(why), _) => (Verdict::Unknown, why),
-        (None, 0) => (Verdict::Unknown, "no add was acknowledged".to_string()),
-        (None, _) if exact == acknowledged => {
-            (Verdict::Pass, format!("the totals include all {all}"))
-        }
-        (None, _) => {
-            let beside = acknowledged - exact;
-            let caveat = format!("for {beside}, an add of unknown outcome could hide a loss");
-            (Verdict::Pass, format!("the totals cover {all}; {caveat}"))
-        }
-    };
-    let mut judgement = findings.judge(FINAL_TOTAL, verdict, summary, |candidate| {
-        let (read, (least, last)) = (history.operation(candidate.culprit), candidate.proof);
-        let sentence = format!(
-            "{} of 1 to {} had been acknowledged, but at the end {}, and no replica has more.",
-            counted(least as u64, "add"),
-            read.op.key(),
-            explanation::saw(read),
-        );
-        candidate.anomaly(read.op.key(), [last], vec![sentence])
-    });
-    if lost > 0 {
-        judgement.summary = format!("the totals lack at least {lost} of {all}");
-    }
-    judgement.with_counts(&[("acknowledged", acknowledged), ("exact", exact), ("lost", lost)])
 }

@@ -6,8 +6,10 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Tally, WrongRead, add_unwritten, is_acknowledged, is_rejected, written};
+use super::{WrongRead, add_unwritten, is_acknowledged, is_rejected, written};
 use crate::checker::final_state::final_reads::FinalReads;
+use crate::checker::final_state::lost_write;
+use crate::checker::final_state::tally::Tally;
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::Findings;
@@ -114,22 +116,27 @@ fn is_in(elements: &FxHashSet<Value>, add: &Operation) -> bool {
 
 /// Judges the final state.
 pub(super) fn check_writes(history: &History) -> Judgement {
-    let final_reads = FinalReads::of(history);
+    let final_reads = FinalReads::for_durability(history);
     let mut collections: Vec<_> = collections(history).into_iter().collect();
     collections.sort_unstable_by_key(|(key, _)| *key);
-    let (mut tally, mut findings) = (Tally::default(), Findings::new());
+
+    let mut tally = Tally { discarded: Some(0), ..Tally::default() };
+    let mut findings = Findings::new();
     for (key, Collection { acknowledged, .. }) in collections {
         let reads = final_reads.of_key(key, history.header.kind == Kind::Set);
-        let Some(reads) = tally.final_reads(&acknowledged, reads) else { continue };
+        let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
         let held = reads.iter().filter_map(|read| elements(read)).flatten().copied().collect();
         for add in acknowledged {
-            match is_in(&held, add) {
-                true => tally.observed += 1,
-                false => findings.add(AnomalyKind::LostWrite, add.id, (2, 0), reads),
+            if is_in(&held, add) {
+                tally.observed += 1;
+            } else {
+                tally.lost += 1;
+                findings.add(AnomalyKind::LostWrite, add.id, (2, 0), reads);
             }
         }
     }
-    tally.judge(None, findings, |found| {
+
+    tally.judge(lost_write::NAME, findings, |found| {
         let (add, reads) = (history.operation(found.culprit), found.proof);
         let sentence = format!("{}; at the end no node holds this element.", added(add, reads[0]));
         found.anomaly(&name(reads[0]), reads.iter().map(|read| read.id), vec![sentence])

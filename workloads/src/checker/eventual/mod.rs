@@ -20,13 +20,12 @@ mod tests;
 use super::final_state::lost_write;
 use super::support::explanation;
 use super::support::findings::{Candidate, Findings};
-use super::support::time::{begin, end};
 use super::unjudged;
 use crate::history::level::{self, Conflicts, Level};
 use crate::history::{History, Kind, Operation};
 use crate::names::counted;
 use crate::operation::{Op, Outcome, Reply, Value};
-use crate::verdict::{Anomaly, AnomalyKind, DiscardedWrites, Judgement, Verdict};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// The name of the judgement of reads under `eventual`.
 pub(crate) const VALUES: &str = "values";
@@ -47,10 +46,16 @@ pub fn check_regular(history: &History) -> Judgement {
 /// Checks that no acknowledged write is missing from all replicas, unless the conflict rule allows it.
 pub fn check_writes(history: &History) -> Judgement {
     match data_type(lost_write::NAME, history) {
-        Ok(DataType::Registers) => registers::check_writes(history, conflict_rule(history)),
+        Ok(DataType::Registers) => registers::check_writes(history, Some(conflict_rule(history))),
         Ok(DataType::Collections) => collections::check_writes(history),
         Err(unknown) => *unknown,
     }
+}
+
+/// Checks the final state of registers with deletes, in a store that has one order of writes. Operations
+/// other than those on registers are ignored.
+pub(super) fn check_ordered_writes(history: &History) -> Judgement {
+    registers::check_writes(history, None)
 }
 
 /// The checker for kinds of history to which these levels do not apply. It never decides.
@@ -199,83 +204,4 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
         WrongRead::Comparison => (Vec::new(), format!("{saw}: the answer contradicts itself.")),
     };
     found.anomaly(&collections::name(read), others.iter().map(|other| other.id), vec![sentence])
-}
-
-/// What became of the acknowledged writes of a history.
-#[derive(Default)]
-struct Tally {
-    acknowledged: u64,
-    /// Writes that some replica holds at the end.
-    observed: u64,
-    /// Writes that another write replaced, as the rule allows. Includes `discarded`.
-    superseded: u64,
-    discarded: u64,
-    /// Writes without usable final reads, and the reason for the first of them.
-    unjudged: Option<(u64, String)>,
-}
-
-impl Tally {
-    /// Counts the acknowledged writes of one key, and returns the final reads by which they can be
-    /// judged.
-    fn final_reads<'r, 'h>(
-        &mut self,
-        writes: &[&Operation],
-        reads: Result<&'r [&'h Operation], String>,
-    ) -> Option<&'r [&'h Operation]> {
-        self.acknowledged += writes.len() as u64;
-        let last = writes.iter().max_by_key(|write| end(write))?;
-        let why = match reads {
-            Ok(reads) if reads.iter().all(|read| end(last) < begin(read)) => return Some(reads),
-            Ok(_) => format!("\"{}\" was acknowledged after a final read began", last.op),
-            Err(why) => why,
-        };
-        self.skip(writes.len(), why);
-        None
-    }
-
-    fn skip(&mut self, writes: usize, why: String) {
-        self.unjudged.get_or_insert((0, why)).0 += writes as u64;
-    }
-
-    /// Builds the judgement. `rule` is `None` if writes cannot conflict.
-    fn judge<P: Copy>(
-        self,
-        rule: Option<Conflicts>,
-        findings: Findings<P>,
-        explain: impl FnMut(&Candidate<P>) -> Anomaly,
-    ) -> Judgement {
-        let all = counted(self.acknowledged, "acknowledged write");
-        let conflicts = match (rule, self.discarded) {
-            (None, _) => String::new(),
-            (Some(rule), 0) => format!("; no conflict was seen (rule: {rule})"),
-            (Some(rule), some) => {
-                format!("; conflicts discarded at least {some}, as {rule} allows")
-            }
-        };
-        let (verdict, summary) = match &self.unjudged {
-            Some((writes, why)) => {
-                let writes = counted(*writes, "acknowledged write");
-                (Verdict::Unknown, format!("{writes} cannot be checked: {why}"))
-            }
-            None if self.acknowledged == 0 => {
-                (Verdict::Unknown, "no write was acknowledged, so none can be lost".to_string())
-            }
-            None => (Verdict::Pass, format!("none of {all} is lost{conflicts}")),
-        };
-        let mut judgement = findings.judge(lost_write::NAME, verdict, summary, explain);
-        let lost = judgement.found.get(&AnomalyKind::LostWrite).copied().unwrap_or(0);
-        if lost > 0 {
-            let are = if lost == 1 { "is" } else { "are" };
-            let conflicts = if self.discarded > 0 { conflicts.as_str() } else { "" };
-            judgement.summary = format!("{lost} of {all} {are} on no node{conflicts}");
-        }
-        judgement.with_counts(&[
-            ("acknowledged", self.acknowledged),
-            ("observed", self.observed),
-            ("superseded", self.superseded),
-            (DiscardedWrites::COUNT, self.discarded),
-            ("lost", lost),
-            ("unjudged", self.unjudged.map_or(0, |(writes, _)| writes)),
-        ])
-    }
 }

@@ -10,10 +10,10 @@
 use rustc_hash::FxHashMap;
 
 use super::overwrites::{Overwrite, Register, Rule, Version};
-use super::{
-    Tally, WrongRead, add_unwritten, discarded, is_acknowledged, is_rejected, observed, written,
-};
+use super::{WrongRead, add_unwritten, discarded, is_acknowledged, is_rejected, observed, written};
 use crate::checker::final_state::final_reads::FinalReads;
+use crate::checker::final_state::lost_write;
+use crate::checker::final_state::tally::Tally;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Candidate, Findings};
 use crate::checker::support::time::begin;
@@ -104,16 +104,20 @@ struct Loss<'r, 'h> {
     overwrites: Vec<Overwrite<'h>>,
 }
 
-/// Judges the final state.
-pub(super) fn check_writes(history: &History, conflicts: Conflicts) -> Judgement {
-    let (rule, final_reads) = (Rule::new(history, conflicts), FinalReads::of(history));
-    let (mut tally, mut findings, mut losses) = (Tally::default(), Findings::new(), Vec::new());
+/// Judges the final state. `conflicts` is `None` if writes have one order, in which the later one wins.
+pub(super) fn check_writes(history: &History, conflicts: Option<Conflicts>) -> Judgement {
+    let rule = Rule::new(history, conflicts.unwrap_or(Conflicts::LastWriterWins));
+    let final_reads = FinalReads::for_durability(history);
+    let mut tally =
+        Tally { rule: conflicts, discarded: conflicts.and(Some(0)), ..Tally::default() };
+    let mut findings = Findings::new();
+    let mut losses = Vec::new();
+
     for operations in by_key(history) {
         let key = operations[0].op.key();
         let writes: Vec<&Operation> =
             operations.iter().copied().filter(|write| is_acknowledged(write)).collect();
-        let Some(reads) = tally.final_reads(&writes, final_reads.of_key(key.as_str(), false))
-        else {
+        let Some(reads) = tally.admit(&writes, final_reads.of_key(key.as_str(), false)) else {
             continue;
         };
         let register = Register::under(&rule, &operations);
@@ -126,15 +130,19 @@ pub(super) fn check_writes(history: &History, conflicts: Conflicts) -> Judgement
         finals.dedup_by_key(|(index, _)| *index);
         let mut lost = overwrote_all(&register, &finals);
         let in_conflict = discarded::in_conflict(&register, &operations);
+        let last_write = writes.last().map(|write| write.id);
         let mut is_resurrected = false;
         for write in writes {
             let is_delete = written(write) == Some(None);
-            let is_held = finals.iter().any(|(_, held)| written(write) == Some(held.value));
+            // An absent key verifies only its last write, however many deletes came before.
+            let is_held = finals.iter().any(|(_, held)| written(write) == Some(held.value))
+                && (!is_delete || Some(write.id) == last_write);
             match lost.remove(&write.id) {
                 // A key comes back once, however often it was deleted.
                 Some(_) if is_delete && is_resurrected => {}
                 Some(overwrites) => {
                     is_resurrected |= is_delete;
+                    tally.lost += u64::from(!is_delete);
                     let kind =
                         if is_delete { AnomalyKind::Resurrected } else { AnomalyKind::LostWrite };
                     let size =
@@ -143,16 +151,22 @@ pub(super) fn check_writes(history: &History, conflicts: Conflicts) -> Judgement
                     losses.push(Loss { reads, overwrites });
                 }
                 None if is_held => tally.observed += 1,
+                None if is_delete && finals.iter().any(|(_, held)| held.value.is_none()) => {
+                    tally.superseded += 1
+                }
                 None => {
                     let is_newer = finals.iter().all(|(_, held)| held.begin < begin(write));
                     tally.superseded += 1;
-                    tally.discarded +=
-                        u64::from(is_newer || in_conflict.binary_search(&write.id).is_ok());
+                    if let Some(discarded) = &mut tally.discarded {
+                        *discarded +=
+                            u64::from(is_newer || in_conflict.binary_search(&write.id).is_ok());
+                    }
                 }
             }
         }
     }
-    tally.judge(Some(conflicts), findings, |found| {
+
+    tally.judge(lost_write::NAME, findings, |found| {
         explain(history, conflicts, found, &losses[found.proof])
     })
 }
@@ -180,7 +194,7 @@ fn overwrote_all<'h>(
 
 fn explain(
     history: &History,
-    conflicts: Conflicts,
+    conflicts: Option<Conflicts>,
     found: &Candidate<usize>,
     loss: &Loss<'_, '_>,
 ) -> Anomaly {
@@ -193,12 +207,18 @@ fn explain(
     let why = match (found.kind, conflicts) {
         (AnomalyKind::Resurrected, _) => "a deleted value must not come back".to_string(),
         _ if values == [None] => "no delete explains that".to_string(),
-        (_, Conflicts::LastWriterWins) => format!("under {conflicts} the later write must win"),
-        _ => format!("the later write had seen that value, so under {conflicts} it must win"),
+        (_, None) => "the later write must win".to_string(),
+        (_, Some(rule @ Conflicts::LastWriterWins)) => {
+            format!("under {rule} the later write must win")
+        }
+        (_, Some(rule)) => {
+            format!("the later write had seen that value, so under {rule} it must win")
+        }
     };
+    let place = if conflicts.is_some() { " on every node" } else { "" };
     let explanation = vec![
         format!("{}.", loss.overwrites[0]),
-        format!("At the end {key} is {held} on every node, but {why}."),
+        format!("At the end {key} is {held}{place}, but {why}."),
     ];
     let proof = loss.overwrites.iter().flat_map(|overwrite| overwrite.operations());
     found.anomaly(

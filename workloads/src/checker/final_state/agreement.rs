@@ -17,7 +17,8 @@ use crate::names::counted;
 use crate::operation::{Key, Op, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-pub(crate) const NAME: &str = "agreement";
+/// The name of this checker in judgements.
+pub const NAME: &str = "agreement";
 
 /// Returns whether this checker applies. It does not if the history has final reads but no local
 /// ones, because not every store can read from a single node. `eventual` always needs it.

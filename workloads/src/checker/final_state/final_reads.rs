@@ -40,14 +40,26 @@ struct LastReads<'h> {
 }
 
 impl<'h> FinalReads<'h> {
+    /// Selects the reads that decide whether a write is lost. Under `eventual` and `regular` it must be
+    /// on some replica. Otherwise the last ordinary final read of its key must show it.
+    pub(crate) fn for_durability(history: &'h History) -> Self {
+        if convergent_level(history).is_some() {
+            return FinalReads::of(history);
+        }
+
+        let mut keys = BTreeMap::new();
+        for read in history.operations.iter().filter(|read| read.is_final && read.op.is_read()) {
+            if read.reply().is_some() && !read.op.is_local() {
+                let key = (read.op.key().as_str(), matches!(read.op, Op::List { .. }));
+                keys.insert(key, Replicas { reads: vec![read], incomplete: None });
+            }
+        }
+        FinalReads { keys, nodes: BTreeSet::new() }
+    }
+
+    /// Selects the reads that show what each replica holds.
     pub(crate) fn of(history: &'h History) -> Self {
-        let level = match history.header.kind {
-            // A linearizable counter is regular too, and need not offer local reads.
-            Kind::CounterWithoutSums => Some(REGULAR.level()),
-            Kind::Siblings => Some(EVENTUAL.level()),
-            _ => None,
-        };
-        let level = history.header.consistency.filter(Level::is_convergent).or(level);
+        let level = convergent_level(history);
         let mut last: BTreeMap<(&str, bool), LastReads<'_>> = BTreeMap::new();
         let mut nodes = BTreeSet::new();
         for read in history.operations.iter().filter(|read| read.is_final && read.op.is_read()) {
@@ -80,7 +92,9 @@ impl<'h> FinalReads<'h> {
             true => {
                 let mut reads: Vec<&Operation> = last.ordinary.into_values().collect();
                 reads.sort_unstable_by_key(|read| read.id);
-                reads.drain(..if is_eventual { 0 } else { reads.len() - 1 });
+                // Only in an imported history can each client stand for another replica.
+                let keeps_all = is_eventual && history.header.nodes == 0;
+                reads.drain(..if keeps_all { 0 } else { reads.len() - 1 });
                 Replicas { reads, incomplete: None }
             }
         };
@@ -97,6 +111,17 @@ impl<'h> FinalReads<'h> {
             None => Err(format!("no final read of {key} was answered")),
         }
     }
+}
+
+/// Returns `eventual` or `regular`, if the final state is judged by one of them.
+fn convergent_level(history: &History) -> Option<Level> {
+    let of_kind = match history.header.kind {
+        // A linearizable counter is regular too, and need not offer local reads.
+        Kind::CounterWithoutSums => Some(REGULAR.level()),
+        Kind::Siblings => Some(EVENTUAL.level()),
+        _ => None,
+    };
+    history.header.consistency.filter(Level::is_convergent).or(of_kind)
 }
 
 impl<'h> LastReads<'h> {

@@ -16,58 +16,26 @@
 //! Otherwise `v` may have overwritten `b`, which then counts as superseded. An element of a set or
 //! list is lost if the final read does not contain it.
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use std::collections::BTreeMap;
 
+use rustc_hash::FxHashSet;
+
+use super::final_reads::FinalReads;
+use super::tally::Tally;
 use crate::checker::linearizable::{VersionAccess, proof_closure};
+use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
 use crate::checker::support::findings::{Candidate, Findings};
-use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
+use crate::checker::support::time::{LogicalTime, NEVER, begin};
 use crate::checker::support::versions::{
-    ABSENT, Parent, Version, VersionId, Versions, beyond_registers, by_key,
+    ABSENT, Parent, VersionId, Versions, beyond_registers, by_key,
 };
 use crate::checker::{list, unjudged};
-use crate::history::{History, Kind, Operation, OperationId};
-use crate::names::counted;
-use crate::operation::{Key, Op, Outcome, Reply, Value};
-use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use crate::history::{History, Operation, OperationId};
+use crate::operation::{Key, Op, Reply, Value};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement};
 
 pub(crate) const NAME: &str = "lost-write";
-
-/// The fate of the writes of a history.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LostWrites {
-    /// All lost writes, in order of invocation. A judgement lists only the first hundred.
-    pub lost: Vec<OperationId>,
-    /// The number of acknowledged writes, compare-and-sets, adds and appends.
-    pub acknowledged: u64,
-    /// Acknowledged writes that the final read returned.
-    pub observed: u64,
-    /// Acknowledged writes that the final value may have overwritten.
-    pub superseded: u64,
-    /// Acknowledged writes whose key has no usable final read.
-    pub unjudged: u64,
-    /// Writes of unknown outcome that an operation observed.
-    pub indeterminate_applied: u64,
-    /// Writes of unknown outcome that no operation observed.
-    pub indeterminate_absent: u64,
-}
-
-/// Classifies the writes of a history of registers, lists or a set. Without final reads no write
-/// counts as lost.
-pub fn lost_writes(history: &History) -> LostWrites {
-    let mut result = match history.header.kind {
-        Kind::Set => WriteAudit::of_set(history).writes,
-        Kind::Append | Kind::IdempotentRetry => WriteAudit::of_lists(history).writes,
-        _ => WriteAudit::of_registers(history).0.writes,
-    };
-    result.lost.sort_unstable();
-    result
-}
-
-/// Returns whether the final reads of this kind of history reveal lost writes.
-pub fn applies_to(kind: &Kind) -> bool {
-    matches!(kind, Kind::Register | Kind::Set | Kind::Append | Kind::IdempotentRetry)
-}
 
 /// Judges registers. The verdict is `unknown` if a key with acknowledged writes has deletes,
 /// repeated values, no final read, or a final value that was never written.
@@ -78,16 +46,36 @@ pub fn check_registers(history: &History) -> Judgement {
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
-    let (audit, keys) = WriteAudit::of_registers(history);
+
+    let mut audit = WriteAudit::new(history);
+    let mut keys = Vec::new();
+    for (key, operations) in by_key(history) {
+        let versions = Versions::of(history, key.clone(), &operations).ok();
+        audit.add_register(keys.len(), &key, &operations, versions.as_ref());
+        keys.push(versions);
+    }
     audit.judge(|candidate| explain_register(history, &keys, candidate))
 }
 
-/// Judges a set. The verdict is `unknown` if no final read was answered.
+/// Judges sets. The verdict is `unknown` if a set with acknowledged adds has no final read.
 pub fn check_set(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    WriteAudit::of_set(history).judge(|candidate| explain_element(history, candidate))
+
+    let prefixes = Prefixes::of(history);
+    let mut sets: BTreeMap<&Key, Vec<Element<'_>>> = BTreeMap::new();
+    for add in history.operations.iter().filter(|add| is_acknowledged(add)) {
+        let Op::Write { key, value } = &add.op else { continue };
+        let set = prefixes.set_of(key).map_or(key, |set| prefixes.all()[set]);
+        sets.entry(set).or_default().push((*value, add));
+    }
+
+    let mut audit = WriteAudit::new(history);
+    for (prefix, elements) in sets {
+        audit.add_collection(prefix, true, &elements);
+    }
+    audit.judge(|candidate| explain_element(history, candidate))
 }
 
 /// Judges lists. The verdict is `unknown` if a list with acknowledged appends has no final read.
@@ -95,8 +83,22 @@ pub fn check_lists(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    WriteAudit::of_lists(history).judge(|candidate| explain_element(history, candidate))
+    let lists = match list::lists(history) {
+        Ok(lists) => lists,
+        Err(why) => return Judgement::unknown(NAME, why),
+    };
+
+    let mut audit = WriteAudit::new(history);
+    for list in &lists {
+        let appends = list.appends.iter().filter(|(_, append)| append.is_acknowledged());
+        let elements = appends.map(|(value, append)| (*value, history.operation(append.time.by)));
+        audit.add_collection(&list.key, false, &Vec::from_iter(elements));
+    }
+    audit.judge(|candidate| explain_element(history, candidate))
 }
+
+/// An element of a set or list, and the acknowledged operation that added it.
+type Element<'h> = (Value, &'h Operation);
 
 /// The proof that a write is lost.
 #[derive(Clone, Copy, Debug)]
@@ -113,238 +115,114 @@ struct Loss {
     final_version: VersionId,
 }
 
-struct WriteAudit {
-    writes: LostWrites,
+struct WriteAudit<'h> {
+    history: &'h History,
+    finals: FinalReads<'h>,
+    tally: Tally,
     findings: Findings<Loss>,
-    /// The first reason why a write could not be judged.
-    why: Option<String>,
 }
 
-impl WriteAudit {
-    fn new() -> Self {
-        WriteAudit { writes: LostWrites::default(), findings: Findings::new(), why: None }
+impl<'h> WriteAudit<'h> {
+    fn new(history: &'h History) -> Self {
+        let finals = FinalReads::for_durability(history);
+        WriteAudit { history, finals, tally: Tally::default(), findings: Findings::new() }
     }
 
-    fn of_registers(history: &History) -> (Self, Vec<Option<Versions<'_>>>) {
-        let last_reads = last_reads(history);
-        let mut audit = WriteAudit::new();
-        let mut keys = Vec::new();
-        for (index, (key, operations)) in by_key(history).into_iter().enumerate() {
-            let acknowledged =
-                operations.iter().filter(|id| is_acknowledged(history.operation(**id))).count();
-            audit.writes.acknowledged += acknowledged as u64;
-            match Versions::of(history, key.clone(), &operations) {
-                Err(_) => {
-                    let why = format!("{key} has deletes, or values that were written twice");
-                    audit.skip(acknowledged, why);
-                    keys.push(None);
-                }
-                Ok(versions) => {
-                    audit.judge_key(&versions, index, &last_reads, acknowledged);
-                    keys.push(Some(versions));
-                }
-            }
-        }
-        (audit, keys)
+    /// Counts the acknowledged writes of a key, and returns the read that judges them.
+    fn admit(&mut self, key: &Key, is_set: bool, writes: &[&Operation]) -> Option<&'h Operation> {
+        let reads = self.tally.admit(writes, self.finals.of_key(key.as_str(), is_set))?;
+        reads.last().map(|read| self.history.operation(read.id))
     }
 
-    fn judge_key(
+    /// Judges the writes among the operations of a register. `versions` is `None` if they are ambiguous.
+    fn add_register(
         &mut self,
-        versions: &Versions<'_>,
         index: usize,
-        last_reads: &FxHashMap<&str, OperationId>,
-        acknowledged: usize,
+        key: &Key,
+        operations: &[OperationId],
+        versions: Option<&Versions<'_>>,
     ) {
-        for version in
-            versions.versions.iter().filter(|version| is_indeterminate(versions, version))
-        {
-            if version.effective {
-                self.writes.indeterminate_applied += 1;
-            } else {
-                self.writes.indeterminate_absent += 1;
-            }
-        }
-        let key = &versions.key;
-        let Some(final_read) = last_reads.get(key.as_str()).copied() else {
-            return self.skip(acknowledged, format!("no final read of {key} was answered"));
+        let history = self.history;
+        let operations = operations.iter().map(|id| history.operation(*id));
+        let writes: Vec<&Operation> = operations.filter(|write| is_acknowledged(write)).collect();
+        let Some(final_read) = self.admit(key, false, &writes) else { return };
+
+        let (Some(versions), Some(Reply::Read(value))) = (versions, final_read.reply()) else {
+            let why = format!("{key} has deletes, or values that were written twice");
+            return self.tally.skip(writes.len(), why);
         };
-        let final_read = versions.operation(final_read);
-        let Some(Reply::Read(value)) = final_read.reply() else { return };
         let Some(final_version) = versions.version_of(*value) else {
-            let why = format!(
-                "the final read of {key} returned {}, which was never written",
-                explanation::value(*value)
-            );
-            return self.skip(acknowledged, why);
+            let value = explanation::value(*value);
+            let why = format!("the final read of {key} returned {value}, which was never written");
+            return self.tally.skip(writes.len(), why);
         };
+
         let lineage = FinalLineage::of(versions, final_version);
         let mut ancestors = SharedAncestry::new(versions, &lineage.path);
-        for (version, at) in versions.versions.iter().enumerate().skip(1) {
-            let Some(writer) = at.writer.filter(|_| at.end != NEVER) else { continue };
-            if at.end >= begin(final_read) {
-                self.skip(1, format!("a write of {key} was acknowledged after its final read"));
-            } else if version == final_version {
-                self.writes.observed += 1;
+        for (version, written) in versions.versions.iter().enumerate().skip(1) {
+            let Some(lost) = written.writer else { continue };
+            if written.end == NEVER {
+                continue;
+            }
+
+            let loss =
+                Loss { key: index, lost, final_read: final_read.id, in_place: None, final_version };
+            if version == final_version {
+                self.tally.observed += 1;
             } else if lineage.path.contains(&version) {
-                self.writes.superseded += 1;
+                self.tally.superseded += 1;
+            } else if ancestors.shares_chain(version) {
+                self.record_loss(loss);
+            } else if lineage.since < written.begin {
+                self.record_loss(Loss { in_place: lineage.in_place, ..loss });
             } else {
-                let in_place = match ancestors.shares_chain(version) {
-                    true => Some(None),
-                    false if lineage.since < at.begin => Some(lineage.in_place),
-                    false => None,
-                };
-                match in_place {
-                    None => self.writes.superseded += 1,
-                    Some(in_place) => {
-                        let final_read = final_read.id;
-                        self.record_loss(
-                            versions.history,
-                            Loss { key: index, lost: writer, final_read, in_place, final_version },
-                        );
-                    }
-                }
+                self.tally.superseded += 1;
             }
         }
     }
 
-    fn of_set(history: &History) -> Self {
-        let mut audit = WriteAudit::new();
-        let final_read = last_list(history);
-        let mut seen: FxHashMap<Value, bool> = FxHashMap::default();
-        for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
-            if let Some(Reply::Listed(values)) = operation.reply() {
-                let is_last = Some(operation.id) == final_read;
-                for value in values {
-                    *seen.entry(*value).or_default() |= is_last;
-                }
-            }
-        }
-        for operation in &history.operations {
-            let Op::Write { value, .. } = &operation.op else { continue };
-            match &operation.outcome {
-                Outcome::Fail(_) => {}
-                Outcome::Info(_) if seen.contains_key(value) => {
-                    audit.writes.indeterminate_applied += 1;
-                }
-                Outcome::Info(_) => audit.writes.indeterminate_absent += 1,
-                Outcome::Ok(_) => {
-                    audit.writes.acknowledged += 1;
-                    let Some(final_read) = final_read else {
-                        audit.skip(1, "no final list was answered".to_string());
-                        continue;
-                    };
-                    if seen.get(value) == Some(&true) {
-                        audit.writes.observed += 1;
-                    } else if end(operation) >= begin(history.operation(final_read)) {
-                        let why = "an add was acknowledged after the final list began";
-                        audit.skip(1, why.to_string());
-                    } else {
-                        let lost = operation.id;
-                        audit.record_loss(
-                            history,
-                            Loss { key: 0, lost, final_read, in_place: None, final_version: 0 },
-                        );
-                    }
-                }
-            }
-        }
-        audit
-    }
-
-    fn of_lists(history: &History) -> Self {
-        let mut audit = WriteAudit::new();
-        let lists = match list::lists(history) {
-            Ok(lists) => lists,
-            Err(why) => {
-                audit.skip(1, why);
-                return audit;
-            }
+    /// Judges the elements of a set or a list.
+    fn add_collection(&mut self, key: &Key, is_set: bool, elements: &[Element<'_>]) {
+        let adds: Vec<&Operation> = elements.iter().map(|(_, add)| *add).collect();
+        let Some(final_read) = self.admit(key, is_set, &adds) else { return };
+        let Some(Reply::Listed(held)) = final_read.reply() else {
+            return self.tally.skip(adds.len(), format!("the final read of {key} is no list"));
         };
-        for list in &lists {
-            let is_final = |read: &&list::ListRead<'_>| history.operation(read.time.by).is_final;
-            let final_read = list.reads.iter().filter(is_final).max_by_key(|read| read.time.begin);
-            let seen: FxHashSet<Value> =
-                list.reads.iter().flat_map(|read| read.values).copied().collect();
-            let held: FxHashSet<Value> =
-                final_read.map(|read| read.values.iter().copied().collect()).unwrap_or_default();
-            let writes = &mut audit.writes;
-            for (value, append) in list.appends.iter().filter(|(_, append)| !append.failed) {
-                match (append.is_acknowledged(), seen.contains(value)) {
-                    (true, _) => writes.acknowledged += 1,
-                    (false, true) => writes.indeterminate_applied += 1,
-                    (false, false) => writes.indeterminate_absent += 1,
-                }
-            }
-            for (value, append) in
-                list.appends.iter().filter(|(_, append)| append.is_acknowledged())
-            {
-                let key = &list.key;
-                match final_read {
-                    None => audit.skip(1, format!("no final read of {key} was answered")),
-                    Some(_) if held.contains(value) => audit.writes.observed += 1,
-                    Some(final_read) if append.time.end >= final_read.time.begin => {
-                        let why =
-                            format!("an append to {key} was acknowledged after its final read");
-                        audit.skip(1, why);
-                    }
-                    Some(final_read) => {
-                        let (lost, final_read) = (append.time.by, final_read.time.by);
-                        audit.record_loss(
-                            history,
-                            Loss { key: 0, lost, final_read, in_place: None, final_version: 0 },
-                        );
-                    }
-                }
+
+        let held: FxHashSet<&Value> = held.iter().collect();
+        for (value, add) in elements {
+            if held.contains(value) {
+                self.tally.observed += 1;
+            } else {
+                self.record_loss(Loss {
+                    key: 0,
+                    lost: add.id,
+                    final_read: final_read.id,
+                    in_place: None,
+                    final_version: 0,
+                });
             }
         }
-        audit
     }
 
-    fn record_loss(&mut self, history: &History, loss: Loss) {
-        self.writes.lost.push(loss.lost);
-        let span = begin(history.operation(loss.final_read)) - begin(history.operation(loss.lost));
+    fn record_loss(&mut self, loss: Loss) {
+        let began = |id| begin(self.history.operation(id));
+        let span = began(loss.final_read) - began(loss.lost);
         let operations = 2 + 2 * u64::from(loss.in_place.is_some());
+
+        self.tally.lost += 1;
         self.findings.add(AnomalyKind::LostWrite, loss.lost, (operations, span), loss);
     }
 
-    fn skip(&mut self, acknowledged: usize, why: String) {
-        if acknowledged > 0 {
-            self.writes.unjudged += acknowledged as u64;
-            self.why.get_or_insert(why);
-        }
-    }
-
     fn judge(self, explain: impl FnMut(&Candidate<Loss>) -> Anomaly) -> Judgement {
-        let writes = &self.writes;
-        let (verdict, summary) = if let Some(why) = &self.why {
-            let writes = counted(writes.unjudged, "acknowledged write");
-            (Verdict::Unknown, format!("{writes} cannot be checked: {why}"))
-        } else if writes.acknowledged == 0 {
-            (Verdict::Unknown, "no write was acknowledged, so none can be lost".to_string())
-        } else {
-            let writes = counted(writes.acknowledged, "acknowledged write");
-            (Verdict::Pass, format!("none of {writes} is lost"))
-        };
-        let counts = [
-            ("acknowledged", writes.acknowledged),
-            ("observed", writes.observed),
-            ("superseded", writes.superseded),
-            ("lost", writes.lost.len() as u64),
-            ("unjudged", writes.unjudged),
-            ("indeterminate-applied", writes.indeterminate_applied),
-            ("indeterminate-absent", writes.indeterminate_absent),
-        ];
-        let mut judgement = self.findings.judge(NAME, verdict, summary, explain);
-        if judgement.verdict == Verdict::Fail {
-            let (lost, all) = (self.writes.lost.len(), self.writes.acknowledged);
-            // A transaction can lose several appends, and this checker counts writes, not
-            // operations.
-            judgement.found.insert(AnomalyKind::LostWrite, lost as u64);
-            let are = if lost == 1 { "is" } else { "are" };
-            judgement.summary =
-                format!("{lost} of {} {are} lost", counted(all, "acknowledged write"));
+        let lost = self.tally.lost;
+        let mut judgement = self.tally.judge(NAME, self.findings, explain);
+
+        // A transaction can lose several appends, and this checker counts writes, not operations.
+        if lost > 0 {
+            judgement.found.insert(AnomalyKind::LostWrite, lost);
         }
-        judgement.with_counts(&counts)
+        judgement
     }
 }
 
@@ -412,33 +290,8 @@ impl<'v, 'h> SharedAncestry<'v, 'h> {
     }
 }
 
-/// Returns the last answered final read of each key.
-fn last_reads(history: &History) -> FxHashMap<&str, OperationId> {
-    final_reads(history)
-        .filter(|operation| matches!(operation.op, Op::Read { .. }))
-        .map(|operation| (operation.op.key().as_str(), operation.id))
-        .collect()
-}
-
-fn last_list(history: &History) -> Option<OperationId> {
-    final_reads(history)
-        .filter(|operation| matches!(operation.op, Op::List { .. }))
-        .map(|operation| operation.id)
-        .last()
-}
-
-fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
-    history.operations.iter().filter(|operation| {
-        operation.is_final && !operation.op.is_local() && operation.reply().is_some()
-    })
-}
-
 fn is_acknowledged(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Written | Reply::Compared { swapped: true, .. }))
-}
-
-fn is_indeterminate(versions: &Versions<'_>, version: &Version) -> bool {
-    version.writer.is_some_and(|id| matches!(versions.operation(id).outcome, Outcome::Info(_)))
 }
 
 fn explain_register(
@@ -518,10 +371,12 @@ mod tests {
             c2 n2 90-100 final read r1=2
             ",
         );
-        let writes = lost_writes(&history);
-        assert_eq!(writes.lost, [OperationId(2)]);
-        assert_eq!((writes.acknowledged, writes.observed, writes.superseded), (3, 1, 1));
-        assert_eq!((writes.indeterminate_applied, writes.indeterminate_absent), (1, 1));
+        let judgement = check_registers(&history);
+        assert_eq!(judgement.culprits[&AnomalyKind::LostWrite], [OperationId(2)]);
+        assert_eq!(
+            ["acknowledged", "observed", "superseded"].map(|name| judgement.counts[name]),
+            [3, 1, 1]
+        );
     }
 
     #[test]
@@ -537,9 +392,11 @@ mod tests {
             c2 n2 90-100 final list s/ 2,3,4
             ",
         );
-        let writes = lost_writes(&history);
-        assert_eq!(writes.lost, [OperationId(0)]);
-        assert_eq!((writes.acknowledged, writes.observed, writes.superseded), (3, 2, 0));
-        assert_eq!((writes.indeterminate_applied, writes.indeterminate_absent), (1, 1));
+        let judgement = check_set(&history);
+        assert_eq!(judgement.culprits[&AnomalyKind::LostWrite], [OperationId(0)]);
+        assert_eq!(
+            ["acknowledged", "observed", "superseded"].map(|name| judgement.counts[name]),
+            [3, 2, 0]
+        );
     }
 }

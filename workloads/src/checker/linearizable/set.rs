@@ -95,6 +95,7 @@ struct SetRead<'h> {
     begin: LogicalTime,
     end: LogicalTime,
     values: &'h [Value],
+    is_final: bool,
 }
 
 /// A reason why a set is not linearizable.
@@ -145,7 +146,8 @@ impl<'h> SetHistory<'h> {
                 Op::List { prefix, .. } => {
                     if let Some(Reply::Listed(values)) = operation.reply() {
                         let (begin, end) = (begin(operation), end(operation));
-                        let list = SetRead { id: operation.id, begin, end, values };
+                        let is_final = history.shows_final_state(operation.id);
+                        let list = SetRead { id: operation.id, begin, end, values, is_final };
                         sets[prefixes.index(prefix)].lists.push(list);
                     }
                 }
@@ -258,13 +260,20 @@ impl<'h> SetHistory<'h> {
         let is_after = |index: &u32| self.lists[*index as usize].begin > absent.begin;
         let again = listed.last().filter(|index| is_after(index));
         let again = again.map(|index| self.lists[*index as usize].id);
+
+        let final_list =
+            self.lists.iter().rfind(|list| list.is_final && list.begin >= absent.begin);
         let (kind, culprit) = match again {
-            None => (AnomalyKind::LostWrite, add),
+            None if final_list.is_some() => (AnomalyKind::LostWrite, add),
+            None => (AnomalyKind::StaleRead, absent.id),
             Some(_) if known == add => (AnomalyKind::StaleRead, absent.id),
             Some(_) => (AnomalyKind::Resurrected, absent.id),
         };
-        // For a lost element the last list is the strongest evidence.
-        let last = self.lists.last().filter(|_| again.is_none()).unwrap_or(absent);
+        // For a lost element the last final list is the strongest evidence.
+        let last = match final_list {
+            Some(last) if kind == AnomalyKind::LostWrite => last,
+            _ => absent,
+        };
         let proof = SetViolation::Missing { add, known, absent: last.id, again };
         self.push(findings, kind, culprit, proof);
     }
@@ -353,8 +362,10 @@ impl<'h> SetHistory<'h> {
             order.push_group(group, |(first, (_, listed)), (second, (position, _))| {
                 let list = self.lists[chain[position]].id;
                 let (kind, culprit) = match listed {
-                    Some(_) => (AnomalyKind::StaleRead, list),
-                    None => (AnomalyKind::LostWrite, first.by),
+                    None if self.history.shows_final_state(list) => {
+                        (AnomalyKind::LostWrite, first.by)
+                    }
+                    _ => (AnomalyKind::StaleRead, list),
                 };
                 let again = listed.map(|position| self.lists[chain[position]].id);
                 let proof =

@@ -102,17 +102,17 @@ fn sets_agree_with_the_brute_force() {
 fn correct_history(count: usize) -> History {
     let spec = WorkloadSpec::Register(Default::default());
     let mut generator = spec.generator(Seed(5));
-    let mut store = BTreeMap::new();
+    let mut store = BTreeMap::<crate::operation::Key, _>::new();
     let mut operations = Vec::new();
-    let finals = spec.final_operations();
-    let all = count + finals.len();
-    for i in 0..all {
+    let mut finals = Vec::new();
+    for i in 0.. {
+        if i == count {
+            finals = spec.final_reads(&store.keys().cloned().collect(), Default::default());
+        }
         let client = ClientId((i % 4) as u32);
         let is_final = i >= count;
-        let op = match is_final {
-            false => generator.next(client).unwrap(),
-            true => finals[i - count].clone(),
-        };
+        let next = if is_final { finals.pop() } else { generator.next(client) };
+        let Some(op) = next else { break };
         let observed = store.get(op.key()).copied();
         let reply = match &op {
             Op::Read { .. } => Reply::Read(observed),

@@ -50,6 +50,7 @@ fn read(store: Store, op: &Op, replica: &Replica, operations: &[Operation]) -> R
 /// Returns a history of `length` operations on one key by three clients, with its final reads.
 fn simulate(workload: &str, store: Store, length: usize, random: &mut Stream) -> History {
     let spec: WorkloadSpec = serde_json::from_str(workload).unwrap();
+    let final_read = spec.first_reads(crate::operation::Consistency::Local).remove(0);
     let mut generator = spec.generator(Seed(random.random()));
     let (mut operations, mut replicas) =
         (Vec::<Operation>::new(), [(); 3].map(|()| Replica::new()));
@@ -65,7 +66,8 @@ fn simulate(workload: &str, store: Store, length: usize, random: &mut Stream) ->
         match open[node].take() {
             None if operations.len() >= length => continue,
             None => {
-                let op = generator.next(ClientId(client)).unwrap();
+                let mut ops = std::iter::from_fn(|| generator.next(ClientId(client)));
+                let op = ops.find(|op| op.key() == final_read.key()).unwrap();
                 open[node] = Some((operations.len(), None));
                 let node = Some(NodeId(node as u16 + 1));
                 operations.push(Operation { node, ..invoked(client, op, stamp(seq)) });
@@ -95,7 +97,7 @@ fn simulate(workload: &str, store: Store, length: usize, random: &mut Stream) ->
     }
     let merged: Replica = replicas.into_iter().flatten().collect();
     for node in 1..=3 {
-        let op = spec.local_operations().remove(0);
+        let op = final_read.clone();
         let outcome = Outcome::Ok(read(store, &op, &merged, &operations));
         let (node, completed) = (Some(NodeId(node)), Some(stamp(seq + 1)));
         let read = invoked(u32::MAX - 1, op, stamp(seq));

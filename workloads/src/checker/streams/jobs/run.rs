@@ -1,17 +1,17 @@
 //! Converts the history of the workload `jobs` for the checker, and decides whether it tested enough.
 //!
 //! The first request for the lease of a job adds the job. A run can end while any job is open, so only a
-//! job with an acknowledged run must be in the final list.
+//! job with an acknowledged run must be in its final list.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, NAME};
+use super::{Action, NAME, Operation};
 use crate::checker::observation::observe;
-use crate::checker::support::findings::restore_ids;
+use crate::checker::support::findings::{restore_ids, with_anomalies};
 use crate::checker::unjudged;
-use crate::history::{History, Micros};
+use crate::history::{History, Micros, OperationId};
 use crate::names::counted;
-use crate::operation::{ClientId, Op, Reply, Token, Value};
+use crate::operation::{ClientId, Key, Op, Reply, Token, Value};
 use crate::verdict::{Judgement, Verdict};
 
 /// The multiple of its time to live after which a lease counts as never expiring. A store may restart the
@@ -35,7 +35,9 @@ pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let (mut jobs, mut done) = (BTreeMap::<Value, Attempts>::new(), None);
+
+    let mut jobs = BTreeMap::<Value, Attempts>::new();
+    let mut done = BTreeSet::<Value>::new();
     let (mut operations, original) =
         observe(history, |operation| match (&operation.op, operation.reply()) {
             (Op::Acquire { lock, ttl_ms, .. }, reply) => {
@@ -64,17 +66,16 @@ pub fn check_run(history: &History) -> Judgement {
                 Some(Action::Run(value))
             }
             (op, Some(Reply::Listed(values))) if operation.is_final && !op.is_local() => {
-                done = Some(values.clone());
+                done.extend(values);
                 Some(Action::Read(values.clone()))
             }
             _ => None,
         });
-    // Without a read, the checker would count every acknowledged run as an execution.
-    let Some(done) = done else { return Judgement::unknown(NAME, "no final read was answered") };
     for add in operations.iter_mut().filter(|operation| matches!(operation.what, Action::Add(_))) {
         (add.ended, add.is_failed) = (None, false);
     }
-    let judgement = restore_ids(super::check(&operations), &original);
+
+    let judgement = check_each_list(history, &operations, &original);
     if judgement.verdict != Verdict::Pass {
         return judgement;
     }
@@ -95,4 +96,43 @@ pub fn check_run(history: &History) -> Judgement {
         jobs.len().saturating_sub(done.len())
     );
     Judgement { summary, ..judgement }
+}
+
+/// Judges the jobs of each list by the final read of that list. `original` has the ID in `history` of each
+/// of the `operations`.
+fn check_each_list(
+    history: &History,
+    operations: &[Operation],
+    original: &[OperationId],
+) -> Judgement {
+    let mut adds = BTreeMap::new();
+    let mut lists: BTreeMap<&Key, BTreeSet<usize>> = BTreeMap::new();
+    for (index, operation) in operations.iter().enumerate() {
+        let list = history.operation(original[index]).op.key();
+        match &operation.what {
+            Action::Add(job) => drop(adds.insert(job, index)),
+            Action::Run(job) => {
+                lists.entry(list).or_default().extend(adds.get(job).into_iter().chain([&index]));
+            }
+            Action::Read(_) => drop(lists.entry(list).or_default().insert(index)),
+        }
+    }
+
+    let mut judgement = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, "") };
+    let mut anomalies = Vec::new();
+    for (list, mut indices) in lists {
+        // Without any add, the checker would accept a job that no client asked for.
+        indices.extend(adds.values().next());
+        let of_list: Vec<Operation> =
+            indices.iter().map(|index| operations[*index].clone()).collect();
+        let ids: Vec<OperationId> = indices.iter().map(|index| original[*index]).collect();
+
+        // Without a read, the checker would count every acknowledged run as an execution.
+        if of_list.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
+            anomalies.extend(restore_ids(super::check(&of_list), &ids).anomalies);
+        } else {
+            judgement = Judgement::unknown(NAME, format!("no final read of {list} was answered"));
+        }
+    }
+    with_anomalies(judgement, anomalies)
 }

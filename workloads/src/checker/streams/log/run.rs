@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Action, LogId, Message, NAME, Step};
+use crate::checker::final_state::tally;
 use crate::checker::observation::observe;
 use crate::checker::support::findings::restore_ids;
 use crate::checker::unjudged;
@@ -66,6 +67,6 @@ pub fn check_run(history: &History) -> Judgement {
         Some(log) if judgement.verdict == Verdict::Pass => {
             Judgement::unknown(NAME, format!("no final poll reached the end of {log}"))
         }
-        _ => restore_ids(judgement, &original),
+        _ => tally::count_messages(history, restore_ids(judgement, &original)),
     }
 }

@@ -9,6 +9,7 @@
 //! with each other: by revision if the history has them (`revisions.rs`), and otherwise by position
 //! (`prefixes.rs`). The check takes O(n log n) time in the writes and events.
 
+pub(crate) mod data;
 mod explain;
 mod prefixes;
 mod revisions;
@@ -150,7 +151,10 @@ pub fn check_run(history: &History) -> Judgement {
         });
     let judgement = restore_ids(check(&operations), &original);
     // A node may refuse watches, but one that leaves them unanswered may have stopped delivering.
-    let finals = history.operations.iter().filter(|watch| watch.is_final);
+    let finals = history
+        .operations
+        .iter()
+        .filter(|watch| watch.is_final && matches!(watch.op, Op::Watch { .. }));
     let last: BTreeMap<_, _> = finals.filter_map(|watch| Some((watch.node?, watch))).collect();
     match last.iter().find(|(_, watch)| watch.reply().is_none() && !watch.outcome.is_refusal()) {
         Some((node, _)) if judgement.verdict == Verdict::Pass => {

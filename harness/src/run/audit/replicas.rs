@@ -13,7 +13,7 @@ pub(super) type Answers = BTreeMap<usize, Outcome>;
 /// copy to compare.
 pub(super) struct Replicas {
     pub reads: Vec<Op>,
-    pub answers: BTreeMap<NodeId, Answers>,
+    answers: BTreeMap<NodeId, Answers>,
 }
 
 impl Replicas {
@@ -34,7 +34,7 @@ impl Replicas {
     }
 
     /// Returns the replies of the nodes that have a copy of what a read asks for.
-    pub(super) fn replies(&self, index: usize) -> impl Iterator<Item = (NodeId, &Reply)> {
+    fn replies(&self, index: usize) -> impl Iterator<Item = (NodeId, &Reply)> {
         self.answers.iter().filter_map(move |(node, answers)| match answers.get(&index)? {
             Outcome::Ok(reply) => Some((*node, reply)),
             Outcome::Fail(_) | Outcome::Info(_) => None,

@@ -1,0 +1,155 @@
+//! Every workload and replication model against every flaw, and against none.
+
+use clap::ValueEnum as _;
+use serde_json::{Value as Json, json};
+use splitbrain_workloads::history::level::Level;
+use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
+
+use super::{Cell, Exclusion, capabilities};
+use crate::store::replica::Settings;
+use crate::store::{Flaw, Model, name};
+
+/// Returns all cells, row by row.
+pub fn cells() -> Vec<Cell> {
+    let mut cells = Vec::new();
+    for (workload_name, workload) in workloads() {
+        for &model in Model::value_variants() {
+            for flaw in columns() {
+                cells.push(Cell {
+                    row: vec![workload_name.to_string(), name(model)],
+                    column: flaw.map_or("correct".to_string(), name),
+                    settings: Settings { model, flaw, variant: None },
+                    run: run(&workload, model, flaw),
+                });
+            }
+        }
+    }
+    cells
+}
+
+/// Returns the correct store, as the control, and then each flaw.
+pub fn columns() -> impl Iterator<Item = Option<Flaw>> {
+    [None].into_iter().chain(Flaw::value_variants().iter().copied().map(Some))
+}
+
+/// Returns every workload with its defaults, and the forms that other checkers judge.
+pub fn workloads() -> Vec<(&'static str, WorkloadSpec)> {
+    let defaults = WORKLOADS.map(|(name, _)| (name, json!({ name: {} })));
+    let forms = [
+        ("set-by-key", json!({ "set": { "by-key": true } })),
+        ("set-with-removes", json!({ "set": { "removes": 50 } })),
+        ("transactions", json!({ "append": { "steps": 3 } })),
+        ("counter-without-sums", json!({ "counter": { "sums": false } })),
+    ];
+
+    let parse = |(name, spec)| (name, serde_json::from_value(spec).expect("the parameters exist"));
+    defaults.into_iter().chain(forms).map(parse).collect()
+}
+
+/// Returns the promise of a model; `None` for the strongest level.
+pub fn level(model: Model) -> Option<Level> {
+    let name = match model {
+        Model::SingleLeader | Model::Sharded => return None,
+        Model::MultiLeader => "eventual",
+        Model::Leaderless => "regular",
+    };
+    Some(name.parse().expect("the level exists"))
+}
+
+/// Returns the workload as it runs on a model, if a flaw breaks a promise that it tests.
+pub fn applicable(
+    workload: &WorkloadSpec,
+    model: Model,
+    flaw: Option<Flaw>,
+) -> Result<WorkloadSpec, Exclusion> {
+    let capabilities = capabilities(model);
+    let mut workload = workload.adapted(&capabilities);
+    if let WorkloadSpec::Register(register) = &mut workload
+        && model.groups() == 0
+    {
+        register.compare_and_sets = 0;
+    }
+
+    // A repeated write only shows if its key was written in between.
+    if let WorkloadSpec::Deletes(deletes) = &mut workload
+        && flaw == Some(Flaw::AppliesTwice)
+    {
+        deletes.keys = 8;
+    }
+
+    if !workload.needs().iter().all(|need| capabilities.contains(need)) {
+        return Err("the test store lacks an operation of the workload in this model");
+    }
+    if level(model).is_some_and(|level| !workload.supports(level)) {
+        return Err("the workload is not defined for the model's level of consistency");
+    }
+
+    let exclusion =
+        flaw.and_then(|flaw| harmless_in(model, flaw).or(harmless_for(&workload, flaw)));
+    exclusion.map_or(Ok(workload), Err)
+}
+
+fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
+    match (model, flaw) {
+        (Model::MultiLeader | Model::Leaderless, Flaw::SplitBrain) => {
+            Some("every node accepts writes by design")
+        }
+        (Model::MultiLeader, Flaw::StaleReads) => Some(STALE_IS_ALLOWED),
+        _ => None,
+    }
+}
+
+const STALE_IS_ALLOWED: Exclusion = "the promise allows stale reads";
+
+fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
+    use Flaw::{AppliesTwice, KeyStaysOut, SkipsEntries, StaleReads};
+    use WorkloadSpec::*;
+
+    const IDEMPOTENT: (Flaw, Exclusion) =
+        (AppliesTwice, "repeating a write of this workload changes nothing");
+    const NO_READS: (Flaw, Exclusion) = (StaleReads, "the load has no reads");
+
+    let harmless: &[(Flaw, Exclusion)] = match workload {
+        Register(_) | Append(_) | Counter(_) | Sessions(_) | BoundedReads(_) | Deletes(_) => &[],
+        IdempotentRetry(_) | Lock(_) | Siblings(_) => &[],
+        Set(set) if set.by_key => &[IDEMPOTENT],
+        Set(_) => &[IDEMPOTENT, (KeyStaysOut, "no key is ever written again")],
+        Bank(_) => &[IDEMPOTENT, (StaleReads, STALE_IS_ALLOWED)],
+        Queue(_) => &[IDEMPOTENT, NO_READS],
+        Jobs(_) | Watch(_) => &[NO_READS],
+        Log(_) => &[
+            (StaleReads, STALE_IS_ALLOWED),
+            (SkipsEntries, "a log has no local reads, and a pass says so"),
+        ],
+        UniqueIds(_) => &[
+            NO_READS,
+            (AppliesTwice, "IDs may have gaps"),
+            (SkipsEntries, "the next entry replaces all data"),
+        ],
+    };
+    harmless.iter().find(|(harmless, _)| *harmless == flaw).map(|(_, why)| *why)
+}
+
+fn run(workload: &WorkloadSpec, model: Model, flaw: Option<Flaw>) -> Result<Json, Exclusion> {
+    let workload = applicable(workload, model, flaw)?;
+
+    // The load goes on long after the fault, so that it would overwrite the damage.
+    let fault = match flaw {
+        Some(Flaw::SkipsEntries | Flaw::NodeStaysOut) => {
+            json!({ "kill": { "node": "n3", "at": "1s", "for": "1s" } })
+        }
+        Some(Flaw::SplitBrain) => {
+            json!({ "partition": { "isolate": "n3", "at": "500ms", "for": "2s" } })
+        }
+        Some(Flaw::NeverSyncs) => {
+            json!({ "disk-loss": { "node": "all", "at": "1s", "for": "200ms" } })
+        }
+        _ => json!({ "kill": { "node": "all", "at": "1s", "for": "200ms" } }),
+    };
+
+    let mut run = json!({ "name": "cell", "workload": workload, "faults": [fault] });
+    if let Some(level) = level(model) {
+        run["consistency"] = json!(level.name());
+    }
+    Ok(run)
+}

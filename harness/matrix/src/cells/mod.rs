@@ -1,0 +1,147 @@
+//! The cells of the matrix, each a suite with one run.
+//!
+//! [`flaws`] and [`variants`] match on the harness's own enums without a wildcard, so a new workload or
+//! fault does not compile until it has its cells.
+
+pub mod flaws;
+pub mod variants;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::{Value as Json, json};
+use splitbrain_workloads::operation::Capability;
+
+use crate::store::replica::Settings;
+use crate::store::{Model, Variant, name};
+
+/// The reason why a cell does not apply.
+pub type Exclusion = &'static str;
+
+/// One experiment.
+pub struct Cell {
+    /// A workload and a model, or a fault.
+    pub row: Vec<String>,
+    /// A flaw or a variant.
+    pub column: String,
+    /// The store. The run must not pass if that has a flaw, and must not fail otherwise.
+    pub settings: Settings,
+    /// The run, as in a suite.
+    pub run: Result<Json, Exclusion>,
+}
+
+impl Cell {
+    /// Returns a name such as `register.sharded.forgets-tail`.
+    pub fn name(&self) -> String {
+        format!("{}.{}", self.row.join("."), self.column)
+    }
+
+    fn labels(&self) -> impl Iterator<Item = &String> {
+        self.row.iter().chain([&self.column])
+    }
+
+    /// Returns the suite, if the cell applies. `program` is the one that runs the store.
+    pub fn suite(&self, program: &Path) -> Result<Json, Exclusion> {
+        Ok(json!({
+            "suite": "matrix",
+            "target": description(self.settings, program),
+            "defaults": { "clients": 9, "rate": 100, "duration": "4s", "timeout": "1s" },
+            "runs": [self.run.clone()?],
+        }))
+    }
+}
+
+/// Returns few cells that together have every workload, model, fault and column that applies anywhere.
+pub fn covering(mut cells: Vec<Cell>) -> Vec<Cell> {
+    cells.retain(|cell| cell.run.is_ok());
+    let mut uses = BTreeMap::<String, usize>::new();
+    let mut chosen = Vec::new();
+
+    // Of the cells that add the most, the one with the rarest labels spreads the rows over the columns.
+    let merit = |cell: &Cell, uses: &BTreeMap<String, usize>| {
+        let new = cell.labels().filter(|label| !uses.contains_key(*label)).count();
+        (new, Reverse(cell.labels().filter_map(|label| uses.get(label)).sum::<usize>()))
+    };
+    while let Some(best) = (0..cells.len()).max_by_key(|index| merit(&cells[*index], &uses))
+        && merit(&cells[best], &uses).0 > 0
+    {
+        let cell = cells.remove(best);
+        cell.labels().for_each(|label| *uses.entry(label.clone()).or_default() += 1);
+        chosen.push(cell);
+    }
+    chosen
+}
+
+/// Returns what the store can do besides reads and writes.
+fn capabilities(model: Model) -> Vec<Capability> {
+    use Capability::*;
+
+    let mut capabilities = vec![Delete, LocalRead, Add, ListAppend];
+    let with_leaders =
+        [CompareAndSet, BoundedRead, Increment, IdempotencyKey, Lock, FencingToken, Log];
+    match model {
+        Model::SingleLeader => {
+            capabilities.extend(with_leaders.into_iter().chain([AtomicList, Transaction, Watch]))
+        }
+        Model::Sharded => capabilities.extend(with_leaders),
+        Model::MultiLeader | Model::Leaderless => capabilities.extend([AtomicList, Siblings]),
+    }
+    capabilities
+}
+
+fn description(settings: Settings, program: &Path) -> Json {
+    let mut description = match settings.model {
+        Model::SingleLeader => json!({
+            "leader": "/replicas/0/leader",
+            "applied": "/replicas/0/position",
+            "committed": "/replicas/0/position",
+        }),
+        Model::Sharded => json!({
+            "replicas": "/replicas",
+            "group": "/group",
+            "owner": { "driver": "owner" },
+            "leader": "/leader",
+            "applied": "/position",
+            "committed": "/position",
+        }),
+        Model::MultiLeader => json!({ "leaders": "many", "progress": false }),
+        Model::Leaderless => json!({ "leaders": "none" }),
+    };
+
+    description["name"] = json!("matrix");
+    description["run"] = json!(command_line(settings, program));
+    description["driver"] = json!(format!("\"{}\" driver", program.display()));
+    description["can"] = json!(capabilities(settings.model));
+    description["status"] = json!({ "driver": "status" });
+    description["time"] = json!("/time");
+    description["clock"] = json!("libfaketime");
+    description["tasks"]["maintain"] = json!({
+        "steps": [{ "driver": "maintain" }],
+        "observe": { "driver": "status", "value": "/tasks" },
+    });
+
+    // Only the data and the answers may reveal a flaw, and no flaw ends with time.
+    if settings.flaw.is_some() {
+        description["invariants"] = json!([]);
+        description["timeouts"] = json!({ "settle": "3s" });
+    }
+    if settings.variant == Some(Variant::AbortsOnDiskError) {
+        description["exits-by-design"] = json!({ "disk-error": ["SIGABRT"] });
+    }
+    description
+}
+
+fn command_line(Settings { model, flaw, variant }: Settings, program: &Path) -> String {
+    let mut words = Vec::new();
+    if variant == Some(Variant::BehindShell) {
+        // The second command keeps the shell from replacing itself with the first.
+        words.push(r#"sh -c '"$@"; exit $?' sh"#.to_string());
+    }
+
+    words.push(format!("\"{}\" node --model {}", program.display(), name(model)));
+    words.extend(flaw.map(|flaw| format!("--flaw {}", name(flaw))));
+    words.extend(variant.map(|variant| format!("--variant {}", name(variant))));
+    words.push("{node} {data} {client} {peer} [{others.dial}...]".to_string());
+    words.join(" ")
+}

@@ -1,0 +1,26 @@
+//! Runs the matrix, or one process of its store. `scripts/dev/matrix.sh` builds and starts it.
+
+use std::process::ExitCode;
+
+use clap::Parser;
+use splitbrain_matrix::runner;
+use splitbrain_matrix::store::{driver, server};
+
+/// The mutation test of the harness.
+#[derive(Parser)]
+enum Command {
+    /// Run cells of the matrix.
+    Run(runner::Args),
+    /// Run a node of the test store.
+    Node(server::Args),
+    /// Run the driver of the test store.
+    Driver,
+}
+
+fn main() -> anyhow::Result<ExitCode> {
+    match Command::parse() {
+        Command::Run(args) => runner::main(&args),
+        Command::Node(args) => server::main(args),
+        Command::Driver => driver::main(),
+    }
+}

@@ -1,0 +1,190 @@
+//! Runs cells with the real `splitbrain` command, replays their plans, and prints the matrix.
+
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "this is the command")]
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::sync::Mutex;
+use std::{env, thread};
+
+use anyhow::{Context as _, ensure};
+use tabled::builder::Builder;
+use tabled::settings::Style;
+
+use crate::cells::{self, Cell, Exclusion, flaws, variants};
+
+/// A harness that decides nothing would never be wrong, so only one of this many cells may be undecided.
+const UNDECIDED_ONE_IN: usize = 5;
+
+/// The arguments of `run`.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Run only the cells whose names contain one of these strings, such as `bank.` or `.slow-stop`.
+    only: Vec<String>,
+    /// Run only a part that covers every workload, model, fault, flaw and variant.
+    #[arg(long)]
+    covering: bool,
+    /// Do not replay the plans.
+    #[arg(long)]
+    no_replay: bool,
+    /// The number of clusters at a time.
+    #[arg(long, short, default_value_t = 8)]
+    jobs: usize,
+    /// The directory in which the files of wrong and undecided cells stay.
+    #[arg(long, default_value = "runs/matrix")]
+    out: PathBuf,
+}
+
+/// The result of a cell, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    Excluded(Exclusion),
+    Right,
+    Undecided,
+    /// With the exit code; `None` after a signal.
+    Wrong(Option<i32>),
+}
+
+/// Runs the selected cells. Succeeds if none is wrong, and few are undecided.
+///
+/// # Errors
+///
+/// No cell is selected, `splitbrain` is not beside this program, or a file cannot be written.
+pub fn main(args: &Args) -> anyhow::Result<ExitCode> {
+    // The slow variants come first, so that the other cells fill their waits.
+    let tables = [variants::cells(), flaws::cells()].map(|cells| select(args, cells));
+    let outcomes = run_all(args, tables.iter().flatten().collect())?;
+    for cells in tables.iter().filter(|cells| !cells.is_empty()) {
+        println!("{}", render(cells, &outcomes));
+    }
+
+    let count = |is: fn(&Outcome) -> bool| outcomes.values().filter(|outcome| is(outcome)).count();
+    let right = count(|outcome| *outcome == Outcome::Right);
+    let undecided = count(|outcome| *outcome == Outcome::Undecided);
+    let wrong = count(|outcome| matches!(outcome, Outcome::Wrong(_)));
+    let ran = right + undecided + wrong;
+    ensure!(ran > 0, "no cell that applies has a name with {:?}", args.only);
+
+    println!(
+        "{right} right, {undecided} undecided, {wrong} wrong; {} do not apply",
+        outcomes.len() - ran
+    );
+    let is_right = wrong == 0 && undecided * UNDECIDED_ONE_IN <= ran;
+    Ok(if is_right { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn select(args: &Args, mut cells: Vec<Cell>) -> Vec<Cell> {
+    cells.retain(|cell| {
+        args.only.is_empty() || args.only.iter().any(|part| cell.name().contains(part))
+    });
+    if args.covering { cells::covering(cells) } else { cells }
+}
+
+/// Returns the outcome of each cell by its name.
+fn run_all(args: &Args, cells: Vec<&Cell>) -> anyhow::Result<BTreeMap<String, Outcome>> {
+    let pending = Mutex::new(cells.into_iter());
+    let next = || pending.lock().expect("no holder of this lock panics").next();
+    let work = || -> anyhow::Result<Vec<_>> {
+        std::iter::from_fn(next).map(|cell| Ok((cell.name(), run_cell(args, cell)?))).collect()
+    };
+
+    thread::scope(|scope| {
+        let workers: Vec<_> = (0..args.jobs).map(|_| scope.spawn(work)).collect();
+        let mut outcomes = BTreeMap::new();
+        for worker in workers {
+            outcomes.extend(worker.join().expect("a worker does not panic")?);
+        }
+        Ok(outcomes)
+    })
+}
+
+fn run_cell(args: &Args, cell: &Cell) -> anyhow::Result<Outcome> {
+    let suite = match cell.suite(&env::current_exe()?) {
+        Ok(suite) => suite,
+        Err(why) => return Ok(Outcome::Excluded(why)),
+    };
+    fs::create_dir_all(&args.out)?;
+    let directory =
+        tempfile::Builder::new().prefix(&format!("{}-", cell.name())).tempdir_in(&args.out)?;
+    fs::write(directory.path().join("suite.yaml"), format!("{suite:#}\n"))?;
+
+    let mut outcome = splitbrain(cell, directory.path(), ["run", "suite.yaml"])?;
+    if !args.no_replay && outcome <= Outcome::Undecided {
+        outcome = outcome.max(splitbrain(cell, directory.path(), ["replay", "runs/latest/cell"])?);
+    }
+
+    if outcome != Outcome::Right {
+        eprintln!("{}: {}; see {}", cell.name(), label(outcome), directory.keep().display());
+    }
+    Ok(outcome)
+}
+
+/// Runs a command of `splitbrain`, and saves its screen in a file such as `run.txt`.
+fn splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Result<Outcome> {
+    let program = env::current_exe()?.with_file_name("splitbrain");
+    let screen = File::create(directory.join(arguments[0]).with_extension("txt"))?;
+
+    let mut command = Command::new(&program);
+    command
+        .args(arguments)
+        .arg("--quiet")
+        .current_dir(directory)
+        .stdout(screen.try_clone()?)
+        .stderr(screen);
+    let status = command.status().with_context(|| format!("cannot run {}", program.display()))?;
+
+    Ok(match (status.code(), cell.settings.flaw) {
+        (Some(0), None) | (Some(1), Some(_)) => Outcome::Right,
+        (Some(3), _) => Outcome::Undecided,
+        (code, _) => Outcome::Wrong(code),
+    })
+}
+
+fn label(outcome: Outcome) -> String {
+    match outcome {
+        Outcome::Excluded(why) => why.to_string(),
+        Outcome::Right => "ok".to_string(),
+        Outcome::Undecided => "undecided".to_string(),
+        Outcome::Wrong(Some(code)) => format!("WRONG: exit {code}"),
+        Outcome::Wrong(None) => "WRONG: killed".to_string(),
+    }
+}
+
+/// Renders a table, with a footnote for each reason why cells do not apply.
+fn render(cells: &[Cell], outcomes: &BTreeMap<String, Outcome>) -> String {
+    let columns = distinct(cells.iter().map(|cell| &cell.column));
+    let footnotes = distinct(cells.iter().filter_map(|cell| cell.run.as_ref().err()));
+
+    let mut table = Builder::new();
+    table.push_record(
+        [String::new()].into_iter().chain(columns.iter().map(|name| name.replace('-', "\n"))),
+    );
+    for row in distinct(cells.iter().map(|cell| cell.row.join("."))) {
+        let text = |column| match outcomes.get(&format!("{row}.{column}")) {
+            Some(Outcome::Excluded(why)) => {
+                format!("({})", footnotes.iter().take_while(|other| **other != why).count() + 1)
+            }
+            Some(outcome) => label(*outcome),
+            None => String::new(),
+        };
+        table.push_record([row.clone()].into_iter().chain(columns.iter().map(text)));
+    }
+
+    let mut text = format!("{}\n", table.build().with(Style::psql()));
+    for (number, why) in (1..).zip(footnotes) {
+        text += &format!("({number}) {why}\n");
+    }
+    text
+}
+
+fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut distinct = Vec::new();
+    for item in items {
+        if !distinct.contains(&item) {
+            distinct.push(item);
+        }
+    }
+    distinct
+}

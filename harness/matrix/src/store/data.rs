@@ -1,0 +1,215 @@
+//! The data of a node, and what each operation does with it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::stream::Message;
+use splitbrain_workloads::operation::{
+    ClientId, Key, Op, Reply, Siblings, Step, StepReply, Token, Transaction, Value,
+};
+
+/// Microseconds on the wall clock, which all nodes share.
+pub(super) type Time = u64;
+
+/// The content of a key: no value if it is absent, one for a register, and any number for a list.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Row {
+    pub values: Vec<Value>,
+    /// The fencing token of a lock, or the highest one that a resource has seen.
+    token: u64,
+    /// The holder of a lock, its time to live in milliseconds, and when that began.
+    lease: Option<(ClientId, u32, Time)>,
+}
+
+/// A change of one key. All but `Put` merge with the concurrent changes of other nodes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Change {
+    Put(Row),
+    Add(i64),
+    Append { value: Value, replaces: Vec<Value> },
+}
+
+impl Row {
+    fn of(value: Option<Value>) -> Row {
+        Row { values: Vec::from_iter(value), ..Row::default() }
+    }
+
+    pub(super) fn value(&self) -> Option<Value> {
+        self.values.first().copied()
+    }
+
+    fn apply(&mut self, change: &Change) {
+        match change {
+            Change::Put(row) => *self = row.clone(),
+            Change::Add(by) => self.values = vec![Value(self.value().map_or(0, |sum| sum.0) + by)],
+            Change::Append { value, replaces } => {
+                self.values.retain(|old| !replaces.contains(old));
+                self.values.push(*value);
+            }
+        }
+    }
+}
+
+/// The changes of each key, in the order of their times and nodes.
+pub(super) type Data = BTreeMap<Key, BTreeMap<(Time, usize), Change>>;
+
+/// One operation in progress. It sees the data as of the time `at`, and its own changes.
+pub(super) struct Execution<'a> {
+    pub data: &'a Data,
+    pub at: Time,
+    /// Whether changes are replicated as such, instead of their results.
+    pub merges: bool,
+    pub changes: BTreeMap<Key, Change>,
+}
+
+impl Execution<'_> {
+    /// Executes any operation but a watch. That on a queue must be encoded as a transaction.
+    pub(super) fn execute(&mut self, op: &Op) -> Reply {
+        let key = op.key();
+        let row = self.row(key);
+
+        match op {
+            Op::Read { .. } | Op::ReadGuarded { .. } => Reply::Read(row.value()),
+            Op::ReadList { .. } => Reply::Listed(row.values),
+            Op::List { prefix, .. } => Reply::Listed(self.list(prefix)),
+            Op::ReadSiblings { .. } => {
+                let context = serde_json::to_string(&row.values).expect("numbers are JSON");
+                Reply::Siblings(Box::new(Siblings {
+                    values: row.values.into_iter().collect(),
+                    context,
+                }))
+            }
+            Op::Poll { from, .. } => {
+                let messages =
+                    (0..).zip(row.values).map(|(offset, value)| Message { offset, value });
+                Reply::Polled(messages.skip(*from as usize).collect())
+            }
+            Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => self.lock(op, row),
+            Op::Transaction(transaction) => self.transact(transaction),
+            Op::Once { request, op } => {
+                let marker = Key::new(format!("request-{request}"));
+                if self.row(&marker).values.is_empty() {
+                    self.change(&marker, Change::Add(1));
+                    self.execute(op);
+                }
+                Reply::Appended
+            }
+            write => {
+                let (change, reply) = effect_of(write, &row);
+                if let Some(change) = change {
+                    self.change(key, change);
+                }
+                reply
+            }
+        }
+    }
+
+    fn lock(&mut self, op: &Op, mut row: Row) -> Reply {
+        let lease =
+            row.lease.filter(|(_, ttl_ms, began)| self.at < began + u64::from(*ttl_ms) * 1000);
+        let current = Token(row.token);
+
+        let reply = match (op, lease) {
+            (Op::Acquire { holder: asking, .. }, Some((holder, ..))) if *asking != holder => {
+                return Reply::Denied { holder, token: current };
+            }
+            (Op::Acquire { holder, ttl_ms, .. }, _) => {
+                row.token += u64::from(lease.is_none());
+                row.lease = Some((*holder, *ttl_ms, self.at));
+                Reply::Granted { token: Token(row.token) }
+            }
+            (Op::Renew { token, .. }, Some((holder, ttl_ms, _))) if *token == current => {
+                row.lease = Some((holder, ttl_ms, self.at));
+                Reply::WasHeld(true)
+            }
+            (Op::Release { token, .. }, Some(_)) if *token == current => {
+                row.lease = None;
+                Reply::WasHeld(true)
+            }
+            _ => return Reply::WasHeld(false),
+        };
+        self.change(op.key(), Change::Put(row));
+        reply
+    }
+
+    fn transact(&mut self, transaction: &Transaction) -> Reply {
+        let succeeded = transaction
+            .conditions
+            .iter()
+            .all(|expected| self.row(&expected.0).value() == expected.1);
+        let results = transaction.side(succeeded).iter().map(|step| self.step(step)).collect();
+        Reply::Transacted { succeeded, results }
+    }
+
+    fn step(&mut self, step: &Step) -> StepReply {
+        let change = match step {
+            Step::Read(key) => return StepReply::Read(self.row(key).value()),
+            Step::ReadList(key) => return StepReply::Listed(self.row(key).values),
+            Step::Write(_, value) => put(Some(*value)),
+            Step::Delete(_) => put(None),
+            Step::Increment(_, by) => Change::Add(*by),
+            Step::Append(_, value) => append(*value),
+        };
+        self.change(step.key(), change);
+        StepReply::Done
+    }
+
+    fn list(&self, prefix: &Key) -> Vec<Value> {
+        let keys = self.data.keys().filter(|key| key.as_str().starts_with(prefix.as_str()));
+        keys.flat_map(|key| self.row(key).values).collect()
+    }
+
+    fn row(&self, key: &Key) -> Row {
+        let stored = self.data.get(key).into_iter().flatten();
+        let visible = stored.filter(|((time, _), _)| *time <= self.at).map(|(_, change)| change);
+
+        let mut row = Row::default();
+        visible.chain(self.changes.get(key)).for_each(|change| row.apply(change));
+        row
+    }
+
+    fn change(&mut self, key: &Key, change: Change) {
+        let mut row = self.row(key);
+        row.apply(&change);
+        self.changes.insert(key.clone(), if self.merges { change } else { Change::Put(row) });
+    }
+}
+
+/// Returns what a write of one key changes, and its reply.
+fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
+    match *write {
+        Op::Write { value, .. } => (Some(put(Some(value))), Reply::Written),
+        Op::Delete { .. } => (Some(put(None)), Reply::Deleted),
+        Op::CompareAndSet { expect, value, .. } => {
+            let swapped = row.value() == expect;
+            (swapped.then(|| put(Some(value))), Reply::Compared { swapped, observed: row.value() })
+        }
+        Op::Add { by, .. } => (Some(Change::Add(by)), Reply::Written),
+        Op::Increment { by, .. } => {
+            let sum = row.value().map_or(0, |sum| sum.0) + by;
+            (Some(Change::Add(by)), Reply::Incremented(Value(sum)))
+        }
+        Op::Append { value, .. } => (Some(append(value)), Reply::Appended),
+        Op::Send { value, .. } => {
+            (Some(append(value)), Reply::Sent { offset: row.values.len() as u64 })
+        }
+        Op::WriteSiblings { value, ref seen, .. } => {
+            // A blind write has an empty context.
+            let replaces = serde_json::from_str(&seen.context).unwrap_or_default();
+            (Some(Change::Append { value, replaces }), Reply::Written)
+        }
+        Op::WriteGuarded { token, .. } if token.0 < row.token => (None, Reply::StaleToken),
+        Op::WriteGuarded { value, token, .. } => {
+            (Some(Change::Put(Row { token: token.0, ..Row::of(Some(value)) })), Reply::Written)
+        }
+        _ => unreachable!("`{write}` is no write of one key"),
+    }
+}
+
+fn put(value: Option<Value>) -> Change {
+    Change::Put(Row::of(value))
+}
+
+fn append(value: Value) -> Change {
+    Change::Append { value, replaces: Vec::new() }
+}

@@ -1,0 +1,205 @@
+//! Compares the replicas by local reads, in rounds, until they agree or time is up.
+//!
+//! All rounds are final reads in the history, and the checkers take the last answer of each node. Under
+//! eventual consistency each round is also an event, from which the judge measures convergence.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use splitbrain_reports::measure::{Window, convergence};
+use splitbrain_reports::record::{Bound, Event, Metric, ReplicaComparison, Settling};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::{Consistency, Op, Outcome};
+
+use super::replicas::{Answers, Replicas};
+use crate::run::Run;
+use crate::run::clients::Worker;
+use crate::store::Target;
+use crate::suite::plan::PlannedRun;
+use crate::testbed::clock::{Clock, micros};
+
+/// The pause between two rounds. It grows by 4 % of the time that has passed.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A node that fails this many reads in a row is silent for the rest of the round.
+const FAILURES_MAX: usize = 2;
+
+/// Data that keeps changing is compared for at most this many timeouts.
+const TIMEOUTS_MAX: u32 = 3;
+
+/// Returns the time that the healed nodes have to converge; `None` if log positions show when they are
+/// done. It is at least twice the limit of the gate, so that late nodes break the gate instead of being
+/// reported as divergent.
+pub(in crate::run) fn convergence_timeout(plan: &PlannedRun, target: &Target) -> Option<Micros> {
+    let twice_the_gate = plan.gates.iter().find_map(|gate| match (gate.metric, gate.bound) {
+        (Metric::Convergence, Bound::Time(limit)) => Some(Micros(limit.0 * 2)),
+        _ => None,
+    });
+
+    let description = target.description();
+    let is_eventual = plan.consistency.is_some_and(|level| level.conflicts().is_some());
+    let is_measured = !description.leaders.is_one() || is_eventual || twice_the_gate.is_some();
+    let is_comparable = !plan.workload.first_reads(Consistency::Local).is_empty();
+
+    let timeout = micros(description.timeouts().settle).max(twice_the_gate.unwrap_or_default());
+    (is_measured && is_comparable).then_some(timeout)
+}
+
+/// A comparison in progress.
+pub(super) struct Comparison {
+    /// One for each node, in their order. Empty if the target or the workload has no local reads.
+    clients: Vec<Worker>,
+    replicas: Replicas,
+    rounds: Vec<ReplicaComparison>,
+    /// Whether convergence is measured, so that an agreement counts only if it lasts.
+    is_converging: bool,
+    /// The time for which replicas may differ.
+    timeout: Duration,
+    /// The time for which a node may fail to answer.
+    silence_timeout: Duration,
+    clock: Clock,
+    /// The time from which the judge measures convergence.
+    healed: Micros,
+    began: Micros,
+}
+
+impl Comparison {
+    pub(super) fn elapsed(&self) -> Duration {
+        Duration::from_micros(self.clock.now().0 - self.began.0)
+    }
+
+    pub(super) fn is_late(&self) -> bool {
+        self.elapsed() >= self.timeout
+    }
+
+    /// Returns whether the last round ends the comparison. Times count to the beginning of that round,
+    /// because what it read first may be outdated when it ends.
+    fn is_over(&self) -> bool {
+        let last = self.rounds.last().expect("a round was made");
+        let since = |time: Micros| Duration::from_micros(last.began.0 - time.0);
+        if since(self.began) >= self.silence_timeout * TIMEOUTS_MAX {
+            return true;
+        }
+
+        if self.is_converging
+            && let Some(agreement) = convergence::agreement(self.healed, &self.rounds)
+        {
+            return agreement.is_stable;
+        }
+        if !last.silent.is_empty() {
+            return since(self.began) >= self.silence_timeout;
+        }
+
+        // A replica that is still catching up is late, and not divergent.
+        let last_change = self.rounds.iter().rfind(|round| round.changed);
+        let is_changing = last_change.is_some_and(|round| since(round.began) < self.timeout / 4);
+        last.differing == 0 || (since(self.began) >= self.timeout && !is_changing)
+    }
+}
+
+impl Run<'_> {
+    /// Chooses the nodes to compare, and the time that they get.
+    pub(super) async fn begin_comparison(
+        &self,
+        healed: Micros,
+        settling: &Settling,
+    ) -> anyhow::Result<Comparison> {
+        let mut nodes = self.running_nodes().await;
+        let convergence = convergence_timeout(self.plan, &self.target);
+        let timeout = match (convergence, settling) {
+            (Some(timeout), _) => Duration::from_micros(timeout.0),
+            (None, Settling::NoPositions) => self.settle_timeout(),
+            // A store may count an entry as applied shortly before a read can see it.
+            (None, Settling::After(_)) => self.settle_timeout() / 4,
+            // These nodes already break the gate `settled`, and what they lack is no divergence.
+            (None, Settling::Never { behind, .. }) => {
+                nodes.retain(|node| !behind.contains(node));
+                Duration::ZERO
+            }
+        };
+
+        let reads = self.reads_of_all_data(Consistency::Local);
+        let mut clients = Vec::new();
+        if self.target.reads_locally() && !reads.is_empty() {
+            for node in &nodes {
+                clients.push(self.clients.auditor(*node).await?);
+            }
+        }
+
+        Ok(Comparison {
+            clients,
+            replicas: Replicas::new(&nodes, reads),
+            rounds: Vec::new(),
+            is_converging: convergence.is_some(),
+            timeout,
+            silence_timeout: timeout.max(self.settle_timeout()),
+            clock: self.clock,
+            healed,
+            began: self.clock.now(),
+        })
+    }
+
+    /// Makes at least one more round, and continues until the comparison is over.
+    pub(super) async fn compare(&self, comparison: &mut Comparison) {
+        while !comparison.clients.is_empty() {
+            self.compare_once(comparison).await;
+            if comparison.is_over() {
+                return;
+            }
+            tokio::time::sleep(PAUSE + comparison.elapsed() / 25).await;
+        }
+    }
+
+    /// Repeats the reads whose answers differ, or all reads if none do.
+    async fn compare_once(&self, comparison: &mut Comparison) {
+        let Comparison { clients, replicas, .. } = comparison;
+        let mut asked = replicas.unsettled();
+        if asked.is_empty() {
+            asked = replicas.all();
+        }
+
+        let from = self.clock.now();
+        let reading =
+            clients.iter_mut().map(|client| self.read_locally(client, &replicas.reads, &asked));
+        let answers = join_all(reading).await;
+        let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
+
+        if comparison.is_converging && clients.len() == self.target.client_nodes().len() {
+            self.events.emit(Event::Compared(round.clone()));
+        }
+        comparison.rounds.push(round);
+    }
+
+    /// Sends the reads with the indices `asked` to one node.
+    async fn read_locally(&self, client: &mut Worker, reads: &[Op], asked: &[usize]) -> Answers {
+        let status = self.cluster.status();
+        let mut answers = Answers::new();
+        let mut failures = 0;
+
+        for &index in asked {
+            let read = &reads[index];
+            let is_elsewhere = |key| status.borrow().is_no_replica(client.node(), key);
+            if read.keys().into_iter().any(is_elsewhere) {
+                answers.insert(index, client.skip_final_read(read));
+                continue;
+            }
+
+            let outcome = client.final_read(read).await;
+            if is_answer(&outcome) && !client.was_redirected() {
+                answers.insert(index, outcome);
+                failures = 0;
+            } else {
+                failures += 1;
+            }
+            if failures == FAILURES_MAX {
+                break;
+            }
+        }
+        answers
+    }
+}
+
+/// Returns whether a final read need not be repeated. After an invalid answer the run cannot pass.
+pub(super) fn is_answer(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Ok(_)) || outcome.is_no_replica() || outcome.as_invalid().is_some()
+}

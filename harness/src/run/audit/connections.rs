@@ -1,0 +1,57 @@
+//! One client of the audit, with its connections to the nodes.
+
+use std::collections::BTreeMap;
+
+use splitbrain_workloads::operation::{NodeId, Op};
+use tokio::sync::watch;
+
+use crate::run::Run;
+use crate::run::clients::Worker;
+use crate::testbed::status::ClusterStatus;
+
+/// A connection to each of some nodes.
+pub(super) struct Connections {
+    workers: BTreeMap<NodeId, Worker>,
+    status: watch::Receiver<ClusterStatus>,
+    last_used: Option<NodeId>,
+}
+
+impl Run<'_> {
+    /// Creates `count` clients, each with its own proxies to `nodes`.
+    pub(super) async fn connect(
+        &self,
+        count: usize,
+        nodes: &[NodeId],
+    ) -> anyhow::Result<Vec<Connections>> {
+        let mut clients = Vec::new();
+        for _ in 0..count {
+            let mut workers = BTreeMap::new();
+            for node in nodes {
+                workers.insert(*node, self.clients.auditor(*node).await?);
+            }
+            clients.push(Connections { workers, status: self.cluster.status(), last_used: None });
+        }
+        Ok(clients)
+    }
+}
+
+impl Connections {
+    /// Returns the nodes in the order in which to ask them. The leader of the key comes first, because a
+    /// replaced primary may still answer, but the data of its successor counts.
+    pub(super) fn nodes_for(&self, op: &Op) -> Vec<NodeId> {
+        let leader = self.status.borrow().leader_of(op.key());
+        let mut nodes: Vec<NodeId> = self.workers.keys().copied().collect();
+        nodes.sort_by_key(|node| (Some(*node) != leader, Some(*node) != self.last_used));
+        nodes
+    }
+
+    /// Returns the connection to a node.
+    ///
+    /// # Panics
+    ///
+    /// If the client was not created for that node.
+    pub(super) fn at(&mut self, node: NodeId) -> &mut Worker {
+        self.last_used = Some(node);
+        self.workers.get_mut(&node).expect("the client is connected to the node")
+    }
+}

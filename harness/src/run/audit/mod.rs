@@ -1,0 +1,124 @@
+//! The final audit, which examines the healed cluster in the same way for every workload and model.
+//!
+//! | question | collected by | judged by |
+//! |---|---|---|
+//! | Are the replicas equal? | [`compare`]: local reads at every node | the checker `agreement` |
+//! | Are the writes durable? | [`final_reads`]: reads of every written key | the checker `lost-write` |
+//! | Does the cluster serve? | [`serving`]: probes of each kind of operation, node and key | the gate `serving` |
+//!
+//! The order matters: an ordinary read can repair a replica, and a write can repair a key. The audit
+//! decides only when to stop waiting.
+
+mod compare;
+mod connections;
+mod final_reads;
+mod probe;
+mod replicas;
+mod requirements;
+mod retry;
+mod sample;
+mod serving;
+mod settle;
+
+use std::time::Duration;
+
+use splitbrain_reports::record::{Event, Phase, Settling};
+use splitbrain_workloads::history::{History, Micros};
+use splitbrain_workloads::judge::final_state_fails;
+use splitbrain_workloads::operation::{Consistency, NodeId, Op};
+use splitbrain_workloads::workload::WorkloadSpec;
+use tokio::task::spawn_blocking;
+
+pub(super) use self::compare::convergence_timeout;
+use super::Run;
+use super::evaluate::read_history;
+use crate::testbed::status::ClusterStatus;
+
+/// The shortest pause before the final state is read again.
+const REREAD_PAUSE: Duration = Duration::from_millis(250);
+
+impl Run<'_> {
+    /// Audits the healed cluster. `before` is its status before the load.
+    pub(super) async fn audit(&self, before: &ClusterStatus) -> anyhow::Result<()> {
+        let healed = self.clock.now();
+        self.events.emit(Event::Phase(Phase::Quiesce));
+
+        // Without a leader there are no positions to wait for, and waiting would count as convergence.
+        let settling;
+        if self.target.description().leaders.is_one() {
+            settling = self.settle(before).await;
+            self.read_final_state(healed, &settling).await?;
+        } else {
+            self.read_final_state(healed, &Settling::NoPositions).await?;
+            settling = self.settle(before).await;
+        }
+
+        let serving = self.probe_serving(&settling).await?;
+        self.events.emit(Event::Serving(serving));
+        self.cluster.close_clients().await
+    }
+
+    /// Compares the replicas, and reads all data.
+    ///
+    /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
+    /// answer with old data, both steps are therefore repeated until nothing is missing or time is up.
+    async fn read_final_state(&self, healed: Micros, settling: &Settling) -> anyhow::Result<()> {
+        let reads = self.reads_of_all_data(Consistency::Linearizable);
+        self.refresh_owners(&reads).await;
+
+        let mut comparison = self.begin_comparison(healed, settling).await?;
+        self.compare(&mut comparison).await;
+        self.events.emit(Event::Phase(Phase::FinalReads));
+
+        loop {
+            let is_last = comparison.is_late() || !self.may_read_old_data();
+            self.final_reads(&reads).await?;
+            if is_last || !self.final_state_fails().await? {
+                return Ok(());
+            }
+
+            tokio::time::sleep(REREAD_PAUSE.max(comparison.elapsed() / 4)).await;
+            self.compare(&mut comparison).await;
+        }
+    }
+
+    fn reads_of_all_data(&self, consistency: Consistency) -> Vec<Op> {
+        self.plan.workload.final_reads(&self.clients.recorder.written_keys(), consistency)
+    }
+
+    /// Returns whether the promise under test allows a read to miss an acknowledged write.
+    fn may_read_old_data(&self) -> bool {
+        use WorkloadSpec::{Bank, BoundedReads, Sessions, Siblings, UniqueIds, Watch};
+
+        self.plan.consistency.is_some_and(|level| !level.is_strongest())
+            || matches!(
+                self.plan.workload,
+                Bank(_) | BoundedReads(_) | Sessions(_) | Siblings(_) | UniqueIds(_) | Watch(_)
+            )
+    }
+
+    async fn final_state_fails(&self) -> anyhow::Result<bool> {
+        let history = self.history_so_far().await?;
+        Ok(spawn_blocking(move || final_state_fails(history)).await?)
+    }
+
+    async fn history_so_far(&self) -> anyhow::Result<History> {
+        let recorder = self.clients.recorder.clone();
+        let path = self.directory.history();
+        let read = move || {
+            recorder.flush()?;
+            read_history(&path)
+        };
+        spawn_blocking(read).await?
+    }
+
+    /// Returns the members that serve clients and whose processes have not exited.
+    async fn running_nodes(&self) -> Vec<NodeId> {
+        let exited = self.cluster.exited_nodes().await;
+        self.target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
+    }
+
+    fn settle_timeout(&self) -> Duration {
+        self.target.description().timeouts().settle
+    }
+}

@@ -1,0 +1,317 @@
+//! Tries once whether the cluster meets a requirement.
+//!
+//! A probe must take effect to prove anything: a store that is read-only can still report the mismatch of
+//! a compare-and-set. So it first prepares what the operation needs. It writes only new values, and keeps
+//! the invariants of the workload, which the user's checks may test afterwards.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use splitbrain_reports::record::{ProbeFailure, ProbeScope, Unserved};
+use splitbrain_workloads::history::Origin;
+use splitbrain_workloads::operation::{
+    Condition, Consistency, Key, NodeId, Op, Outcome, Reply, RequestKey, Step, StepReply,
+    Transaction, Value,
+};
+
+use super::connections::Connections;
+use super::requirements::{Refusals, Requirement};
+use super::retry::Attempt;
+
+/// The first value of probes. It is above those of any load, and fits into 32 bits.
+pub(super) const FIRST_VALUE: i64 = 1_000_000_000;
+
+/// How long a watch stays open at first, and at most. The time grows, because events may be delayed.
+const WATCH_MS_MIN: u32 = 400;
+const WATCH_MS_MAX: u32 = 8_000;
+
+/// What the probes of a run share.
+pub(super) struct ProbeContext {
+    pub next_value: AtomicI64,
+    /// Whether a write adds an element to a set, which must not be added twice.
+    pub is_set: bool,
+    /// The time to live of the workload's locks, if it has any.
+    pub ttl_ms: Option<u32>,
+}
+
+/// A client that sends probes.
+pub(super) struct Prober<'a> {
+    context: &'a ProbeContext,
+    connections: Connections,
+    /// The connections for watches, during which the others send a write.
+    watchers: Option<Connections>,
+    /// The revision after the last event that a probe has seen.
+    next_revision: u64,
+    watch_ms: u32,
+}
+
+/// An operation that did not do what the probe needs.
+struct Miss {
+    op: Op,
+    node: NodeId,
+    outcome: Outcome,
+}
+
+#[async_trait]
+impl Attempt<Requirement> for Prober<'_> {
+    type Failure = Unserved;
+
+    async fn attempt(&mut self, requirement: &Requirement) -> Result<(), Unserved> {
+        let nodes = match requirement.scope {
+            ProbeScope::Node(node) => vec![node],
+            ProbeScope::Kind | ProbeScope::Key => self.connections.nodes_for(&requirement.example),
+        };
+
+        // The first node is the leader, whose answer says more than the refusal of a follower.
+        let mut first_miss = None;
+        for node in nodes {
+            match self.probe(node, requirement).await {
+                Err(miss) if !requirement.refusals.allow(&miss.outcome) => {
+                    first_miss.get_or_insert(miss)
+                }
+                _ => return Ok(()),
+            };
+        }
+        Err(first_miss.expect("a cluster has a node").into_record(requirement))
+    }
+}
+
+impl<'a> Prober<'a> {
+    /// Creates a client. It needs `watchers` only to probe watches.
+    pub(super) fn new(
+        context: &'a ProbeContext,
+        connections: Connections,
+        watchers: Option<Connections>,
+    ) -> Self {
+        Prober { context, connections, watchers, next_revision: 1, watch_ms: WATCH_MS_MIN }
+    }
+
+    async fn probe(&mut self, node: NodeId, requirement: &Requirement) -> Result<(), Miss> {
+        let consistency = Consistency::Linearizable;
+        let mut op = requirement.example.clone();
+        self.renew_values(&mut op);
+
+        match &mut op {
+            Op::CompareAndSet { key, expect, .. } => {
+                let read = Op::Read { key: key.clone(), consistency };
+                if let Reply::Read(held) = self.prepare(node, read).await? {
+                    *expect = held;
+                }
+            }
+            Op::WriteSiblings { key, seen, .. } => {
+                let read = Op::ReadSiblings { key: key.clone(), consistency };
+                if let Reply::Siblings(held) = self.prepare(node, read).await? {
+                    *seen = held;
+                }
+            }
+            Op::Delete { key } => {
+                let write = Op::Write { key: key.clone(), value: self.new_value() };
+                self.prepare(node, write).await?;
+            }
+            Op::Transaction(transfer) if !transfer.conditions.is_empty() => {
+                **transfer = self.empty_transfer(node, transfer).await?;
+            }
+            Op::Enqueue { .. } | Op::Dequeue { .. } => return self.probe_queue(node, op).await,
+            Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => {
+                return self.probe_lock(node, requirement).await;
+            }
+            Op::Watch { prefix, from, .. } => return self.probe_watch(node, prefix, *from).await,
+            _ => {}
+        }
+
+        match self.send(node, op).await {
+            Err(miss) if !miss.outcome.is_no_replica() => Err(miss),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns a transfer of nothing between the accounts of `example`, at their current balances.
+    async fn empty_transfer(
+        &mut self,
+        node: NodeId,
+        example: &Transaction,
+    ) -> Result<Transaction, Miss> {
+        let reads = example.otherwise.clone();
+        let reply = self.prepare(node, Op::transaction(reads.clone())).await?;
+        let Reply::Transacted { results, .. } = reply else { return Ok(example.clone()) };
+
+        let mut transfer = Transaction { otherwise: reads, ..Transaction::default() };
+        for (read, result) in example.otherwise.iter().zip(results) {
+            let StepReply::Read(held) = result else { continue };
+            transfer.conditions.push(Condition(read.key().clone(), held));
+            transfer.then.push(Step::Write(read.key().clone(), held.unwrap_or(Value(0))));
+        }
+        Ok(transfer)
+    }
+
+    /// Sends an enqueue or a dequeue, and again if the answer names another position.
+    async fn probe_queue(&mut self, node: NodeId, op: Op) -> Result<(), Miss> {
+        match self.send(node, op).await {
+            Err(Miss { mut op, outcome: Outcome::Ok(Reply::Missed { next }), .. }) => {
+                if let Op::Enqueue { at, .. } | Op::Dequeue { at, .. } = &mut op {
+                    *at = next;
+                }
+                self.send(node, op).await.map(drop)
+            }
+            other => other.map(drop),
+        }
+    }
+
+    /// Acquires a lock, renews it if that is the requirement, and releases it.
+    async fn probe_lock(&mut self, node: NodeId, requirement: &Requirement) -> Result<(), Miss> {
+        // The load may have left its locks held, and only the probe of a key must wait for that.
+        let lock = match requirement.scope {
+            ProbeScope::Key => requirement.example.key().clone(),
+            _ => Key::new(format!("{}-{}", requirement.example.key(), self.new_value())),
+        };
+        let holder = self.connections.at(node).id();
+        let ttl_ms = self.context.ttl_ms.expect("the workload has locks");
+
+        let granted = self.send(node, Op::Acquire { lock: lock.clone(), holder, ttl_ms }).await?;
+        let Reply::Granted { token } = granted else { unreachable!("a denial is a miss") };
+        if let Op::Renew { .. } = requirement.example {
+            self.send(node, Op::Renew { lock: lock.clone(), holder, token }).await?;
+        }
+        self.send(node, Op::Release { lock, holder, token }).await.map(drop)
+    }
+
+    /// Opens a watch and then makes a change, which the watch must show. The load cannot tell a store
+    /// that notifies no open watch, because its next watch finds the change.
+    async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
+        let wait_ms = self.watch_ms;
+        let op = Op::Watch { prefix: prefix.clone(), from: from.max(self.next_revision), wait_ms };
+        let value = self.new_value();
+        let write = Op::Write { key: Key::new(format!("{prefix}{value}")), value };
+
+        let mut watchers = self.watchers.take().expect("this client probes watches");
+        let (outcome, written) = {
+            let mut watch = Box::pin(watchers.at(node).call(&op, Origin::Probe));
+            match tokio::time::timeout(Duration::from_millis(wait_ms.into()) / 2, &mut watch).await
+            {
+                Ok(outcome) => (outcome, None),
+                Err(_) => tokio::join!(watch, async { Some(self.prepare(node, write).await) }),
+            }
+        };
+        self.watchers = Some(watchers);
+        let is_written = written.transpose()?.is_some();
+
+        let Outcome::Ok(reply @ Reply::Watched(watched)) = &outcome else {
+            return Err(Miss { op, node, outcome });
+        };
+        match op.continuation(reply) {
+            Some(Op::Watch { from, .. }) => self.next_revision = from,
+            // A store need not keep a watch open.
+            _ if !is_written => return Ok(()),
+            _ => {}
+        }
+
+        if watched.events.iter().any(|event| event.value == Some(value)) {
+            return Ok(());
+        }
+        if is_written {
+            self.watch_ms = WATCH_MS_MAX.min(2 * wait_ms);
+        }
+        Err(Miss { op, node, outcome })
+    }
+
+    /// Sends an operation that only prepares a probe at `node`, and so may go to other nodes too.
+    async fn prepare(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
+        let miss = match self.send(node, op.clone()).await {
+            Err(miss) if miss.outcome.is_refusal() => miss,
+            other => return other,
+        };
+
+        for other in self.connections.nodes_for(&op) {
+            if other != node
+                && let Ok(reply) = self.send(other, op.clone()).await
+            {
+                return Ok(reply);
+            }
+        }
+        Err(miss)
+    }
+
+    async fn send(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
+        match self.connections.at(node).call(&op, Origin::Probe).await {
+            Outcome::Ok(reply) if why_ineffective(&reply).is_none() => Ok(reply),
+            outcome => Err(Miss { op, node, outcome }),
+        }
+    }
+
+    /// Replaces the values that an operation writes with new ones.
+    fn renew_values(&self, op: &mut Op) {
+        match op {
+            Op::Write { key, value } if self.context.is_set => {
+                *value = self.new_value();
+                *key = Key::new(format!("{key}-{value}"));
+            }
+            Op::Write { value, .. }
+            | Op::CompareAndSet { value, .. }
+            | Op::WriteSiblings { value, .. }
+            | Op::WriteGuarded { value, .. }
+            | Op::Append { value, .. }
+            | Op::Enqueue { value, .. }
+            | Op::Send { value, .. } => *value = self.new_value(),
+            Op::Transaction(transaction) => {
+                for step in &mut transaction.then {
+                    if let Step::Append(_, value) = step {
+                        *value = self.new_value();
+                    }
+                }
+            }
+            Op::Once { request, op } => {
+                *request = RequestKey(self.new_value().0.unsigned_abs());
+                self.renew_values(op);
+            }
+            _ => {}
+        }
+    }
+
+    fn new_value(&self) -> Value {
+        Value(self.context.next_value.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// Describes a valid reply that does not show that the store serves.
+fn why_ineffective(reply: &Reply) -> Option<&'static str> {
+    match reply {
+        Reply::Compared { swapped: false, .. }
+        | Reply::Transacted { succeeded: false, .. }
+        | Reply::Missed { .. } => Some("a mismatch with what the store had just returned"),
+        Reply::Denied { .. } => Some("the lock is still held"),
+        Reply::Polled(messages) if messages.is_empty() => Some("no message, although there is one"),
+        _ => None,
+    }
+}
+
+impl Miss {
+    fn into_record(self, requirement: &Requirement) -> Unserved {
+        let may_refuse =
+            matches!(&requirement.refusals, Refusals::Usual(usual) if !usual.is_empty());
+        let failure = match &self.outcome {
+            Outcome::Ok(reply) => {
+                let why =
+                    why_ineffective(reply).unwrap_or("no event for a change while it was open");
+                ProbeFailure::Error(why.to_string())
+            }
+            Outcome::Info(reason) if self.outcome.as_invalid().is_some() => {
+                ProbeFailure::NotUnderstood(reason.to_string())
+            }
+            Outcome::Fail(reason) if may_refuse && self.outcome.is_refusal() => {
+                ProbeFailure::NewRefusal(reason.to_string())
+            }
+            Outcome::Fail(reason) | Outcome::Info(reason) => {
+                ProbeFailure::Error(reason.to_string())
+            }
+        };
+
+        Unserved {
+            scope: requirement.scope,
+            operation: self.op.to_string(),
+            is_write: !self.op.is_read(),
+            node: self.node,
+            failure,
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Derives from the history what the healed cluster must serve: all that it served before.
+//!
+//! Leadership moves, and in many stores only the leader serves. So a node may refuse an operation in a way
+//! in which the healthy cluster refused it too, provided that some node serves it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_reports::measure::Window;
+use splitbrain_reports::record::ProbeScope;
+use splitbrain_workloads::history::{History, Kind, Micros, Operation};
+use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Step};
+
+/// A refusal is usual if a healthy node gave it to at least one of this many operations of a kind.
+const USUAL_ONE_IN: usize = 4;
+
+/// An element of a set is never written again, so this many new ones stand for its keys. If one range
+/// in eight is frozen, they miss that once in 200 runs.
+const NEW_ELEMENTS: usize = 40;
+
+/// Something that the cluster must serve.
+#[derive(Clone, Debug)]
+pub(super) struct Requirement {
+    /// An operation of the load, on which the probe is modelled.
+    pub example: Op,
+    pub scope: ProbeScope,
+    /// The refusals that also meet the requirement.
+    pub refusals: Refusals,
+}
+
+/// The refusals that a healthy node may give.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Refusals {
+    /// Those that were usual before the faults; none if every node served.
+    Usual(BTreeSet<Reason>),
+    /// Too little was sent before the faults to tell, so any refusal is accepted.
+    Unknown,
+}
+
+impl Requirement {
+    fn of_any_node(scope: ProbeScope, example: Op) -> Requirement {
+        Requirement { example, scope, refusals: Refusals::Usual(BTreeSet::new()) }
+    }
+}
+
+/// Returns a requirement for each kind of operation that the load got served.
+pub(super) fn of_kinds(history: &History) -> Vec<Requirement> {
+    let examples = examples(history).into_iter();
+    examples.map(|example| Requirement::of_any_node(ProbeScope::Kind, example)).collect()
+}
+
+/// Returns a requirement for each node and kind of operation. `faults` lasts from the beginning of the
+/// first fault to the end of the last.
+pub(super) fn of_nodes(history: &History, faults: Window) -> Vec<Requirement> {
+    let baseline = Baseline::before(history, faults.from);
+    let answered = load(history).filter(|operation| is_answered(operation));
+    let answered: BTreeSet<_> = answered.map(|one| (one.first_node(), one.op.kind())).collect();
+
+    let mut requirements = Vec::new();
+    for example in examples(history) {
+        for node in history.header.client_nodes() {
+            if answered.contains(&(Some(node), example.kind())) {
+                requirements.push(baseline.requirement(node, &example));
+            }
+        }
+    }
+    requirements
+}
+
+/// Returns a requirement for each key that the load has changed: it must accept the same kinds of
+/// write again.
+pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
+    let mut writes: BTreeMap<(OpKind, &Key), Op> = BTreeMap::new();
+    for write in load(history).filter(|write| write.op.is_acknowledged_write(&write.outcome)) {
+        for (key, op) in writes_by_key(&write.op) {
+            writes.insert((op.kind(), key), op);
+        }
+    }
+
+    let step =
+        if history.header.kind == Kind::Set { writes.len().div_ceil(NEW_ELEMENTS) } else { 1 };
+    let writes = writes.into_values().step_by(step.max(1));
+    writes.map(|write| Requirement::of_any_node(ProbeScope::Key, write)).collect()
+}
+
+/// Returns the requirements of [`of_keys`] for every node that has served such writes. Without one leader,
+/// a key can be blocked at a single node.
+pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Requirement> {
+    let baseline = Baseline::before(history, faults.from);
+    let keys = of_keys(history);
+
+    let mut requirements = Vec::new();
+    for (node, kind) in &baseline.served {
+        let of_kind = keys.iter().filter(|key| key.example.kind() == *kind);
+        requirements.extend(of_kind.map(|key| baseline.requirement(*node, &key.example)));
+    }
+    requirements
+}
+
+/// Returns a requirement for each combination of node, kind and key that last failed after the faults.
+/// All combinations would be too many, and these are the ones that the load gives a reason to doubt.
+pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
+    let baseline = Baseline::before(history, faults.from);
+    let mut last = BTreeMap::new();
+    for operation in load(history).filter(|operation| operation.invoked.at > faults.to) {
+        last.insert((operation.first_node(), operation.op.kind(), operation.op.key()), operation);
+    }
+
+    let mut requirements = Vec::new();
+    for ((node, kind, _), operation) in last {
+        // Streams are probed at their ends, and for each key anyway.
+        if let Some(node) = node
+            && !is_served(operation)
+            && !matches!(kind, OpKind::Watch | OpKind::Poll)
+            && baseline.served.contains(&(node, kind))
+        {
+            let requirement = baseline.requirement(node, &operation.op);
+            if !requirement.refusals.allow(&operation.outcome) {
+                requirements.push(requirement);
+            }
+        }
+    }
+    requirements
+}
+
+impl Refusals {
+    /// Returns whether an outcome is a refusal that a healthy node may give.
+    pub(super) fn allow(&self, outcome: &Outcome) -> bool {
+        match (self, outcome) {
+            (Refusals::Usual(reasons), Outcome::Fail(reason)) => reasons.contains(reason),
+            (Refusals::Usual(_), _) => false,
+            (Refusals::Unknown, _) => outcome.is_refusal(),
+        }
+    }
+}
+
+/// How the nodes answered before the faults.
+#[derive(Default)]
+struct Baseline {
+    answered: BTreeMap<(NodeId, OpKind), usize>,
+    served: BTreeSet<(NodeId, OpKind)>,
+    /// The usual refusals, each with whether it is one of reads. Followers often refuse only writes.
+    refusals: BTreeSet<(bool, Reason)>,
+}
+
+impl Baseline {
+    fn before(history: &History, first_fault: Micros) -> Baseline {
+        let is_before = |one: &&Operation| one.completed.is_some_and(|end| end.at < first_fault);
+        let mut baseline = Baseline::default();
+        let mut refused = BTreeMap::<_, usize>::new();
+        for operation in load(history).filter(is_before).filter(|one| is_answered(one)) {
+            let Some(node) = operation.first_node() else { continue };
+            let place = (node, operation.op.kind());
+
+            *baseline.answered.entry(place).or_default() += 1;
+            if is_served(operation) {
+                baseline.served.insert(place);
+            } else if let Outcome::Fail(reason) = &operation.outcome {
+                *refused.entry((place, operation.op.is_read(), reason)).or_default() += 1;
+            }
+        }
+
+        for ((place, is_read, reason), count) in refused {
+            if count * USUAL_ONE_IN >= baseline.answered[&place] {
+                baseline.refusals.insert((is_read, reason.clone()));
+            }
+        }
+        baseline
+    }
+
+    fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
+        // Of two nodes, at least one was a follower.
+        let nodes = self.answered.keys().filter(|(_, kind)| *kind == example.kind()).count();
+        let usual = self.refusals.iter().filter(|(is_read, _)| *is_read == example.is_read());
+        let usual = usual.map(|(_, reason)| reason.clone()).collect();
+
+        let refusals = if nodes >= 2 { Refusals::Usual(usual) } else { Refusals::Unknown };
+        Requirement { example: example.clone(), scope: ProbeScope::Node(node), refusals }
+    }
+}
+
+/// Returns the last served operation of each kind. Streams continue where the final reads ended: a watch
+/// after the last event, and a poll of each log at its last message.
+fn examples(history: &History) -> Vec<Op> {
+    let mut examples = BTreeMap::new();
+    for operation in &history.operations {
+        let kind = operation.op.kind();
+        match (&operation.op, operation.reply()) {
+            (Op::Poll { log, .. }, Some(Reply::Polled(messages))) => {
+                if operation.is_final
+                    && let Some(last) = messages.last()
+                {
+                    examples.insert(
+                        (kind, Some(log)),
+                        Op::Poll { log: log.clone(), from: last.offset },
+                    );
+                }
+            }
+            (op, Some(_)) if operation.is_final == (kind == OpKind::Watch) => {
+                examples.insert((kind, None), op.clone());
+            }
+            _ => {}
+        }
+    }
+    examples.into_values().collect()
+}
+
+/// Returns the keys that an operation changes, each with an operation that changes it.
+fn writes_by_key(write: &Op) -> Vec<(&Key, Op)> {
+    match write {
+        Op::Transaction(transaction) if transaction.conditions.is_empty() => {
+            let appends = transaction.then.iter().filter(|step| matches!(step, Step::Append(..)));
+            appends.map(|step| (step.key(), Op::transaction(vec![step.clone()]))).collect()
+        }
+        Op::Transaction(transfer) => {
+            transfer.conditions.iter().map(|account| (&account.0, write.clone())).collect()
+        }
+        _ => vec![(write.key(), write.clone())],
+    }
+}
+
+fn load(history: &History) -> impl Iterator<Item = &Operation> {
+    history.operations.iter().filter(|operation| !operation.is_final)
+}
+
+fn is_served(operation: &Operation) -> bool {
+    let outcome = &operation.outcome;
+    operation.reply().is_some() || outcome.is_unmet_condition() || outcome.is_no_replica()
+}
+
+fn is_answered(operation: &Operation) -> bool {
+    is_served(operation) || operation.outcome.is_refusal()
+}

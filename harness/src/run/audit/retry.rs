@@ -1,0 +1,101 @@
+//! Repeats requests until they succeed or time is up. Each attempt is a new operation in the history.
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+/// The pause after a request has failed again. A store may refuse at once during a whole election.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A client that can try a request of type `R`.
+#[async_trait]
+pub(super) trait Attempt<R>: Send {
+    type Failure: Send;
+
+    async fn attempt(&mut self, request: &R) -> Result<(), Self::Failure>;
+}
+
+/// The requests that no client is trying, each with the failure of its last attempt.
+type Pending<R, F> = Mutex<VecDeque<(R, Option<F>)>>;
+
+/// Lets the clients share the requests. Returns the last failure of each one that was tried and never
+/// succeeded, the most recent first. If there is none, all have succeeded.
+///
+/// A client gives up when it has spent `timeout` on failures. Successes do not count, so the timeout need
+/// not depend on the number of requests or on the speed of the store.
+pub(super) async fn until_done<R: Send + Sync, C: Attempt<R>>(
+    clients: &mut [C],
+    requests: Vec<R>,
+    timeout: Duration,
+) -> Vec<C::Failure> {
+    assert!(!clients.is_empty(), "without a client, no failure would mean success");
+
+    let pending = Mutex::new(requests.into_iter().map(|request| (request, None)).collect());
+    join_all(clients.iter_mut().map(|client| work(client, &pending, timeout))).await;
+
+    let pending = pending.into_inner().expect("no holder of this lock panics");
+    pending.into_iter().rev().filter_map(|(_, failure)| failure).collect()
+}
+
+async fn work<R, C: Attempt<R>>(
+    client: &mut C,
+    pending: &Pending<R, C::Failure>,
+    timeout: Duration,
+) {
+    let pending = || pending.lock().expect("no holder of this lock panics");
+    let mut lost_time = Duration::ZERO;
+
+    while let Some((request, earlier_failure)) = { pending().pop_front() } {
+        let began = Instant::now();
+        let Err(failure) = client.attempt(&request).await else { continue };
+        pending().push_back((request, Some(failure)));
+
+        // Only an attempt that began after the timeout shows that the store did not recover in time.
+        if lost_time >= timeout {
+            return;
+        }
+        if earlier_failure.is_some() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        lost_time += began.elapsed();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes a millisecond for each request, and fails the first attempt of all and every odd number.
+    struct EvenOnly {
+        attempts: usize,
+    }
+
+    #[async_trait]
+    impl Attempt<u32> for EvenOnly {
+        type Failure = u32;
+
+        async fn attempt(&mut self, request: &u32) -> Result<(), u32> {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            self.attempts += 1;
+            if self.attempts == 1 || request % 2 == 1 { Err(*request) } else { Ok(()) }
+        }
+    }
+
+    async fn failures(requests: Vec<u32>) -> Vec<u32> {
+        until_done(&mut [EvenOnly { attempts: 0 }], requests, Duration::from_millis(5)).await
+    }
+
+    #[tokio::test]
+    async fn successes_do_not_use_up_the_timeout() {
+        assert!(failures(vec![2; 20]).await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_request_that_never_succeeds_is_returned_once() {
+        assert_eq!(failures(vec![1, 2, 4]).await, [1]);
+    }
+}

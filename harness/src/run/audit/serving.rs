@@ -1,0 +1,159 @@
+//! Finds out whether the healed cluster serves what it served before: each kind of operation, each node
+//! and each key.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicI64;
+use std::time::Duration;
+
+use splitbrain_reports::measure::Window;
+use splitbrain_reports::record::{
+    Event, FaultStep, ProbeScope, Probed, Purpose, Serving, Settling, Unserved,
+};
+use splitbrain_workloads::history::{History, Kind, Micros};
+use splitbrain_workloads::operation::{Key, Op, OpKind};
+
+use super::probe::{FIRST_VALUE, ProbeContext, Prober};
+use super::requirements::{self, Refusals, Requirement};
+use super::retry;
+use crate::run::Run;
+
+/// The number of clients that share the probes of keys.
+const CLIENTS: usize = 4;
+
+/// The number of failures that the event keeps.
+const FAILURES_MAX: usize = 10;
+
+/// The requirements of a run, in the order in which they are probed. A failure ends the probing, since it
+/// would make the narrower requirements fail too.
+#[derive(Default)]
+struct Stages {
+    kinds: Vec<Requirement>,
+    nodes: Vec<Requirement>,
+    keys: Vec<Requirement>,
+    keys_at_nodes: Vec<Requirement>,
+}
+
+impl Run<'_> {
+    /// Repeats a probe for each requirement, until it is met or time is up.
+    pub(super) async fn probe_serving(&self, settling: &Settling) -> anyhow::Result<Serving> {
+        if let Settling::Never { .. } = settling {
+            return Ok(Serving::Skipped("the cluster did not settle".to_string()));
+        }
+
+        let history = self.history_so_far().await?;
+        let stages = self.requirements(&history);
+        if stages.kinds.is_empty() {
+            return Ok(Serving::Skipped("no operation of the load succeeded".to_string()));
+        }
+        let probed = stages.summary();
+        let context = probe_context(&history);
+        let may_write = self.target.description().final_write != Some(false);
+
+        // The probes of kinds and nodes share keys, and would disturb each other.
+        let Stages { kinds, nodes, keys, keys_at_nodes } = stages;
+        for (mut requirements, clients) in
+            [(kinds, 1), (nodes, 1), (keys, CLIENTS), (keys_at_nodes, CLIENTS)]
+        {
+            requirements.retain(|requirement| may_write || !needs_write(requirement));
+
+            let from = self.clock.now();
+            let mut failures = self.probe_all(requirements, clients, &context).await?;
+            if !failures.is_empty() {
+                failures.truncate(FAILURES_MAX);
+                return Ok(Serving::Failed { from, to: self.clock.now(), failures });
+            }
+        }
+
+        if !may_write {
+            return Ok(Serving::Skipped("the description says `final-write: false`".to_string()));
+        }
+        Ok(Serving::Served(probed))
+    }
+
+    /// The expected anomaly of a canary may block its keys, and a control may take a node out of service
+    /// to protect its data. Neither is asked for that.
+    fn requirements(&self, history: &History) -> Stages {
+        let mut stages = Stages { kinds: requirements::of_kinds(history), ..Stages::default() };
+        if self.plan.purpose != Purpose::Canary {
+            stages.keys = requirements::of_keys(history);
+        }
+
+        if self.plan.purpose == Purpose::Test {
+            let faults = self.time_of_faults();
+            stages.keys_at_nodes = requirements::of_last_failures(history, faults);
+            if !self.target.description().leaders.is_one() {
+                stages.keys_at_nodes.extend(requirements::of_keys_at_each_node(history, faults));
+            }
+            if self.target.client_nodes().len() > 1 {
+                stages.nodes = requirements::of_nodes(history, faults);
+            }
+        }
+        stages
+    }
+
+    /// Returns the time from the first step of a fault to the last; the present if there was none.
+    fn time_of_faults(&self) -> Window {
+        let mut events = self.events.subscribe();
+        let mut steps: Vec<Micros> = Vec::new();
+        while let Ok(record) = events.try_recv() {
+            if let Event::Fault { step: FaultStep::Requested { .. } | FaultStep::Healed, .. } =
+                record.event
+            {
+                steps.push(record.us);
+            }
+        }
+
+        let now = self.clock.now();
+        Window { from: *steps.first().unwrap_or(&now), to: *steps.last().unwrap_or(&now) }
+    }
+
+    async fn probe_all(
+        &self,
+        requirements: Vec<Requirement>,
+        clients: usize,
+        context: &ProbeContext,
+    ) -> anyhow::Result<Vec<Unserved>> {
+        if requirements.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let nodes = self.target.client_nodes();
+        let has_watches = requirements.iter().any(|one| one.example.kind() == OpKind::Watch);
+        let mut probers = Vec::new();
+        for connections in self.connect(clients, &nodes).await? {
+            let watchers = self.connect(has_watches.into(), &nodes).await?.pop();
+            probers.push(Prober::new(context, connections, watchers));
+        }
+
+        // A new leader may restart the time to live of the locks that the load has left.
+        let locks = 2 * Duration::from_millis(context.ttl_ms.unwrap_or(0).into());
+        let timeout = self.plan.liveness.map_or(self.settle_timeout(), |bound| bound.duration());
+        Ok(retry::until_done(&mut probers, requirements, timeout + locks).await)
+    }
+}
+
+impl Stages {
+    fn summary(&self) -> Probed {
+        let kinds: BTreeSet<OpKind> = self.kinds.iter().map(|one| one.example.kind()).collect();
+        let compared = self.nodes.iter().filter(|one| one.refusals != Refusals::Unknown);
+        let nodes: BTreeSet<ProbeScope> = compared.map(|one| one.scope).collect();
+        let keys: BTreeSet<&Key> = self.keys.iter().flat_map(|one| one.example.keys()).collect();
+        Probed { kinds: kinds.len() as u64, nodes: nodes.len() as u64, keys: keys.len() as u64 }
+    }
+}
+
+fn needs_write(requirement: &Requirement) -> bool {
+    !requirement.example.is_read() || requirement.example.kind() == OpKind::Watch
+}
+
+fn probe_context(history: &History) -> ProbeContext {
+    let ttl_ms = history.operations.iter().find_map(|operation| match operation.op {
+        Op::Acquire { ttl_ms, .. } => Some(ttl_ms),
+        _ => None,
+    });
+    ProbeContext {
+        next_value: AtomicI64::new(FIRST_VALUE),
+        is_set: history.header.kind == Kind::Set,
+        ttl_ms,
+    }
+}

@@ -1,0 +1,91 @@
+//! Waits until the healed cluster has settled: all nodes are ready, have opened their replicas, and have
+//! applied all committed entries.
+
+use std::time::{Duration, Instant};
+
+use splitbrain_reports::record::{Event, Settling};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+use tokio::time::timeout;
+
+use super::convergence_timeout;
+use crate::results::secret;
+use crate::run::Run;
+use crate::testbed::status::{ClusterStatus, CommitIndices};
+
+impl Run<'_> {
+    /// Waits for the cluster, and records the result. `before` is its status before the load.
+    pub(super) async fn settle(&self, before: &ClusterStatus) -> Settling {
+        let exited = self.cluster.exited_nodes().await;
+        let settling = if exited.is_empty() {
+            self.await_settled(before).await
+        } else {
+            never(exited.into_iter().map(|node| (node, "is down".to_string())).collect())
+        };
+
+        self.events.emit(Event::Settling(settling.clone()));
+        settling
+    }
+
+    async fn await_settled(&self, before: &ClusterStatus) -> Settling {
+        let convergence = convergence_timeout(self.plan, &self.target).unwrap_or_default();
+        let limit = self.settle_timeout().max(Duration::from_micros(convergence.0));
+        let healed = self.clock.now();
+        let began = Instant::now();
+        let after = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
+
+        // The judge reports replicas that stay away.
+        let mut status = self.cluster.status();
+        timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
+
+        // The goals are fixed once, because stores keep committing entries of their own.
+        let ready = self.await_stable(limit, |status| status.since(began).is_ready()).await;
+        let first = status.borrow().clone();
+        let goals = first.commit_indices();
+        match ready {
+            None => return self.unsettled(&goals).await,
+            Some(_) if !first.has_positions() => return Settling::NoPositions,
+            Some(since) if first.is_settled(&goals) => return after(since),
+            Some(_) => {}
+        }
+
+        let caught_up = status.wait_for(|status| status.is_settled(&goals));
+        let rest = limit.saturating_sub(began.elapsed());
+        let is_settled = matches!(timeout(rest, caught_up).await, Ok(Ok(_)));
+        if is_settled { after(self.clock.now()) } else { self.unsettled(&goals).await }
+    }
+
+    /// Describes the nodes that are behind. A node can run and answer its status with an error, as when it
+    /// cannot load its data, so that error is quoted.
+    async fn unsettled(&self, goals: &CommitIndices) -> Settling {
+        let status = self.cluster.status().borrow().clone();
+        let topology = self.cluster.topology();
+        let mut lagging = status.lagging_nodes(goals);
+
+        for (node, why) in &mut lagging {
+            if !status.answers(*node)
+                && let Some(error) = self.target.status_error(&topology, *node).await
+            {
+                *why = format!("{why} ({})", secret::masked(&error));
+            }
+        }
+        never(lagging)
+    }
+}
+
+/// Returns whether no group has fewer replicas than before. A restarted node may open them late.
+fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
+    let before = before.members();
+    let mut groups = status.members().into_iter();
+    groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
+}
+
+fn never(nodes: Vec<(NodeId, String)>) -> Settling {
+    let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
+    let why = if reasons.is_empty() {
+        "the nodes did not agree on one leader".to_string()
+    } else {
+        reasons.join(", ")
+    };
+    Settling::Never { behind: nodes.into_iter().map(|(node, _)| node).collect(), why }
+}

@@ -1,0 +1,180 @@
+//! Decides whether the final audit saw enough for its answers to count.
+//!
+//! The checkers judge the final reads that were made. These checks require that all were made, that they
+//! had something to find, and that they reached more than one replica.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use splitbrain_workloads::history::{History, Micros, Operation};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome};
+use splitbrain_workloads::verdict::{Judgement, VerifiedWrites};
+use splitbrain_workloads::workload::written_keys;
+
+use super::evidence::Check;
+use super::facts::Facts;
+use crate::measure::groups::Groups;
+use crate::record::{FaultRecord, Purpose, REPLICAS_EVIDENCE, Serving};
+use crate::units;
+
+/// If this many writes were sent before a fault, one must have been acknowledged. A fault at the very
+/// start of the load may meet fewer.
+const WRITES_SENT: usize = 20;
+
+/// The load has stopped writing if it sent no write for this long, beyond the timeout of an operation.
+const WRITE_GAP: Micros = Micros(1_000_000);
+
+/// A time after all events.
+const END: Micros = Micros(u64::MAX);
+
+/// Checks the evidence for the three answers of the audit.
+pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+    let written = written_keys(&run.history.operations);
+    let reads = run.setup.workload.final_reads(&written, Consistency::Linearizable);
+    let mut local_reads = Vec::new();
+    if run.setup.reads_locally {
+        local_reads = run.setup.workload.final_reads(&written, Consistency::Local);
+    }
+
+    let mut checks =
+        vec![final_reads(run.history, &reads, &local_reads), durability(run, judgements)];
+    if run.history.header.client_nodes().count() > 1 {
+        checks.push(replicas(run, &local_reads));
+        checks.extend(nodes_without_baseline(run));
+    }
+    checks
+}
+
+/// Requires an answer to every final read, at any attempt; to a local read from every node.
+fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
+    let mut best_attempts: HashMap<(String, Option<NodeId>), &Operation> = HashMap::new();
+    for read in history.operations.iter().filter(|read| read.is_final) {
+        let node = if read.op.is_local() { read.node } else { None };
+        let best = best_attempts.entry((read.op.to_string(), node)).or_insert(read);
+        if !is_answered(best) {
+            *best = read;
+        }
+    }
+
+    let mut required: Vec<_> = reads.iter().map(|read| (read.to_string(), None)).collect();
+    for node in history.header.client_nodes() {
+        required.extend(local_reads.iter().map(|read| (read.to_string(), Some(node))));
+    }
+
+    let attempts = || required.iter().filter_map(|read| best_attempts.get(read).copied());
+    let answered = attempts().filter(|read| is_answered(read)).count();
+    let mut observed = format!("{answered} of {}", required.len());
+    if let Some(Operation {
+        op,
+        node: Some(node),
+        outcome: Outcome::Fail(why) | Outcome::Info(why),
+        ..
+    }) = attempts().find(|read| !is_answered(read))
+    {
+        observed += &format!("; `{op}` at {node}: {why}");
+    }
+
+    let rule = "every key and every node answers after the heal";
+    Check::new("final-reads", rule, observed, answered == required.len())
+}
+
+fn is_answered(read: &Operation) -> bool {
+    read.reply().is_some() || read.outcome.is_no_replica()
+}
+
+/// Requires that writes met every fault, and that the final reads verified some.
+fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
+    let check = |observed, is_met| {
+        Check::new("durability", "writes meet each fault, and are read back", observed, is_met)
+    };
+
+    // A canary may need an idle store, and its control has the same plan.
+    if run.setup.purpose == Purpose::Test
+        && let Some(why) = run.faults.iter().find_map(|fault| why_missed_by_writes(run, fault))
+    {
+        return check(why, false);
+    }
+
+    let VerifiedWrites { verified, acknowledged } =
+        judgements.iter().find_map(Judgement::verified_writes).unwrap_or_default();
+    let all = units::counted(acknowledged, "acknowledged write");
+    check(format!("{} of {all} verified", units::count(verified)), verified > 0)
+}
+
+fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> {
+    let began = fault.in_force?;
+    let id = fault.id.0;
+    let writes = || run.history.operations.iter().filter(|operation| !operation.op.is_read());
+
+    let last_sent = writes().next_back()?.invoked.at;
+    if last_sent < began && last_sent.0 + run.setup.timeout.0 + WRITE_GAP.0 < run.load().to.0 {
+        let time = units::moment(last_sent);
+        return Some(format!(
+            "no write after {time}, before fault {id} began; remove the workload's limit on its size"
+        ));
+    }
+
+    let sent_before = writes().filter(|write| write.invoked.at < began).count();
+    let first = writes().find(|write| write.op.is_acknowledged_write(&write.outcome));
+    let has_data = first.is_some_and(|first| first.invoked.at < fault.healed.unwrap_or(END));
+    (sent_before >= WRITES_SENT && !has_data)
+        .then(|| format!("no acknowledged write until fault {id} had ended"))
+}
+
+/// Requires that every group kept its replicas, and that at least two of each key were compared.
+fn replicas(run: &Facts<'_>, local_reads: &[Op]) -> Check {
+    const NAME: &str = REPLICAS_EVIDENCE;
+    const RULE: &str = "as many as before, and >= 2 of each key compared";
+
+    let groups = Groups::of(run.events);
+    let members = groups.members(END);
+    for (group, before) in groups.members(run.load().from) {
+        if let Some(after) = members.get(&group).filter(|after| after.len() < before.len()) {
+            let observed = format!("group {group} has {} of its {}", after.len(), before.len());
+            return Check::new(NAME, RULE, observed, false);
+        }
+    }
+
+    if local_reads.is_empty() {
+        let subject = if run.setup.reads_locally { "workload" } else { "target" };
+        return Check::not_measured(NAME, RULE, &format!("the {subject} has no local reads"));
+    }
+
+    let is_unreplicated = |key: &Key| {
+        let owner = groups.owner(key, END).and_then(|owner| members.get(&owner));
+        owner.is_some_and(|nodes| nodes.len() == 1)
+    };
+    let compared = compared_replicas(run.history);
+    let fewest = compared
+        .iter()
+        .filter(|(key, _)| !is_unreplicated(key))
+        .min_by_key(|(_, nodes)| nodes.len());
+    match fewest {
+        Some((key, nodes)) if nodes.len() < 2 => {
+            Check::new(NAME, RULE, format!("only 1 of {key}"), false)
+        }
+        Some((_, nodes)) => Check::new(NAME, RULE, format!("{} of each key", nodes.len()), true),
+        None if compared.is_empty() => Check::new(NAME, RULE, "none", false),
+        None => Check::not_measured(NAME, RULE, "each group has only one"),
+    }
+}
+
+/// Returns the nodes that answered a final local read of each key.
+fn compared_replicas(history: &History) -> BTreeMap<&Key, BTreeSet<NodeId>> {
+    let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
+    for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
+        if read.reply().is_some() {
+            replicas.entry(read.op.key()).or_default().extend(read.node);
+        }
+    }
+    replicas
+}
+
+/// Notes if a node that refuses everything would have passed the probes.
+fn nodes_without_baseline(run: &Facts<'_>) -> Option<Check> {
+    let Some(Serving::Served(probed)) = run.serving else { return None };
+
+    let rule = "each node answers as before the faults";
+    let why = "too few operations came before the first fault";
+    (run.setup.purpose == Purpose::Test && probed.nodes == 0)
+        .then(|| Check::not_measured("serving-nodes", rule, why))
+}

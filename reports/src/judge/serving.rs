@@ -1,0 +1,78 @@
+//! The gate `serving`: what worked before the faults works afterwards.
+
+use super::facts::Facts;
+use super::gates::{self, implicit, not_measured, unless_starved};
+use super::wording;
+use crate::measure::Window;
+use crate::record::GateOutcome::{Broken, Held, NotMeasured};
+use crate::record::{
+    GateOutcome, GateRecord, ProbeFailure, ProbeScope, Probed, Quantity, SERVING_GATE, Serving,
+    Unserved,
+};
+use crate::units;
+
+/// Judges the probes of the final audit.
+pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
+    let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
+    let rule = format!("what was served before is served again within {}", units::duration(bound));
+    let record = |reading| implicit(SERVING_GATE, &rule, Quantity::Micros(bound), reading);
+    let undecided = |why: String| GateRecord { is_implicit: false, ..record(not_measured(why)) };
+
+    match run.serving {
+        Some(Serving::Served(probed)) => record((Held, describe_probed(*probed), None)),
+        Some(Serving::Skipped(why)) => record(not_measured(why)),
+        None => undecided(gates::ENDED_BEFORE.to_string()),
+        Some(Serving::Failed { from, to, failures }) => {
+            let wait = Window { from: *from, to: *to };
+            let observed = describe_failures(failures, wait);
+            if !failures.iter().any(is_certain) {
+                return undecided(observed);
+            }
+            unless_starved(record((Broken, observed, None)), run.starvation().explains(wait))
+        }
+    }
+}
+
+/// Returns whether the healed cluster accepted writes at all, given the record of the gate.
+pub(super) fn accepts_writes(run: &Facts<'_>, gate: &GateRecord) -> GateOutcome {
+    let Some(Serving::Failed { failures, .. }) = run.serving else { return gate.outcome };
+
+    let of_kinds = || failures.iter().filter(|failure| failure.scope == ProbeScope::Kind);
+    if of_kinds().any(|failure| failure.is_write) {
+        gate.outcome
+    } else if of_kinds().next().is_some() {
+        NotMeasured
+    } else {
+        Held
+    }
+}
+
+fn is_certain(unserved: &Unserved) -> bool {
+    matches!(unserved.failure, ProbeFailure::Error(_))
+}
+
+fn describe_probed(Probed { kinds, nodes, keys }: Probed) -> String {
+    let mut parts = vec![format!("{} of operation", units::counted(kinds, "kind"))];
+    parts.extend((nodes > 0).then(|| units::counted(nodes, "node")));
+    parts.extend((keys > 0).then(|| units::counted(keys, "key")));
+    wording::row(&parts)
+}
+
+fn describe_failures(failures: &[Unserved], wait: Window) -> String {
+    let Some(shown) = failures.iter().find(|one| is_certain(one)).or(failures.first()) else {
+        return "the events name no failed probe".to_string();
+    };
+    let Unserved { scope, operation, node, failure, .. } = shown;
+
+    let subject = match scope {
+        ProbeScope::Kind => "no node served an operation".to_string(),
+        ProbeScope::Node(node) => format!("{node} did not serve"),
+        ProbeScope::Key => "a key accepted no write".to_string(),
+    };
+    let answer = match failure {
+        ProbeFailure::Error(why) | ProbeFailure::NotUnderstood(why) => why.clone(),
+        ProbeFailure::NewRefusal(why) => format!("{why}, which no healthy node had answered"),
+    };
+    let time = units::duration(wait.length());
+    format!("{subject} for {time}; the last attempt was `{operation}` at {node}: {answer}")
+}

@@ -1,0 +1,79 @@
+//! The result of the probes that ask whether the healed cluster serves what it served before.
+
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
+
+/// The name of the gate that judges the probes.
+pub const SERVING_GATE: &str = "serving";
+
+/// The result of all probes. The history has each attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub enum Serving {
+    /// Every probe succeeded.
+    Served(Probed),
+    /// Some probes failed until time was up.
+    Failed {
+        /// The time of the first attempt.
+        from: Micros,
+        /// The end of the last attempt.
+        to: Micros,
+        /// The last attempts of at most ten of them, the most recent first.
+        failures: Vec<Unserved>,
+    },
+    /// No write was probed, for this reason.
+    Skipped(String),
+}
+
+/// What the probes covered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Probed {
+    /// The kinds of operation that some node served.
+    pub kinds: u64,
+    /// The nodes whose answers could be compared with those before the faults.
+    pub nodes: u64,
+    /// The keys that accepted a write.
+    pub keys: u64,
+}
+
+/// The last attempt of a probe that never succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Unserved {
+    /// What the probe tested.
+    pub scope: ProbeScope,
+    /// The operation that failed, such as `write r3=7`.
+    pub operation: String,
+    /// Whether that operation changes data.
+    pub is_write: bool,
+    /// The node that it was sent to; the leader if several were asked.
+    pub node: NodeId,
+    /// The answer.
+    pub failure: ProbeFailure,
+}
+
+/// What a probe tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProbeScope {
+    /// Some node serves this kind of operation.
+    Kind,
+    /// This node serves the operation, or refuses it as a healthy node does.
+    Node(NodeId),
+    /// Some node accepts a write of this key.
+    Key,
+}
+
+/// How a probe failed. Each variant has the store's reason, or a description of its answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProbeFailure {
+    /// The operation was not served.
+    Error(String),
+    /// Healthy nodes refuse this operation too, but none did so for this reason before the faults.
+    NewRefusal(String),
+    /// The node reported success with an invalid answer. The store or its description is wrong.
+    NotUnderstood(String),
+}

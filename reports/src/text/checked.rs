@@ -1,0 +1,96 @@
+//! The lines of a pass that say what was checked, and what could not be.
+
+use std::collections::BTreeSet;
+
+use splitbrain_workloads::checker::final_state::agreement;
+use splitbrain_workloads::checker::needs_final_reads;
+use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
+
+use crate::record::{GateOutcome, REPLICAS_EVIDENCE, RunRecord, SERVING_GATE, Sufficiency};
+use crate::units;
+
+/// Returns one line on what these runs checked, and one on what they could not, if there is anything.
+pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {
+    let mut checked = distinct(runs.iter().flat_map(|run| checkers(run)));
+    checked.extend(durable(runs));
+    checked.extend(with_share("replicas equal", runs, has_equal_replicas));
+    checked.extend(with_share("serving", runs, is_serving));
+
+    let mut unchecked = Vec::new();
+    for subject in distinct(runs.iter().flat_map(|run| not_checked(run))) {
+        unchecked.extend(with_share(&subject, runs, |run| not_checked(run).contains(&subject)));
+    }
+
+    let lines = [("Checked", checked), ("Not checked", unchecked)].into_iter();
+    lines
+        .filter(|(_, items)| !items.is_empty())
+        .map(|(label, items)| format!("{label}: {}.", items.join(", ")))
+        .collect()
+}
+
+fn passed(run: &RunRecord) -> impl Iterator<Item = &Judgement> {
+    run.judgements.iter().filter(|judgement| judgement.verdict == Verdict::Pass)
+}
+
+/// Returns the checkers that the load has passed. Those of the final state are named by their questions.
+fn checkers(run: &RunRecord) -> impl Iterator<Item = String> {
+    passed(run).map(|judgement| judgement.checker.clone()).filter(|name| !needs_final_reads(name))
+}
+
+/// Returns `None` unless all runs lost nothing. A run can pass with a loss that is a known bug.
+fn durable(runs: &[&RunRecord]) -> Option<String> {
+    let mut sum = VerifiedWrites::default();
+    for run in runs {
+        let writes = passed(run).find_map(Judgement::verified_writes)?;
+        sum.verified += writes.verified;
+        sum.acknowledged += writes.acknowledged;
+    }
+
+    let all = units::counted(sum.acknowledged, "acknowledged write");
+    if sum.verified == sum.acknowledged {
+        return Some(format!("durable (all {all} verified)"));
+    }
+    Some(format!(
+        "durable ({} of {all} verified; other writes hide the rest)",
+        units::count(sum.verified)
+    ))
+}
+
+fn has_equal_replicas(run: &RunRecord) -> bool {
+    let replicas = run.evidence.iter().find(|evidence| evidence.name == REPLICAS_EVIDENCE);
+    replicas.is_some_and(|evidence| evidence.outcome == Sufficiency::Enough)
+        && passed(run).any(|judgement| judgement.checker == agreement::NAME)
+}
+
+fn is_serving(run: &RunRecord) -> bool {
+    run.gates.iter().any(|gate| gate.name == SERVING_GATE && gate.outcome == GateOutcome::Held)
+}
+
+/// Returns the evidence and the gates that were not measured, each with its reason.
+fn not_checked(run: &RunRecord) -> Vec<String> {
+    let evidence =
+        run.evidence.iter().filter(|evidence| evidence.outcome == Sufficiency::NotMeasured);
+    let evidence = evidence.map(|evidence| format!("{} ({})", evidence.name, evidence.observed));
+
+    let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotMeasured);
+    evidence.chain(gates.map(|gate| format!("{} ({})", gate.name, gate.observed))).collect()
+}
+
+/// Returns the subject if it applies to any run, with their number unless it applies to all.
+fn with_share(
+    subject: &str,
+    runs: &[&RunRecord],
+    applies: impl Fn(&RunRecord) -> bool,
+) -> Option<String> {
+    match runs.iter().filter(|run| applies(run)).count() {
+        0 => None,
+        all if all == runs.len() => Some(subject.to_string()),
+        some => Some(format!("{subject} in {}", units::counted(some as u64, "run"))),
+    }
+}
+
+/// Removes repetitions, and keeps the order.
+fn distinct(items: impl Iterator<Item = String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    items.filter(|item| seen.insert(item.clone())).collect()
+}

@@ -1,0 +1,94 @@
+//! The rule of durability for counters: the final total includes all acknowledged adds and increments.
+//!
+//! A total does not say which adds are missing, so each counter has at most one anomaly.
+
+use std::collections::BTreeMap;
+
+use super::final_reads::FinalReads;
+use super::tally::Tally;
+use crate::checker::counter::totals::total;
+use crate::checker::support::explanation;
+use crate::checker::support::findings::Findings;
+use crate::history::{History, Operation};
+use crate::names::counted;
+use crate::operation::{Key, Op, Outcome, Reply};
+use crate::verdict::{AnomalyKind, Judgement};
+
+/// The name of this checker in judgements.
+pub const NAME: &str = "final-total";
+
+/// The updates of one counter.
+#[derive(Default)]
+struct Counter<'h> {
+    acknowledged: Vec<&'h Operation>,
+    /// Whether an add without a sum has an unknown outcome. If it took effect, it hides a lost one.
+    is_inexact: bool,
+}
+
+/// Judges counters whose updates all add one.
+pub(crate) fn check(history: &History) -> Judgement {
+    let counters = match counters(history) {
+        Ok(counters) => counters,
+        Err(why) => return Judgement::unknown(NAME, why),
+    };
+
+    let finals = FinalReads::for_durability(history);
+    let mut tally = Tally::default();
+    let mut findings = Findings::new();
+    for (key, Counter { acknowledged, is_inexact }) in counters {
+        let reads = finals.of_key(key.as_str(), false);
+        let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
+        let last = acknowledged.iter().max_by_key(|add| sum(add)).expect("an add was admitted");
+        let least = sum(last).unwrap_or(0).max(acknowledged.len() as i64);
+
+        if reads.iter().any(|read| total(read) >= least) {
+            let count = if is_inexact { &mut tally.superseded } else { &mut tally.observed };
+            *count += acknowledged.len() as u64;
+        } else if reads.iter().all(|read| total(read) == total(reads[0])) {
+            tally.lost += (acknowledged.len() as i64 - total(reads[0]).max(0)).max(1) as u64;
+            tally.is_loss_inexact = true;
+            findings.add(AnomalyKind::LostWrite, reads[0].id, (2, 0), (least, *last));
+        } else {
+            // Replicas that differ may have all adds between them.
+            tally.skip(acknowledged.len(), format!("the replicas of {key} have different totals"));
+        }
+    }
+
+    tally.judge(NAME, findings, |candidate| {
+        let read = history.operation(candidate.culprit);
+        let (least, last) = candidate.proof;
+        let sentence = format!(
+            "{} of 1 to {} had taken effect, but at the end {}.",
+            counted(least as u64, "add"),
+            read.op.key(),
+            explanation::saw(read),
+        );
+        candidate.anomaly(read.op.key(), [last.id], vec![sentence])
+    })
+}
+
+/// Returns the updates by counter, or the reason why the history cannot be judged.
+fn counters(history: &History) -> Result<BTreeMap<&Key, Counter<'_>>, String> {
+    let mut counters: BTreeMap<&Key, Counter<'_>> = BTreeMap::new();
+    for update in history.operations.iter().filter(|update| !update.op.is_read()) {
+        let (Op::Add { key, by: 1 } | Op::Increment { key, by: 1 }) = &update.op else {
+            return Err(format!("expected only reads and adds of 1, got \"{}\"", update.op));
+        };
+
+        let counter = counters.entry(key).or_default();
+        match update.outcome {
+            Outcome::Ok(_) => counter.acknowledged.push(update),
+            Outcome::Info(_) => counter.is_inexact |= matches!(update.op, Op::Add { .. }),
+            Outcome::Fail(_) => {}
+        }
+    }
+    Ok(counters)
+}
+
+/// Returns the sum that an increment returned.
+fn sum(update: &Operation) -> Option<i64> {
+    match update.reply()? {
+        Reply::Incremented(sum) => Some(sum.0),
+        _ => None,
+    }
+}

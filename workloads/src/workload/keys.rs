@@ -1,0 +1,208 @@
+//! The keys of a workload that overwrites its data.
+//!
+//! A later write repairs a key that a fault has damaged, so the final reads would find nothing. Keys are
+//! therefore *retired*: they are never written again, and keep their last value until the end.
+//!
+//! - When a fault begins or ends, the most recently written keys are retired and get successors. The
+//!   other keys stay in use, because some bugs need a key that lives through the fault.
+//! - Some writes go to a new key that is retired at once. They show damage at any other time.
+//!
+//! A new key is named after a first one, such as `r3-17` after `r3`, so that both lie in the same range
+//! of a sharded store.
+
+use std::cmp::Reverse;
+
+use rustc_hash::FxHashMap;
+
+use crate::operation::{Key, Op, Outcome};
+
+/// The most keys that are retired together.
+const RETIRED_MAX: usize = 16;
+
+/// At first, one of this many writes goes to a key of its own.
+const FIRST_INTERVAL: u64 = 8;
+
+/// That interval grows by one for this many new keys. The number of final reads then grows only with the
+/// square root of the number of writes.
+const KEYS_PER_STEP: u64 = 16;
+
+/// The keys in use. Each has a *slot*, an index that its successor inherits.
+#[derive(Default)]
+pub(super) struct Keys {
+    slots: Vec<Slot>,
+    slots_by_key: FxHashMap<Key, usize>,
+    /// The number of keys that were created besides the first ones.
+    created: u64,
+    /// The number of writes since the last one to a key of its own.
+    writes: u64,
+    acknowledged: u64,
+}
+
+struct Slot {
+    first: Key,
+    current: Key,
+    /// The retired key, until a write of `current` is acknowledged.
+    predecessor: Option<Key>,
+    reads: u64,
+    /// The number of the last acknowledged write of `current`, among those of all keys.
+    last_write: Option<u64>,
+    is_pinned: bool,
+}
+
+impl FromIterator<Key> for Keys {
+    fn from_iter<I: IntoIterator<Item = Key>>(first_keys: I) -> Keys {
+        let mut keys = Keys::default();
+        first_keys.into_iter().for_each(|key| keys.push(key));
+        keys
+    }
+}
+
+impl Keys {
+    /// Adds a slot after the others.
+    pub(super) fn push(&mut self, key: Key) {
+        self.slots_by_key.insert(key.clone(), self.slots.len());
+        self.slots.push(Slot {
+            first: key.clone(),
+            current: key,
+            predecessor: None,
+            reads: 0,
+            last_write: None,
+            is_pinned: false,
+        });
+    }
+
+    /// Exempts a slot from retirement.
+    pub(super) fn pin(&mut self, slot: usize) {
+        self.slots[slot].is_pinned = true;
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Returns the slot of a key; `None` if the key is retired.
+    pub(super) fn slot_of(&self, key: &Key) -> Option<usize> {
+        self.slots_by_key.get(key).copied()
+    }
+
+    pub(super) fn current(&self, slot: usize) -> Key {
+        self.slots[slot].current.clone()
+    }
+
+    /// Returns whether a write of the slot's current key was acknowledged.
+    pub(super) fn is_written(&self, slot: usize) -> bool {
+        self.slots[slot].last_write.is_some()
+    }
+
+    /// Returns the key for a read. A key without a value cannot be stale, so until a successor has one,
+    /// every second read goes to the retired key.
+    pub(super) fn for_read(&mut self, slot: usize) -> Key {
+        let slot = &mut self.slots[slot];
+        slot.reads += 1;
+
+        match &slot.predecessor {
+            Some(retired) if slot.reads % 2 == 1 => retired.clone(),
+            _ => slot.current.clone(),
+        }
+    }
+
+    /// Returns the key for a write that does not depend on the old value.
+    pub(super) fn for_write(&mut self, slot: usize) -> Key {
+        self.writes += 1;
+        if self.writes < FIRST_INTERVAL + self.created / KEYS_PER_STEP || self.slots[slot].is_pinned
+        {
+            return self.current(slot);
+        }
+
+        self.writes = 0;
+        self.create(slot)
+    }
+
+    /// Records the outcome of any operation.
+    pub(super) fn completed(&mut self, op: &Op, outcome: &Outcome) {
+        if op.is_acknowledged_write(outcome)
+            && let Some(slot) = self.slot_of(op.key())
+        {
+            self.acknowledged += 1;
+            self.slots[slot].last_write = Some(self.acknowledged);
+            self.slots[slot].predecessor = None;
+        }
+    }
+
+    /// Retires the most recently written keys, at most half of all. Returns their slots.
+    pub(super) fn retire_recent(&mut self) -> Vec<usize> {
+        let can_retire = |slot: &usize| self.is_written(*slot) && !self.slots[*slot].is_pinned;
+        let mut recent: Vec<usize> = (0..self.len()).filter(can_retire).collect();
+        recent.sort_unstable_by_key(|slot| Reverse(self.slots[*slot].last_write));
+        recent.truncate(self.len().div_ceil(2).min(RETIRED_MAX));
+
+        for slot in &recent {
+            self.retire(*slot);
+        }
+        recent
+    }
+
+    /// Gives a slot a new key, and returns the retired one.
+    pub(super) fn retire(&mut self, slot: usize) -> Key {
+        let successor = self.create(slot);
+        self.slots_by_key.insert(successor.clone(), slot);
+
+        let slot = &mut self.slots[slot];
+        let retired = std::mem::replace(&mut slot.current, successor);
+        slot.predecessor = Some(retired.clone());
+        slot.last_write = None;
+        self.slots_by_key.remove(&retired);
+        retired
+    }
+
+    fn create(&mut self, slot: usize) -> Key {
+        self.created += 1;
+        Key::new(format!("{}-{}", self.slots[slot].first, self.created))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::operation::{Reply, Value};
+
+    fn four_keys() -> Keys {
+        ["a", "b", "c", "d"].into_iter().map(Key::new).collect()
+    }
+
+    fn acknowledge(keys: &mut Keys, slot: usize) {
+        let write = Op::Write { key: keys.current(slot), value: Value(1) };
+        keys.completed(&write, &Outcome::Ok(Reply::Written));
+    }
+
+    #[test]
+    fn the_most_recently_written_half_is_retired() {
+        let mut keys = four_keys();
+        [0, 3, 1, 2, 3].into_iter().for_each(|slot| acknowledge(&mut keys, slot));
+
+        assert_eq!(keys.retire_recent(), [3, 2]);
+        assert_eq!(
+            [0, 1, 2, 3].map(|slot| keys.current(slot).to_string()),
+            ["a", "b", "c-2", "d-1"]
+        );
+    }
+
+    #[test]
+    fn a_retired_key_is_read_until_its_successor_has_a_value() {
+        let mut keys = four_keys();
+        keys.retire(0);
+        assert_eq!([0, 0].map(|slot| keys.for_read(slot).to_string()), ["a", "a-1"]);
+
+        acknowledge(&mut keys, 0);
+        assert_eq!([0, 0].map(|slot| keys.for_read(slot).to_string()), ["a-1", "a-1"]);
+    }
+
+    #[test]
+    fn a_long_run_creates_few_keys() {
+        let mut keys = four_keys();
+        let written: BTreeSet<Key> = (0..100_000).map(|_| keys.for_write(0)).collect();
+        assert!((1_000..2_000).contains(&written.len()), "{}", written.len());
+    }
+}
