@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 /// The maximum length of a source file. A longer one should be split.
 const LINES_MAX: usize = 800;
 
-const MEMBERS: [&str; 5] = ["harness", "node", "node/disk", "reports", "workloads"];
+const MEMBERS: [&str; 6] =
+    ["harness", "harness/matrix", "node", "node/disk", "reports", "workloads"];
 
 pub(crate) struct Source {
     /// Relative to the workspace's root, with slashes.

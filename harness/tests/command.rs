@@ -291,9 +291,10 @@ fn read(history: &Path) -> String {
     std::io::read_to_string(compressed::open(history).unwrap()).unwrap()
 }
 
-/// Changes the value of one read to one that was never written.
+/// Changes the value of one final read to one that was never written.
 fn altered(history: &str) -> String {
-    let mut lines = history.lines();
+    let is_ordinary_final_read = |line: &str| line.contains("final") && !line.contains("local");
+    let mut lines = history.lines().skip_while(|line| !is_ordinary_final_read(line));
     let read = lines.find(|line| line.contains(r#""ok":{"read":"#) && !line.contains("null"));
     let read = read.expect("a client read a value");
     let (before, _) = read.split_once(r#""ok""#).unwrap();

@@ -50,7 +50,7 @@ fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
 #[test]
 fn a_dead_group_fails_liveness_while_the_others_serve() {
     let run = [REGISTER, MOVE, "liveness: 3s"];
-    let expected = ["no write succeeded: group g1 (n1)", "in group g1 at", "linearizable pass"];
+    let expected = ["no write succeeded: group g1 (n1)", "serving BROKEN", "linearizable pass"];
     sharded("stays-frozen", UNCHANGED, &run, FAIL, &expected);
 }
 
@@ -74,5 +74,5 @@ fn a_node_that_restarts_without_its_replica_does_not_pass() {
         "slots = json.load(file)\n    GROUPS = 2 if ME == 3 else GROUPS",
     );
     let run = [REGISTER, "faults: [{ kill: { node: n3, at: 3s, for: 1s } }]"];
-    sharded("none", forgets, &run, UNDECIDED, &["n3 has no replica any more"]);
+    sharded("none", forgets, &run, UNDECIDED, &["group g3 has 0 of its 1"]);
 }

@@ -96,7 +96,7 @@ async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
     let record = tokio::time::timeout(bound, run_and_judge(0, run, true)).await;
     let record = record.expect("the run ends");
     let reads = record.evidence.iter().find(|evidence| evidence.name == "final-reads").unwrap();
-    assert_eq!((reads.is_missed(), &reads.observed[..]), (true, "0 of 120"));
+    assert!(reads.is_missed() && reads.observed.starts_with("0 of "), "{reads:?}");
     assert_eq!(record.result, RunResult::Fail, "{}\n{:?}", record.why, record.gates);
     assert!(record.why.starts_with("gate progress"), "{}", record.why);
 }

@@ -99,7 +99,8 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
         .collect();
     let on_time = offsets.iter().filter(|offset| offset.0 <= 50_000).count();
     let times = row(&report, "times");
-    let (largest, all) = (units::duration(*offsets.iter().max().unwrap()), offsets.len());
+    let largest = units::duration(*offsets.iter().max().unwrap());
+    let all = offsets.len();
     assert!(times.contains(&format!("{on_time} of {all} faults began within 50 ms")), "{times}");
     assert!(times.contains(&format!("largest {largest} (fault ")), "{times}: {offsets:?}");
     for (id, offset) in replay_ids.iter().zip(&offsets) {

@@ -7,7 +7,7 @@ use splitbrain_matrix::store::replica::{Replica, Settings};
 use splitbrain_matrix::store::{Flaw, Model, NODES};
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::history::{
-    Header, History, Micros, Operation, OperationId, Operations, Timestamp,
+    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::judge::{Options, judge};
 use splitbrain_workloads::operation::{ClientId, Consistency, NodeId, Op, Outcome, queue};
@@ -150,6 +150,11 @@ fn levels(workload: &WorkloadSpec, Settings { model, flaw, .. }: Settings) -> Ve
     if model == Model::SingleLeader && matches!(flaw, None | Some(Flaw::ForgetsTail)) {
         let all = Level::all().filter_map(|(name, _)| name.parse::<Level>().ok());
         levels.extend(all.filter(|level| workload.supports(*level)).map(Some));
+    }
+
+    // Deletes repeat a value, so each of the other levels is a search that takes seconds to fail.
+    if workload.kind() == Kind::Deletes && flaw.is_some() {
+        levels.retain(|level| level.is_none_or(|level| level.is_convergent()));
     }
     levels
 }

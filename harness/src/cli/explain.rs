@@ -325,11 +325,11 @@ mod tests {
         insta::assert_snapshot!(workload("set", "adds of unique elements"), @"
         workload set: adds of unique elements
 
-        Default     set, up to 50000 elements
+        Default     set
         Operations  write, list
         Checkers    linearizable, lost-write, agreement
 
-          workload: { set: { elements: 50000, lists: 20 } }
+          workload: { set: { lists: 20 } }
 
         Parameters: docs/suite-reference.md
         ");

@@ -286,10 +286,10 @@ mod tests {
         let run = Run::with_history(history);
         let history = read_history(&run.directory.path().join("history")).unwrap();
         let judgements = judge(&history, Options::default()).judgements;
-        assert_eq!(judgements[0].found.keys().next(), Some(&AnomalyKind::LostWrite));
-        assert!(first_violation(&judgements, &history).is_none());
-        let any = StopTrigger { kind: None, after_effect: false };
-        assert_eq!(find_wanted(&judgements, &history, any, None), None);
+        assert_eq!(first_violation(&judgements, &history).unwrap().kind, AnomalyKind::StaleRead);
+
+        let loss = StopTrigger { kind: Some(AnomalyKind::LostWrite), after_effect: false };
+        assert_eq!(find_wanted(&judgements, &history, loss, None), None);
     }
 
     #[test]

@@ -377,7 +377,7 @@ pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
         ("leaderless.yaml", include_str!("../../../workloads/suites/leaderless.yaml")),
         ("shards.yaml", include_str!("../../../workloads/suites/shards.yaml")),
     ];
-    of_the_built_in_store.into_iter().chain(embedded::suites())
+    of_the_built_in_store.into_iter().chain(canaries()).chain(embedded::suites())
 }
 
 /// Returns the file name and the text of the default suite.

@@ -7,6 +7,8 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
+use splitbrain_reports::measure::Window;
+use splitbrain_reports::measure::starvation::Starvation;
 use splitbrain_reports::record::{Event, EventRecord, json};
 use splitbrain_workloads::history::Micros;
 use tokio::sync::mpsc;
@@ -41,6 +43,11 @@ impl EventLog {
     /// Returns whether this event has been emitted.
     pub fn contains(&self, event: &Event) -> bool {
         self.state().records.iter().any(|record| record.event == *event)
+    }
+
+    /// Returns for how long since `from` the harness or a node wanted a processor and got none.
+    pub fn starved_since(&self, from: Micros) -> Micros {
+        Starvation::of(&self.state().records, from).within(Window { from, to: self.now() })
     }
 
     /// Timestamps an event and appends it to the stream. Waits for neither the disk nor a subscriber.

@@ -38,7 +38,7 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
     let mut checks =
         vec![final_reads(run.history, &reads, &local_reads), durability(run, judgements)];
     if run.history.header.client_nodes().count() > 1 {
-        checks.push(replicas(run, &local_reads));
+        checks.push(replicas(run, &written, &local_reads));
         checks.extend(nodes_without_baseline(run));
     }
     checks
@@ -121,15 +121,18 @@ fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> 
 }
 
 /// Requires that every group kept its replicas, and that at least two of each key were compared.
-fn replicas(run: &Facts<'_>, local_reads: &[Op]) -> Check {
+fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Check {
     const NAME: &str = REPLICAS_EVIDENCE;
     const RULE: &str = "as many as before, and >= 2 of each key compared";
 
     let groups = Groups::of(run.events);
     let members = groups.members(END);
+    let owners: BTreeSet<_> = written.iter().filter_map(|key| groups.owner(key, END)).collect();
     for (group, before) in groups.members(run.load().from) {
-        if let Some(after) = members.get(&group).filter(|after| after.len() < before.len()) {
-            let observed = format!("group {group} has {} of its {}", after.len(), before.len());
+        let after = members.get(&group).map_or(0, |nodes| nodes.len());
+        let is_dissolved = after == 0 && !owners.contains(&group);
+        if after < before.len() && !is_dissolved {
+            let observed = format!("group {group} has {after} of its {}", before.len());
             return Check::new(NAME, RULE, observed, false);
         }
     }

@@ -13,10 +13,10 @@ const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
 /// Withdraws the evidence of the faults that missed the data.
 pub(super) fn withdraw_effects(run: &mut Facts<'_>) {
     for index in 0..run.faults.len() {
-        if run.faults[index].took_effect()
+        if let Effect::Seen(seen) = &run.faults[index].effect
             && let Some(why) = why_missed(&run.faults[index], run)
         {
-            run.faults[index].effect = Effect::None(why);
+            run.faults[index].effect = Effect::None(format!("{seen}, but {why}"));
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The gate `serving`: what worked before the faults works afterwards.
 
+use splitbrain_workloads::history::Micros;
+
 use super::facts::Facts;
 use super::gates::{self, implicit, not_measured, unless_starved};
 use super::wording;
@@ -28,7 +30,11 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
             if !failures.iter().any(is_certain) {
                 return undecided(observed);
             }
-            unless_starved(record((Broken, observed, None)), run.starvation().explains(wait))
+
+            // The audit waits longer on a starved machine, so the store may have had its time anyway.
+            let starved = run.starvation().explains(wait);
+            let had_too_little = |starved: &Micros| wait.length().0 - starved.0 < bound.0;
+            unless_starved(record((Broken, observed, None)), starved.filter(had_too_little))
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The cells of the matrix, each a suite with one run.
 //!
-//! [`flaws`] and [`variants`] match on the harness's own enums without a wildcard, so a new workload or
-//! fault does not compile until it has its cells.
+//! [`flaws`] matches on the enum of workloads without a wildcard, and the table of [`variants`] has the
+//! length of the registry of faults. So a new workload or fault does not compile until it has its cells.
 
 pub mod flaws;
 pub mod variants;

@@ -317,7 +317,8 @@ impl Action for MembershipAction {
                 return Err(failed.context("the original members could not be restored"));
             }
             let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
-            let (before, limit) = (before.join(" "), timeout.as_secs());
+            let before = before.join(" ");
+            let limit = timeout.as_secs();
             let problem = self.last_problem();
             bail!(TargetFailure::new(format!(
                 "the original members {before} were not restored within {limit} s{problem}"

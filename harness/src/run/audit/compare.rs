@@ -68,16 +68,12 @@ impl Comparison {
         Duration::from_micros(self.clock.now().0 - self.began.0)
     }
 
-    pub(super) fn is_late(&self) -> bool {
-        self.elapsed() >= self.timeout
-    }
-
     /// Returns whether the last round ends the comparison. Times count to the beginning of that round,
     /// because what it read first may be outdated when it ends.
-    fn is_over(&self) -> bool {
+    fn is_over(&self, extended: impl Fn(Duration) -> Duration) -> bool {
         let last = self.rounds.last().expect("a round was made");
         let since = |time: Micros| Duration::from_micros(last.began.0 - time.0);
-        if since(self.began) >= self.silence_timeout * TIMEOUTS_MAX {
+        if since(self.began) >= extended(self.silence_timeout) * TIMEOUTS_MAX {
             return true;
         }
 
@@ -87,13 +83,13 @@ impl Comparison {
             return agreement.is_stable;
         }
         if !last.silent.is_empty() {
-            return since(self.began) >= self.silence_timeout;
+            return since(self.began) >= extended(self.silence_timeout);
         }
 
         // A replica that is still catching up is late, and not divergent.
         let last_change = self.rounds.iter().rfind(|round| round.changed);
         let is_changing = last_change.is_some_and(|round| since(round.began) < self.timeout / 4);
-        last.differing == 0 || (since(self.began) >= self.timeout && !is_changing)
+        last.differing == 0 || (since(self.began) >= extended(self.timeout) && !is_changing)
     }
 }
 
@@ -139,11 +135,16 @@ impl Run<'_> {
         })
     }
 
+    /// Returns whether the time for which replicas may differ is over.
+    pub(super) fn is_late(&self, comparison: &Comparison) -> bool {
+        comparison.elapsed() >= self.extended(comparison.timeout, comparison.began)
+    }
+
     /// Makes at least one more round, and continues until the comparison is over.
     pub(super) async fn compare(&self, comparison: &mut Comparison) {
         while !comparison.clients.is_empty() {
             self.compare_once(comparison).await;
-            if comparison.is_over() {
+            if comparison.is_over(|timeout| self.extended(timeout, comparison.began)) {
                 return;
             }
             tokio::time::sleep(PAUSE + comparison.elapsed() / 25).await;

@@ -39,7 +39,9 @@ impl Run<'_> {
     async fn read_at_any(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
         if !nodes.is_empty() && !reads.is_empty() {
             let mut clients = self.connect(CLIENTS.min(reads.len()), nodes).await?;
-            retry::until_done(&mut clients, reads.to_vec(), self.settle_timeout()).await;
+            let began = self.clock.now();
+            let timeout = || self.extended(self.settle_timeout(), began);
+            retry::until_done(&mut clients, reads.to_vec(), timeout).await;
         }
         Ok(())
     }

@@ -37,6 +37,9 @@ use crate::testbed::status::ClusterStatus;
 /// The shortest pause before the final state is read again.
 const REREAD_PAUSE: Duration = Duration::from_millis(250);
 
+/// A starved machine extends a timeout by at most this many times its length.
+const EXTENSIONS_MAX: u32 = 4;
+
 impl Run<'_> {
     /// Audits the healed cluster. `before` is its status before the load.
     pub(super) async fn audit(&self, before: &ClusterStatus) -> anyhow::Result<()> {
@@ -71,7 +74,7 @@ impl Run<'_> {
         self.events.emit(Event::Phase(Phase::FinalReads));
 
         loop {
-            let is_last = comparison.is_late() || !self.may_read_old_data();
+            let is_last = self.is_late(&comparison) || !self.may_read_old_data();
             self.final_reads(&reads).await?;
             if is_last || !self.final_state_fails().await? {
                 return Ok(());
@@ -116,6 +119,13 @@ impl Run<'_> {
     async fn running_nodes(&self) -> Vec<NodeId> {
         let exited = self.cluster.exited_nodes().await;
         self.target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
+    }
+
+    /// Returns the timeout of a wait that began at `from`, plus the time in which the store could not
+    /// work because it had no processor.
+    fn extended(&self, timeout: Duration, from: Micros) -> Duration {
+        let starved = Duration::from_micros(self.events.starved_since(from).0);
+        timeout + starved.min(timeout * EXTENSIONS_MAX)
     }
 
     fn settle_timeout(&self) -> Duration {

@@ -25,17 +25,17 @@ type Pending<R, F> = Mutex<VecDeque<(R, Option<F>)>>;
 /// Lets the clients share the requests. Returns the last failure of each one that was tried and never
 /// succeeded, the most recent first. If there is none, all have succeeded.
 ///
-/// A client gives up when it has spent `timeout` on failures. Successes do not count, so the timeout need
+/// A client gives up when it has spent `timeout()` on failures. Successes do not count, so the timeout need
 /// not depend on the number of requests or on the speed of the store.
 pub(super) async fn until_done<R: Send + Sync, C: Attempt<R>>(
     clients: &mut [C],
     requests: Vec<R>,
-    timeout: Duration,
+    timeout: impl Fn() -> Duration,
 ) -> Vec<C::Failure> {
     assert!(!clients.is_empty(), "without a client, no failure would mean success");
 
     let pending = Mutex::new(requests.into_iter().map(|request| (request, None)).collect());
-    join_all(clients.iter_mut().map(|client| work(client, &pending, timeout))).await;
+    join_all(clients.iter_mut().map(|client| work(client, &pending, &timeout))).await;
 
     let pending = pending.into_inner().expect("no holder of this lock panics");
     pending.into_iter().rev().filter_map(|(_, failure)| failure).collect()
@@ -44,7 +44,7 @@ pub(super) async fn until_done<R: Send + Sync, C: Attempt<R>>(
 async fn work<R, C: Attempt<R>>(
     client: &mut C,
     pending: &Pending<R, C::Failure>,
-    timeout: Duration,
+    timeout: &impl Fn() -> Duration,
 ) {
     let pending = || pending.lock().expect("no holder of this lock panics");
     let mut lost_time = Duration::ZERO;
@@ -55,7 +55,7 @@ async fn work<R, C: Attempt<R>>(
         pending().push_back((request, Some(failure)));
 
         // Only an attempt that began after the timeout shows that the store did not recover in time.
-        if lost_time >= timeout {
+        if lost_time >= timeout() {
             return;
         }
         if earlier_failure.is_some() {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     async fn failures(requests: Vec<u32>) -> Vec<u32> {
-        until_done(&mut [EvenOnly { attempts: 0 }], requests, Duration::from_millis(5)).await
+        until_done(&mut [EvenOnly { attempts: 0 }], requests, || Duration::from_millis(5)).await
     }
 
     #[tokio::test]

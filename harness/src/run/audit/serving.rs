@@ -128,7 +128,9 @@ impl Run<'_> {
         // A new leader may restart the time to live of the locks that the load has left.
         let locks = 2 * Duration::from_millis(context.ttl_ms.unwrap_or(0).into());
         let timeout = self.plan.liveness.map_or(self.settle_timeout(), |bound| bound.duration());
-        Ok(retry::until_done(&mut probers, requirements, timeout + locks).await)
+        let began = self.clock.now();
+        let timeout = || self.extended(timeout + locks, began);
+        Ok(retry::until_done(&mut probers, requirements, timeout).await)
     }
 }
 

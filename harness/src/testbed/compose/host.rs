@@ -265,7 +265,8 @@ impl ComposeHost {
     ) -> anyhow::Result<bool> {
         let request = Request::SignalAll(signal as i32);
         let was_alive = self.call(node, request.clone()).await?.main.is_some();
-        let (deadline, mut confirmed) = (Instant::now() + SIGNAL_TIMEOUT, 0);
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
+        let mut confirmed = 0;
         while confirmed < 2 {
             if self.call(node, request.clone()).await?.all.iter().all(is_done) {
                 confirmed += 1;
