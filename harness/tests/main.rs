@@ -1,6 +1,7 @@
 //! Tests of the harness against real processes, files and sockets.
 
 mod architecture;
+mod audit;
 mod broken_stores;
 mod bypass;
 mod check;

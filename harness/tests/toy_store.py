@@ -13,6 +13,7 @@ import concurrent.futures
 import http.client
 import json
 import os
+import re
 import signal
 import threading
 import time
@@ -113,6 +114,9 @@ def serve(kind, request):
     # read-only-after-restart: refuses every write after the first restart.
     if is_write and "read-only-after-restart" in FLAWS and WAS_RESTARTED:
         return 503, {"error": "read-only"}
+    # drops-after-restart: acknowledges every write after the first restart, but executes none.
+    if is_write and "drops-after-restart" in FLAWS and WAS_RESTARTED:
+        return 200, {}
     # outage=FROM-TO: refuses everything between these seconds of the load.
     if "outage" in FLAWS and len(log) > HEALTHY_WRITES:
         start, end = map(float, FLAWS["outage"].split("-"))
@@ -217,6 +221,10 @@ class Handler(BaseHTTPRequestHandler):
         # refuse: a follower refuses what it would forward.
         if "refuse" in FLAWS and not IS_LEADER and not request.get("local"):
             return self.reply(503, {"error": "not-leader", "leader": "n1"})
+        # refuse-after-restart=REGEX: a restarted node refuses all but local reads of these keys.
+        if WAS_RESTARTED and not request.get("local"):
+            if re.fullmatch(FLAWS.get("refuse-after-restart", ""), request["key"]):
+                return self.reply(503, {"error": "unreadable"})
         # redirect: a follower answers with status 307 and the leader's address.
         if "redirect" in FLAWS and not IS_LEADER and not request.get("local"):
             head = f"HTTP/1.1 307 -\r\nLocation: http://{LEADER}/\r\nContent-Length: 0\r\n\r\n"

@@ -159,21 +159,7 @@ impl Run<'_> {
         unfinished: &mut CleanupState,
     ) -> anyhow::Result<()> {
         let plan = self.plan;
-        let mut workers = Vec::new();
-        let nodes = self.target.client_nodes();
-        for node in nodes.iter().cycle().take(plan.clients.into()) {
-            workers.push(self.clients.worker(*node).await?);
-        }
-        let routing = self.target.description().routing;
-        let router = Router::new(routing, nodes.len(), self.cluster.status());
-        let load = Load {
-            workers,
-            router: Arc::new(router),
-            generator: self.generator.clone(),
-            queue_timeout: plan.timeout.duration(),
-            rate: plan.rate.per_second(),
-            arrivals: plan.seed.stream("arrivals"),
-        };
+        let load = self.new_load().await?;
         if plan.regions.is_some()
             || plan.faults.iter().any(|planned| planned.fault.needs().links.is_some())
         {
@@ -229,6 +215,27 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Connects new clients for the workload.
+    pub(super) async fn new_load(&self) -> anyhow::Result<Load> {
+        let plan = self.plan;
+        let mut workers = Vec::new();
+        let nodes = self.target.client_nodes();
+        for node in nodes.iter().cycle().take(plan.clients.into()) {
+            workers.push(self.clients.worker(*node).await?);
+        }
+
+        let routing = self.target.description().routing;
+        let router = Router::new(routing, nodes.len(), self.cluster.status());
+        Ok(Load {
+            workers,
+            router: Arc::new(router),
+            generator: self.generator.clone(),
+            queue_timeout: plan.timeout.duration(),
+            rate: plan.rate.per_second(),
+            arrivals: plan.seed.stream("arrivals"),
+        })
+    }
+
     /// Makes the workload keep the last writes before each fault, and the last ones during it.
     async fn retire_keys_at_faults(&self) -> Infallible {
         let mut events = self.events.subscribe();
@@ -249,7 +256,7 @@ impl Run<'_> {
     }
 
     /// Waits until `count` more writes have been acknowledged.
-    async fn await_writes(&self, count: u64) {
+    pub(super) async fn await_writes(&self, count: u64) {
         let acknowledged = || self.clients.recorder.acknowledged(None);
         let enough = acknowledged() + count;
         while acknowledged() < enough {

@@ -45,7 +45,9 @@ impl Run<'_> {
         let replicas: Vec<NodeId> =
             NodeId::first(target.nodes()).filter(|node| target.holds_data(*node)).collect();
         let reads_locally = target.reads_locally() && !replicas.is_empty();
-        let usage = Usage::of(&self.plan.workload, self.plan.seed, reads_locally);
+        let mut usage = Usage::of(&self.plan.workload, self.plan.seed, reads_locally);
+        usage.is_shipped = self.plan.target.own.is_none();
+
         let connect = |node| self.clients.direct(node);
         let mut runner = Runner::new(&connect, target.client_nodes(), replicas, &usage, 1);
 

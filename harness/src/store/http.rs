@@ -157,7 +157,7 @@ impl HttpClient {
         (self.last, self.redirected_to) = (Response::default(), None);
         let description = self.description.clone();
         let request =
-            request_of(&description, op).ok_or(Outcome::Fail(Reason::new("not-offered")))?;
+            request_of(&description, op).ok_or(Outcome::Fail(Reason::new(Reason::NOT_OFFERED)))?;
         if let (Some(login), None) = (&description.login, &self.login) {
             let not_logged_in = |_| Outcome::Fail(Reason::new("not-logged-in"));
             let answer = self.ask(login, op, &Json::Null, until).await.map_err(not_logged_in)?;
@@ -225,7 +225,7 @@ impl HttpClient {
             let base = self.description.base(address);
             let left = until.saturating_duration_since(Instant::now());
             let built = request.build(&self.client, (&base, &headers), &values, left);
-            built.ok_or(Outcome::Fail(Reason::new("not-offered")))
+            built.ok_or(Outcome::Fail(Reason::new(Reason::NOT_OFFERED)))
         };
         // The login of a watching client is an ordinary request.
         let is_watch = request.revision.is_some();

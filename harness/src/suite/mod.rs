@@ -356,14 +356,6 @@ fn complete_targets(
     Ok(())
 }
 
-/// Returns the file names and texts of the suites whose stores are broken on purpose.
-pub fn canaries() -> [(&'static str, &'static str); 2] {
-    [
-        ("seeded-bugs.yaml", include_str!("../../../workloads/suites/seeded-bugs.yaml")),
-        ("protections.yaml", include_str!("../../../workloads/suites/protections.yaml")),
-    ]
-}
-
 /// Returns the file name and the text of the shipped suite with this name.
 pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
     shipped().find(|(file, _)| file.strip_suffix(".yaml") == Some(name))
@@ -376,8 +368,10 @@ pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
         ("multi-leader.yaml", include_str!("../../../workloads/suites/multi-leader.yaml")),
         ("leaderless.yaml", include_str!("../../../workloads/suites/leaderless.yaml")),
         ("shards.yaml", include_str!("../../../workloads/suites/shards.yaml")),
+        ("seeded-bugs.yaml", include_str!("../../../workloads/suites/seeded-bugs.yaml")),
+        ("protections.yaml", include_str!("../../../workloads/suites/protections.yaml")),
     ];
-    of_the_built_in_store.into_iter().chain(canaries()).chain(embedded::suites())
+    of_the_built_in_store.into_iter().chain(embedded::suites())
 }
 
 /// Returns the file name and the text of the default suite.

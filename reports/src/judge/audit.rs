@@ -41,6 +41,7 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
         checks.push(replicas(run, &written, &local_reads));
         checks.extend(nodes_without_baseline(run));
     }
+    checks.extend(no_load_after_faults(run));
     checks
 }
 
@@ -180,4 +181,16 @@ fn nodes_without_baseline(run: &Facts<'_>) -> Option<Check> {
     let why = "too few operations came before the first fault";
     (run.setup.purpose == Purpose::Test && probed.nodes == 0)
         .then(|| Check::not_measured("serving-nodes", rule, why))
+}
+
+/// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.
+fn no_load_after_faults(run: &Facts<'_>) -> Option<Check> {
+    let Some(Serving::Served(_)) = run.serving else { return None };
+    let healed = run.faults.iter().filter_map(|fault| fault.healed).max()?;
+    let mut later = run.history.operations.iter().filter(|one| one.invoked.at > healed);
+    let has_write = later.any(|write| write.op.is_acknowledged_write(&write.outcome));
+
+    let rule = "the healed cluster gets writes of the workload";
+    (run.setup.purpose == Purpose::Test && !has_write)
+        .then(|| Check::not_measured("load-after-faults", rule, "no write was acknowledged"))
 }

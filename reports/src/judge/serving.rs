@@ -16,7 +16,7 @@ use crate::units;
 /// Judges the probes of the final audit.
 pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
     let bound = run.setup.liveness.unwrap_or(run.setup.settle_bound);
-    let rule = format!("what was served before is served again within {}", units::duration(bound));
+    let rule = format!("the same service as before the faults within {}", units::duration(bound));
     let record = |reading| implicit(SERVING_GATE, &rule, Quantity::Micros(bound), reading);
     let undecided = |why: String| GateRecord { is_implicit: false, ..record(not_measured(why)) };
 
@@ -77,7 +77,9 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
     };
     let answer = match failure {
         ProbeFailure::Error(why) | ProbeFailure::NotUnderstood(why) => why.clone(),
-        ProbeFailure::NewRefusal(why) => format!("{why}, which no healthy node had answered"),
+        ProbeFailure::NewRefusal(why) => format!(
+            "{why}, which no healthy node had answered; if only its wording varies, point `reason` at a code"
+        ),
     };
     let time = units::duration(wait.length());
     format!("{subject} for {time}; the last attempt was `{operation}` at {node}: {answer}")

@@ -306,6 +306,7 @@ pub fn recovery(
             _ => None,
         })
         .collect();
+    let load = until_end_of_load(history, events);
     let nodes = history.header.nodes;
     let end = events.iter().map(|record| record.us).max().unwrap_or(healed);
     let since_heal = |at: Micros| Micros(at.0.saturating_sub(healed.0));
@@ -316,7 +317,7 @@ pub fn recovery(
             None if caught_up.is_empty() => CatchUp::NotReported,
             None => CatchUp::NotUntil(end),
         };
-        let Some(seen) = node_recovery(history, node, healed, caught_up) else {
+        let Some(seen) = node_recovery(load, node, healed, caught_up) else {
             return Recovery::NotObserved;
         };
         let (NodeRecovery::Recovered(until) | NodeRecovery::Missing(until)) = seen;
@@ -363,6 +364,13 @@ pub fn recovery(
     }
 }
 
+/// Leaves out the load that the final audit resumes. No node was asked in the time before that.
+fn until_end_of_load<'h>(history: &'h History, events: &[EventRecord]) -> &'h [Operation] {
+    let ended = events.iter().find(|record| matches!(record.event, Event::LoadEnded { .. }));
+    let is_earlier = |operation: &Operation| ended.is_none_or(|end| operation.invoked.at <= end.us);
+    &history.operations[..history.operations.partition_point(is_earlier)]
+}
+
 /// When a node had applied everything that was committed at a heal.
 #[derive(Clone, Copy)]
 enum CatchUp {
@@ -384,14 +392,13 @@ enum NodeRecovery {
 
 /// `None` if the node was not observed after the heal.
 fn node_recovery(
-    history: &History,
+    load: &[Operation],
     node: NodeId,
     healed: Micros,
     data: CatchUp,
 ) -> Option<NodeRecovery> {
-    let asked = history.operations.iter();
     let asked =
-        asked.filter(|op| op.first_node() == Some(node) && !op.is_final && !op.op.is_local());
+        load.iter().filter(|op| op.first_node() == Some(node) && !op.is_final && !op.op.is_local());
     let served = asked.clone().filter_map(succeeded_at).filter(|at| *at >= healed).min();
     let last_sent = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
     match data {

@@ -650,6 +650,12 @@ impl Outcome {
     /// Returns whether a node rejected the request, as a follower does if only the leader serves.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Outcome::Fail(reason) if &*reason.0 != Reason::NOT_SENT)
+            && !self.is_not_offered()
+    }
+
+    /// Returns whether the operation was not sent because the description has no request for it.
+    pub fn is_not_offered(&self) -> bool {
+        matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::NOT_OFFERED)
     }
 }
 
@@ -673,6 +679,14 @@ impl Reason {
 
     /// No byte of the request reached a node.
     pub const NOT_SENT: &str = "not-sent";
+
+    /// The description has no request for this form of the operation.
+    pub const NOT_OFFERED: &str = "not-offered";
+
+    /// Returns whether a client gives this reason when no answer of the node has arrived.
+    pub fn is_of_no_answer(&self) -> bool {
+        matches!(&*self.0, "timeout" | "connection-lost" | "driver-silent" | "driver-broken")
+    }
 
     /// Returns the reason for a response that reported success but cannot be interpreted: the name
     /// of `kind`, a colon, and the first 200 characters of the response.

@@ -53,6 +53,8 @@ pub(super) struct Comparison {
     rounds: Vec<ReplicaComparison>,
     /// Whether convergence is measured, so that an agreement counts only if it lasts.
     is_converging: bool,
+    /// Whether the rounds of a convergence are recorded for the judge.
+    has_events: bool,
     /// The time for which replicas may differ.
     timeout: Duration,
     /// The time for which a node may fail to answer.
@@ -64,6 +66,11 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
+    /// Keeps the rounds out of the measured convergence, which is that after the heal.
+    pub(super) fn without_events(self) -> Comparison {
+        Comparison { has_events: false, ..self }
+    }
+
     pub(super) fn elapsed(&self) -> Duration {
         Duration::from_micros(self.clock.now().0 - self.began.0)
     }
@@ -100,6 +107,8 @@ impl Run<'_> {
         healed: Micros,
         settling: &Settling,
     ) -> anyhow::Result<Comparison> {
+        self.refresh_owners(&self.reads_of_all_data(Consistency::Linearizable)).await;
+
         let mut nodes = self.running_nodes().await;
         let convergence = convergence_timeout(self.plan, &self.target);
         let timeout = match (convergence, settling) {
@@ -127,6 +136,7 @@ impl Run<'_> {
             replicas: Replicas::new(&nodes, reads),
             rounds: Vec::new(),
             is_converging: convergence.is_some(),
+            has_events: convergence.is_some(),
             timeout,
             silence_timeout: timeout.max(self.settle_timeout()),
             clock: self.clock,
@@ -165,7 +175,7 @@ impl Run<'_> {
         let answers = join_all(reading).await;
         let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
 
-        if comparison.is_converging && clients.len() == self.target.client_nodes().len() {
+        if comparison.has_events && clients.len() == self.target.client_nodes().len() {
             self.events.emit(Event::Compared(round.clone()));
         }
         comparison.rounds.push(round);

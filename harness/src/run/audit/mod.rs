@@ -7,7 +7,7 @@
 //! | Does the cluster serve? | [`serving`]: probes of each kind of operation, node and key | the gate `serving` |
 //!
 //! The order matters: an ordinary read can repair a replica, and a write can repair a key. The audit
-//! decides only when to stop waiting.
+//! decides only when to stop waiting, and whether to [`resume`] the load after the first comparison.
 
 mod compare;
 mod connections;
@@ -15,6 +15,7 @@ mod final_reads;
 mod probe;
 mod replicas;
 mod requirements;
+mod resume;
 mod retry;
 mod sample;
 mod serving;
@@ -66,13 +67,18 @@ impl Run<'_> {
     /// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
     /// answer with old data, both steps are therefore repeated until nothing is missing or time is up.
     async fn read_final_state(&self, healed: Micros, settling: &Settling) -> anyhow::Result<()> {
-        let reads = self.reads_of_all_data(Consistency::Linearizable);
-        self.refresh_owners(&reads).await;
-
         let mut comparison = self.begin_comparison(healed, settling).await?;
         self.compare(&mut comparison).await;
-        self.events.emit(Event::Phase(Phase::FinalReads));
 
+        if self.needs_more_load(settling).await? {
+            self.resume_load().await?;
+            let again = self.begin_comparison(self.clock.now(), &Settling::NoPositions).await?;
+            comparison = again.without_events();
+            self.compare(&mut comparison).await;
+        }
+
+        self.events.emit(Event::Phase(Phase::FinalReads));
+        let reads = self.reads_of_all_data(Consistency::Linearizable);
         loop {
             let is_last = self.is_late(&comparison) || !self.may_read_old_data();
             self.final_reads(&reads).await?;
@@ -126,6 +132,11 @@ impl Run<'_> {
     fn extended(&self, timeout: Duration, from: Micros) -> Duration {
         let starved = Duration::from_micros(self.events.starved_since(from).0);
         timeout + starved.min(timeout * EXTENSIONS_MAX)
+    }
+
+    /// Returns whether the healed store must accept writes without the help of an operator.
+    fn may_write(&self) -> bool {
+        self.target.description().final_write != Some(false)
     }
 
     fn settle_timeout(&self) -> Duration {

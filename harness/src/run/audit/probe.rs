@@ -4,6 +4,7 @@
 //! a compare-and-set. So it first prepares what the operation needs. It writes only new values, and keeps
 //! the invariants of the workload, which the user's checks may test afterwards.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use splitbrain_workloads::operation::{
 };
 
 use super::connections::Connections;
-use super::requirements::{Refusals, Requirement};
+use super::requirements::{Requirement, refusal};
 use super::retry::Attempt;
 
 /// The first value of probes. It is above those of any load, and fits into 32 bits.
@@ -41,8 +42,8 @@ pub(super) struct Prober<'a> {
     connections: Connections,
     /// The connections for watches, during which the others send a write.
     watchers: Option<Connections>,
-    /// The revision after the last event that a probe has seen.
-    next_revision: u64,
+    /// The revision after the last event that a probe has seen at each node.
+    next_revisions: BTreeMap<NodeId, u64>,
     watch_ms: u32,
 }
 
@@ -84,7 +85,13 @@ impl<'a> Prober<'a> {
         connections: Connections,
         watchers: Option<Connections>,
     ) -> Self {
-        Prober { context, connections, watchers, next_revision: 1, watch_ms: WATCH_MS_MIN }
+        Prober {
+            context,
+            connections,
+            watchers,
+            next_revisions: BTreeMap::new(),
+            watch_ms: WATCH_MS_MIN,
+        }
     }
 
     async fn probe(&mut self, node: NodeId, requirement: &Requirement) -> Result<(), Miss> {
@@ -142,6 +149,9 @@ impl<'a> Prober<'a> {
             transfer.conditions.push(Condition(read.key().clone(), held));
             transfer.then.push(Step::Write(read.key().clone(), held.unwrap_or(Value(0))));
         }
+
+        let receipt = Key::new(format!("{}-{}", example.conditions[0].0, self.new_value()));
+        transfer.then.push(Step::Write(receipt, Value(0)));
         Ok(transfer)
     }
 
@@ -180,7 +190,8 @@ impl<'a> Prober<'a> {
     /// that notifies no open watch, because its next watch finds the change.
     async fn probe_watch(&mut self, node: NodeId, prefix: &Key, from: u64) -> Result<(), Miss> {
         let wait_ms = self.watch_ms;
-        let op = Op::Watch { prefix: prefix.clone(), from: from.max(self.next_revision), wait_ms };
+        let from = self.next_revisions.get(&node).copied().unwrap_or(from);
+        let op = Op::Watch { prefix: prefix.clone(), from, wait_ms };
         let value = self.new_value();
         let write = Op::Write { key: Key::new(format!("{prefix}{value}")), value };
 
@@ -200,7 +211,7 @@ impl<'a> Prober<'a> {
             return Err(Miss { op, node, outcome });
         };
         match op.continuation(reply) {
-            Some(Op::Watch { from, .. }) => self.next_revision = from,
+            Some(Op::Watch { from, .. }) => _ = self.next_revisions.insert(node, from),
             // A store need not keep a watch open.
             _ if !is_written => return Ok(()),
             _ => {}
@@ -218,7 +229,7 @@ impl<'a> Prober<'a> {
     /// Sends an operation that only prepares a probe at `node`, and so may go to other nodes too.
     async fn prepare(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
         let miss = match self.send(node, op.clone()).await {
-            Err(miss) if miss.outcome.is_refusal() => miss,
+            Err(miss) if refusal(&miss.outcome).is_some() => miss,
             other => return other,
         };
 
@@ -287,8 +298,7 @@ fn why_ineffective(reply: &Reply) -> Option<&'static str> {
 
 impl Miss {
     fn into_record(self, requirement: &Requirement) -> Unserved {
-        let may_refuse =
-            matches!(&requirement.refusals, Refusals::Usual(usual) if !usual.is_empty());
+        let may_refuse = !requirement.refusals.are_excluded();
         let failure = match &self.outcome {
             Outcome::Ok(reply) => {
                 let why =
@@ -298,7 +308,9 @@ impl Miss {
             Outcome::Info(reason) if self.outcome.as_invalid().is_some() => {
                 ProbeFailure::NotUnderstood(reason.to_string())
             }
-            Outcome::Fail(reason) if may_refuse && self.outcome.is_refusal() => {
+            Outcome::Fail(reason) | Outcome::Info(reason)
+                if may_refuse && refusal(&self.outcome).is_some() =>
+            {
                 ProbeFailure::NewRefusal(reason.to_string())
             }
             Outcome::Fail(reason) | Outcome::Info(reason) => {

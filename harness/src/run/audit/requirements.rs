@@ -17,6 +17,9 @@ const USUAL_ONE_IN: usize = 4;
 /// in eight is frozen, they miss that once in 200 runs.
 const NEW_ELEMENTS: usize = 40;
 
+/// The number of keys that each node must be able to read, if only the leader got the final reads.
+const READS_AT_EACH_NODE: usize = 24;
+
 /// Something that the cluster must serve.
 #[derive(Clone, Debug)]
 pub(super) struct Requirement {
@@ -32,7 +35,9 @@ pub(super) struct Requirement {
 pub(super) enum Refusals {
     /// Those that were usual before the faults; none if every node served.
     Usual(BTreeSet<Reason>),
-    /// Too little was sent before the faults to tell, so any refusal is accepted.
+    /// Too little was sent before the faults, so these are the ones that the other nodes ever gave.
+    OfOthers(BTreeSet<Reason>),
+    /// There are also too few other nodes to tell, so any refusal is accepted.
     Unknown,
 }
 
@@ -96,21 +101,39 @@ pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Req
     requirements
 }
 
+/// Returns requirements that every node which has served reads can read old and new keys. The load no longer
+/// reads those that it has retired.
+pub(super) fn of_reads_at_each_node(history: &History, faults: Window) -> Vec<Requirement> {
+    let baseline = Baseline::before(history, faults.from);
+    let is_answered_final_read = |read: &&Operation| {
+        read.is_final && read.reply().is_some() && !read.op.is_local() && !is_stream(read.op.kind())
+    };
+    let reads: Vec<&Operation> = history.operations.iter().filter(is_answered_final_read).collect();
+
+    let mut requirements = Vec::new();
+    for read in reads.iter().step_by(reads.len().div_ceil(READS_AT_EACH_NODE).max(1)) {
+        let places = baseline.served.iter().filter(|(_, kind)| *kind == read.op.kind());
+        requirements.extend(places.map(|(node, _)| baseline.requirement(*node, &read.op)));
+    }
+    requirements
+}
+
 /// Returns a requirement for each combination of node, kind and key that last failed after the faults.
-/// All combinations would be too many, and these are the ones that the load gives a reason to doubt.
+/// All combinations would be too many, and these are the ones that the history gives a reason to doubt.
 pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
     let baseline = Baseline::before(history, faults.from);
     let mut last = BTreeMap::new();
-    for operation in load(history).filter(|operation| operation.invoked.at > faults.to) {
+    let after = history.operations.iter().filter(|operation| operation.invoked.at > faults.to);
+    for operation in after.filter(|operation| !(operation.is_final && operation.op.is_local())) {
         last.insert((operation.first_node(), operation.op.kind(), operation.op.key()), operation);
     }
 
     let mut requirements = Vec::new();
     for ((node, kind, _), operation) in last {
-        // Streams are probed at their ends, and for each key anyway.
         if let Some(node) = node
             && !is_served(operation)
-            && !matches!(kind, OpKind::Watch | OpKind::Poll)
+            && !operation.outcome.is_not_offered()
+            && !is_stream(kind)
             && baseline.served.contains(&(node, kind))
         {
             let requirement = baseline.requirement(node, &operation.op);
@@ -125,11 +148,29 @@ pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Require
 impl Refusals {
     /// Returns whether an outcome is a refusal that a healthy node may give.
     pub(super) fn allow(&self, outcome: &Outcome) -> bool {
-        match (self, outcome) {
-            (Refusals::Usual(reasons), Outcome::Fail(reason)) => reasons.contains(reason),
-            (Refusals::Usual(_), _) => false,
-            (Refusals::Unknown, _) => outcome.is_refusal(),
+        match self {
+            Refusals::Usual(reasons) | Refusals::OfOthers(reasons) => {
+                refusal(outcome).is_some_and(|reason| reasons.contains(reason))
+            }
+            Refusals::Unknown => refusal(outcome).is_some(),
         }
+    }
+
+    /// Returns whether it is known that a healthy node serves, so that any refusal is a failure.
+    pub(super) fn are_excluded(&self) -> bool {
+        matches!(self, Refusals::Usual(reasons) if reasons.is_empty())
+    }
+}
+
+/// Returns the reason if a node answered with an error. A description need not list the refusals of
+/// followers as definite, so the outcome may be unknown.
+pub(super) fn refusal(outcome: &Outcome) -> Option<&Reason> {
+    match outcome {
+        Outcome::Fail(reason) if outcome.is_refusal() => Some(reason),
+        Outcome::Info(reason) if !reason.is_of_no_answer() && outcome.as_invalid().is_none() => {
+            Some(reason)
+        }
+        _ => None,
     }
 }
 
@@ -140,21 +181,29 @@ struct Baseline {
     served: BTreeSet<(NodeId, OpKind)>,
     /// The usual refusals, each with whether it is one of reads. Followers often refuse only writes.
     refusals: BTreeSet<(bool, Reason)>,
+    /// The refusals in the whole load, for each node and kind of operation with any answer.
+    of_whole_load: BTreeMap<(NodeId, OpKind), BTreeSet<Reason>>,
 }
 
 impl Baseline {
     fn before(history: &History, first_fault: Micros) -> Baseline {
-        let is_before = |one: &&Operation| one.completed.is_some_and(|end| end.at < first_fault);
+        let is_before = |one: &Operation| one.completed.is_some_and(|end| end.at < first_fault);
         let mut baseline = Baseline::default();
         let mut refused = BTreeMap::<_, usize>::new();
-        for operation in load(history).filter(is_before).filter(|one| is_answered(one)) {
+        for operation in load(history).filter(|one| is_answered(one)) {
             let Some(node) = operation.first_node() else { continue };
             let place = (node, operation.op.kind());
+
+            let reasons = baseline.of_whole_load.entry(place).or_default();
+            reasons.extend(refusal(&operation.outcome).cloned());
+            if !is_before(operation) {
+                continue;
+            }
 
             *baseline.answered.entry(place).or_default() += 1;
             if is_served(operation) {
                 baseline.served.insert(place);
-            } else if let Outcome::Fail(reason) = &operation.outcome {
+            } else if let Some(reason) = refusal(&operation.outcome) {
                 *refused.entry((place, operation.op.is_read(), reason)).or_default() += 1;
             }
         }
@@ -173,8 +222,18 @@ impl Baseline {
         let usual = self.refusals.iter().filter(|(is_read, _)| *is_read == example.is_read());
         let usual = usual.map(|(_, reason)| reason.clone()).collect();
 
-        let refusals = if nodes >= 2 { Refusals::Usual(usual) } else { Refusals::Unknown };
+        let refusals =
+            if nodes >= 2 { Refusals::Usual(usual) } else { self.of_others(node, example.kind()) };
         Requirement { example: example.clone(), scope: ProbeScope::Node(node), refusals }
+    }
+
+    fn of_others(&self, node: NodeId, kind: OpKind) -> Refusals {
+        let others =
+            self.of_whole_load.iter().filter(|(place, _)| place.0 != node && place.1 == kind);
+        if others.clone().count() < 2 {
+            return Refusals::Unknown;
+        }
+        Refusals::OfOthers(others.flat_map(|(_, reasons)| reasons).cloned().collect())
     }
 }
 
@@ -218,6 +277,11 @@ fn writes_by_key(write: &Op) -> Vec<(&Key, Op)> {
     }
 }
 
+/// Streams are probed at their ends, and for each key anyway.
+fn is_stream(kind: OpKind) -> bool {
+    matches!(kind, OpKind::Watch | OpKind::Poll)
+}
+
 fn load(history: &History) -> impl Iterator<Item = &Operation> {
     history.operations.iter().filter(|operation| !operation.is_final)
 }
@@ -228,5 +292,26 @@ fn is_served(operation: &Operation) -> bool {
 }
 
 fn is_answered(operation: &Operation) -> bool {
-    is_served(operation) || operation.outcome.is_refusal()
+    is_served(operation) || refusal(&operation.outcome).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_workloads::operation::Consistency;
+
+    use super::*;
+
+    #[test]
+    fn without_operations_before_the_faults_a_node_is_compared_with_the_others() {
+        let read = Op::Read { key: Key::new("r0"), consistency: Consistency::Linearizable };
+        let mut baseline = Baseline::default();
+        for (node, reason) in [(1, None), (2, Some("not-leader")), (3, Some("broken"))] {
+            let reasons = reason.map(Reason::new).into_iter().collect();
+            baseline.of_whole_load.insert((NodeId(node), OpKind::Read), reasons);
+        }
+
+        let refusals = baseline.requirement(NodeId(3), &read).refusals;
+        assert!(refusals.allow(&Outcome::Fail(Reason::new("not-leader"))));
+        assert!(!refusals.allow(&Outcome::Fail(Reason::new("broken"))));
+    }
 }

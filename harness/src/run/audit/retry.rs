@@ -25,8 +25,8 @@ type Pending<R, F> = Mutex<VecDeque<(R, Option<F>)>>;
 /// Lets the clients share the requests. Returns the last failure of each one that was tried and never
 /// succeeded, the most recent first. If there is none, all have succeeded.
 ///
-/// A client gives up when it has spent `timeout()` on failures. Successes do not count, so the timeout need
-/// not depend on the number of requests or on the speed of the store.
+/// A client gives up when it has had only failures for `timeout()`. So the timeout need not depend on the
+/// number of requests, or on the rate that the store allows.
 pub(super) async fn until_done<R: Send + Sync, C: Attempt<R>>(
     clients: &mut [C],
     requests: Vec<R>,
@@ -51,7 +51,10 @@ async fn work<R, C: Attempt<R>>(
 
     while let Some((request, earlier_failure)) = { pending().pop_front() } {
         let began = Instant::now();
-        let Err(failure) = client.attempt(&request).await else { continue };
+        let Err(failure) = client.attempt(&request).await else {
+            lost_time = Duration::ZERO;
+            continue;
+        };
         pending().push_back((request, Some(failure)));
 
         // Only an attempt that began after the timeout shows that the store did not recover in time.

@@ -47,7 +47,7 @@ impl Run<'_> {
         }
         let probed = stages.summary();
         let context = probe_context(&history);
-        let may_write = self.target.description().final_write != Some(false);
+        let may_write = self.may_write();
 
         // The probes of kinds and nodes share keys, and would disturb each other.
         let Stages { kinds, nodes, keys, keys_at_nodes } = stages;
@@ -79,9 +79,12 @@ impl Run<'_> {
         }
 
         if self.plan.purpose == Purpose::Test {
-            let faults = self.time_of_faults();
+            let now = self.clock.now();
+            let faults = self.time_of_faults().unwrap_or(Window { from: now, to: now });
             stages.keys_at_nodes = requirements::of_last_failures(history, faults);
-            if !self.target.description().leaders.is_one() {
+            if self.target.description().leaders.is_one() {
+                stages.keys_at_nodes.extend(requirements::of_reads_at_each_node(history, faults));
+            } else {
                 stages.keys_at_nodes.extend(requirements::of_keys_at_each_node(history, faults));
             }
             if self.target.client_nodes().len() > 1 {
@@ -91,8 +94,8 @@ impl Run<'_> {
         stages
     }
 
-    /// Returns the time from the first step of a fault to the last; the present if there was none.
-    fn time_of_faults(&self) -> Window {
+    /// Returns the time from the first step of a fault to the last; `None` if there was none.
+    pub(super) fn time_of_faults(&self) -> Option<Window> {
         let mut events = self.events.subscribe();
         let mut steps: Vec<Micros> = Vec::new();
         while let Ok(record) = events.try_recv() {
@@ -103,8 +106,7 @@ impl Run<'_> {
             }
         }
 
-        let now = self.clock.now();
-        Window { from: *steps.first().unwrap_or(&now), to: *steps.last().unwrap_or(&now) }
+        Some(Window { from: *steps.first()?, to: *steps.last()? })
     }
 
     async fn probe_all(

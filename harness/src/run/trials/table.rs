@@ -139,9 +139,11 @@ fn siblings(scratch: &Scratch<'_>) -> Vec<Probe> {
     let mut probes = vec![
         (write(FIRST), Expect::Success),
         (read(key.clone(), Consistency::Linearizable), Expect::Value(FIRST)),
-        (read(key.clone(), Consistency::Linearizable), Expect::Context),
-        (write(SECOND), Expect::Success),
     ];
+    if !scratch.usage.is_shipped {
+        probes.push((read(key.clone(), Consistency::Linearizable), Expect::Context));
+    }
+    probes.push((write(SECOND), Expect::Success));
     probes.extend(at_each_level(scratch, read, &key, Expect::Value(SECOND)));
     probes
 }

@@ -21,6 +21,9 @@ pub(in crate::run) struct Usage {
     /// The levels of reads, beginning with the ordinary one.
     levels: Vec<Consistency>,
     examples: Vec<Op>,
+    /// Whether the description is one of ours. An empty context is then no typo in a pointer, but a
+    /// setting that tracks no causality.
+    pub is_shipped: bool,
 }
 
 impl Usage {
@@ -46,7 +49,7 @@ impl Usage {
             }
         }
 
-        Usage { kinds, capabilities: workload.needs(), levels, examples }
+        Usage { kinds, capabilities: workload.needs(), levels, examples, is_shipped: false }
     }
 
     /// Returns the usage for a client whose workload is not known.
@@ -56,6 +59,7 @@ impl Usage {
             capabilities: Vec::new(),
             levels: vec![Consistency::Linearizable],
             examples: Vec::new(),
+            is_shipped: false,
         }
     }
 

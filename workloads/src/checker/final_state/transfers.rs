@@ -1,6 +1,6 @@
 //! The rule of durability for a bank: every acknowledged transfer is in the final state.
 //!
-//! A transfer is lost if its receipt is gone. If all receipts are there, each final balance must be the
+//! A transfer is lost if its receipt is gone or changed. If all receipts are there, each final balance must be the
 //! opening one plus the acknowledged transfers, give or take those of unknown outcome.
 
 use std::collections::BTreeMap;
@@ -67,14 +67,16 @@ fn check_receipt<'h>(
     findings: &mut Findings<Loss<'h>>,
 ) {
     let is_account = |key: &Key| balance_changes(transfer).any(|(account, _)| account == key);
-    let Some(receipt) = steps(transfer).iter().map(Step::key).find(|key| !is_account(key)) else {
+    let Some(Step::Write(receipt, value)) =
+        steps(transfer).iter().find(|step| !is_account(step.key()))
+    else {
         tally.superseded += 1;
         return;
     };
 
     match finals.of_key(receipt.as_str(), false) {
         Err(why) => tally.skip(1, why),
-        Ok([read, ..]) if read.reply() == Some(&Reply::Read(None)) => {
+        Ok([read, ..]) if read.reply() != Some(&Reply::Read(Some(*value))) => {
             tally.lost += 1;
             findings.add(AnomalyKind::LostWrite, transfer.id, (2, 0), Loss::Receipt(read));
         }

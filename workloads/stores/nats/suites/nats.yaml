@@ -17,6 +17,7 @@ runs:
     clients: 18
     timeout: 500ms
     workload: { register: { keys: 4, reads: 85, compare-and-sets: 0 } }
-    faults: [{ partition: { isolate: follower, scope: peers, at: 2s, for: 5s } }]
+    # A replica begins to serve reads only some seconds after the bucket was created.
+    faults: [{ partition: { isolate: follower, scope: peers, at: 4s, for: 5s } }]
     expect: { fail-without-faults: stale-read }
     control: { set: { reads: leader } }

@@ -1,7 +1,7 @@
 //! A thread that surveys the processes of the nodes for what the reaper cannot see: the exits of their
 //! [workers](super::workers), and their [run-queue delay](super::run_queue).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -114,10 +114,11 @@ impl Observed {
 }
 
 fn survey_until_dropped(nodes: &Weak<Nodes>, events: &EventLog) {
+    let mut foreign = BTreeSet::new();
     let mut last = Instant::now();
     while let Some(nodes) = nodes.upgrade() {
         thread::sleep(INTERVAL);
-        let table = ProcessTable::read();
+        let table = ProcessTable::read_own(&mut foreign);
         let interval = std::mem::replace(&mut last, Instant::now()).elapsed();
 
         // The lock is held to the end, so that no event follows the release of the last node.

@@ -196,6 +196,28 @@ impl ProcessTable {
         }
     }
 
+    /// Reads at least the descendants of this process, for a caller that does so often. `foreign` keeps
+    /// the IDs of other processes between calls, so that they are not read again.
+    pub(super) fn read_own(foreign: &mut BTreeSet<u32>) -> ProcessTable {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+        let known = std::mem::take(foreign);
+
+        let mut processes = Vec::new();
+        for pid in pids {
+            if known.contains(&pid) {
+                foreign.insert(pid);
+            } else if let Some(process) = ProcessStat::read(pid) {
+                let has_foreign_parent = process.parent == 0 || known.contains(&process.parent);
+                if has_foreign_parent && pid != std::process::id() {
+                    foreign.insert(pid);
+                }
+                processes.push(process);
+            }
+        }
+        ProcessTable { processes }
+    }
+
     /// Returns a process, the members of its process group and their descendants, sorted by ID.
     pub fn family(&self, root: u32) -> Vec<ProcessStat> {
         self.with_descendants(&|process| process.pid == root || process.group == root)

@@ -1,0 +1,35 @@
+//! What the final audit must notice besides the flaws of the matrix: faults at the very end of
+//! the load, and nodes that refuse only some requests.
+
+use crate::broken_stores::{FAIL, PASS, Toy};
+
+/// Returns a store whose last node is down until the load has ended.
+fn killed_until_the_end(nodes: u16) -> Toy {
+    let kill = format!("faults: [{{ kill: {{ node: n{nodes}, at: 2s, for: 1s }} }}]");
+    Toy::new().nodes(nodes).target("timeouts: { settle: 5s }").run("duration: 3s").run(&kill)
+}
+
+#[test]
+fn writes_that_are_dropped_only_after_the_load_has_ended_are_lost() {
+    killed_until_the_end(1).flaw("drops-after-restart").ends(FAIL, &["lost"]);
+}
+
+#[test]
+fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
+    killed_until_the_end(2)
+        .with_positions()
+        .flaw("refuse-after-restart=r.-[1-4]")
+        .ends(FAIL, &["n2 did not serve", "unreadable"]);
+}
+
+#[test]
+fn followers_may_refuse_with_an_answer_that_the_description_does_not_list() {
+    killed_until_the_end(3)
+        .workload("{ register: { keys: 2 } }")
+        .with_positions()
+        .flaw("refuse")
+        .instead_of("      create: {}\n", "")
+        .instead_of("status: 503", "status: 599")
+        .run("rate: 200")
+        .ends(PASS, &["serving held"]);
+}
