@@ -154,6 +154,15 @@ impl Generator for RetryGenerator {
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Op::Once { request, .. } = op else { return };
+
+        // The repetitions that fall into an outage are the ones that test what the store remembers of
+        // the time before it. With a limited number of lists, they would keep the load from ending.
+        let is_repetition = self.sent.contains_key(request);
+        if is_repetition && matches!(outcome, Outcome::Fail(_)) && self.spec.keys.is_none() {
+            let due = self.appended.saturating_add(self.spec.apart.max(1));
+            return self.later.push_back((due, op.clone()));
+        }
+
         let sent = self.sent.remove(request).unwrap_or(0) + 1;
         // After a lost response, retry at once, as a real client would.
         let is_lost = matches!(outcome, Outcome::Info(_));

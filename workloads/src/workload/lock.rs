@@ -98,6 +98,9 @@ impl Workload for LockSpec {
             resources: (0..self.locks).map(resource).collect(),
             next_value: 1,
             holders: FxHashMap::default(),
+            first_tokens: FxHashMap::default(),
+            fenced: BTreeSet::new(),
+            retired: Vec::new(),
         })
     }
 
@@ -143,6 +146,12 @@ struct LockGenerator {
     resources: Keys,
     next_value: i64,
     holders: FxHashMap<ClientId, Holder>,
+    /// The token of the first acknowledged write of each resource.
+    first_tokens: FxHashMap<Key, Token>,
+    /// The resources that have since accepted a greater token, and so must refuse the first one.
+    fenced: BTreeSet<Key>,
+    /// Those of them that were retired.
+    retired: Vec<Key>,
 }
 
 impl LockGenerator {
@@ -158,6 +167,16 @@ impl LockGenerator {
         }
     }
 
+    /// Returns a write of a retired resource with an outdated token. If a fault has erased the greatest
+    /// token of a resource in use, its next holder restores that before any late write arrives.
+    fn outdated_write(&mut self) -> Op {
+        let value = Value(self.next_value);
+        self.next_value += 1;
+
+        let resource = self.retired[self.random.random_range(0..self.retired.len())].clone();
+        Op::WriteGuarded { token: self.first_tokens[&resource], resource, value }
+    }
+
     fn percent(&mut self) -> u8 {
         self.random.random_range(0..100)
     }
@@ -171,6 +190,7 @@ impl Generator for LockGenerator {
                 0..15 => self
                     .spec
                     .read(self.resources.for_read(lock as usize), Consistency::Linearizable),
+                15..22 if self.spec.late > 0 && !self.retired.is_empty() => self.outdated_write(),
                 _ => Op::Acquire { lock: lock_key(lock), holder: client, ttl_ms: self.spec.ttl_ms },
             });
         };
@@ -192,10 +212,19 @@ impl Generator for LockGenerator {
 
     fn retire_keys(&mut self) {
         self.resources.retire_recent();
+
+        let is_retired = |resource: &Key| self.resources.slot_of(resource).is_none();
+        self.retired.extend(self.fenced.extract_if(.., is_retired));
     }
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
         self.resources.completed(op, outcome);
+        if let (Op::WriteGuarded { resource, token, .. }, Outcome::Ok(Reply::Written)) =
+            (op, outcome)
+            && *token > *self.first_tokens.entry(resource.clone()).or_insert(*token)
+        {
+            self.fenced.insert(resource.clone());
+        }
 
         match (op, outcome) {
             (Op::Acquire { lock, .. }, Outcome::Ok(Reply::Granted { token })) => {

@@ -79,6 +79,10 @@ impl Run<'_> {
 
         self.events.emit(Event::Phase(Phase::FinalReads));
         let reads = self.reads_of_all_data(Consistency::Linearizable);
+        if !matches!(settling, Settling::Never { .. }) {
+            self.sample_followers(&reads).await?;
+        }
+
         loop {
             let is_last = self.is_late(&comparison) || !self.may_read_old_data();
             self.final_reads(&reads).await?;

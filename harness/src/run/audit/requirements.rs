@@ -17,9 +17,6 @@ const USUAL_ONE_IN: usize = 4;
 /// in eight is frozen, they miss that once in 200 runs.
 const NEW_ELEMENTS: usize = 40;
 
-/// The number of keys that each node must be able to read, if only the leader got the final reads.
-const READS_AT_EACH_NODE: usize = 24;
-
 /// Something that the cluster must serve.
 #[derive(Clone, Debug)]
 pub(super) struct Requirement {
@@ -101,21 +98,23 @@ pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Req
     requirements
 }
 
-/// Returns requirements that every node which has served reads can read old and new keys. The load no longer
-/// reads those that it has retired.
-pub(super) fn of_reads_at_each_node(history: &History, faults: Window) -> Vec<Requirement> {
+/// Returns the nodes that must answer a kind of read, if followers served it before the faults.
+pub(super) fn readers(
+    history: &History,
+    faults: Window,
+    kinds: &BTreeSet<OpKind>,
+) -> Vec<(NodeId, OpKind)> {
     let baseline = Baseline::before(history, faults.from);
-    let is_answered_final_read = |read: &&Operation| {
-        read.is_final && read.reply().is_some() && !read.op.is_local() && !is_stream(read.op.kind())
-    };
-    let reads: Vec<&Operation> = history.operations.iter().filter(is_answered_final_read).collect();
 
-    let mut requirements = Vec::new();
-    for read in reads.iter().step_by(reads.len().div_ceil(READS_AT_EACH_NODE).max(1)) {
-        let places = baseline.served.iter().filter(|(_, kind)| *kind == read.op.kind());
-        requirements.extend(places.map(|(node, _)| baseline.requirement(*node, &read.op)));
+    let mut readers = Vec::new();
+    for &kind in kinds.iter().filter(|kind| !is_stream(**kind)) {
+        let nodes: Vec<NodeId> =
+            history.header.client_nodes().filter(|node| baseline.serves(*node, kind)).collect();
+        if nodes.len() >= 2 {
+            readers.extend(nodes.into_iter().map(|node| (node, kind)));
+        }
     }
-    requirements
+    readers
 }
 
 /// Returns a requirement for each combination of node, kind and key that last failed after the faults.
@@ -123,8 +122,7 @@ pub(super) fn of_reads_at_each_node(history: &History, faults: Window) -> Vec<Re
 pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
     let baseline = Baseline::before(history, faults.from);
     let mut last = BTreeMap::new();
-    let after = history.operations.iter().filter(|operation| operation.invoked.at > faults.to);
-    for operation in after.filter(|operation| !(operation.is_final && operation.op.is_local())) {
+    for operation in of_clients(history).filter(|operation| operation.invoked.at > faults.to) {
         last.insert((operation.first_node(), operation.op.kind(), operation.op.key()), operation);
     }
 
@@ -134,7 +132,7 @@ pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Require
             && !is_served(operation)
             && !operation.outcome.is_not_offered()
             && !is_stream(kind)
-            && baseline.served.contains(&(node, kind))
+            && baseline.serves(node, kind)
         {
             let requirement = baseline.requirement(node, &operation.op);
             if !requirement.refusals.allow(&operation.outcome) {
@@ -181,8 +179,8 @@ struct Baseline {
     served: BTreeSet<(NodeId, OpKind)>,
     /// The usual refusals, each with whether it is one of reads. Followers often refuse only writes.
     refusals: BTreeSet<(bool, Reason)>,
-    /// The refusals in the whole load, for each node and kind of operation with any answer.
-    of_whole_load: BTreeMap<(NodeId, OpKind), BTreeSet<Reason>>,
+    /// The refusals in the whole history, for each node and kind of operation with any answer.
+    of_all_times: BTreeMap<(NodeId, OpKind), BTreeSet<Reason>>,
 }
 
 impl Baseline {
@@ -190,13 +188,13 @@ impl Baseline {
         let is_before = |one: &Operation| one.completed.is_some_and(|end| end.at < first_fault);
         let mut baseline = Baseline::default();
         let mut refused = BTreeMap::<_, usize>::new();
-        for operation in load(history).filter(|one| is_answered(one)) {
+        for operation in of_clients(history).filter(|one| is_answered(one)) {
             let Some(node) = operation.first_node() else { continue };
             let place = (node, operation.op.kind());
 
-            let reasons = baseline.of_whole_load.entry(place).or_default();
+            let reasons = baseline.of_all_times.entry(place).or_default();
             reasons.extend(refusal(&operation.outcome).cloned());
-            if !is_before(operation) {
+            if operation.is_final || !is_before(operation) {
                 continue;
             }
 
@@ -216,6 +214,15 @@ impl Baseline {
         baseline
     }
 
+    /// Returns whether a healthy node served a kind of operation. A set is read rarely or only at the end,
+    /// so a node that got no read is judged by its writes.
+    fn serves(&self, node: NodeId, kind: OpKind) -> bool {
+        let has_lists = self.of_all_times.keys().any(|(_, other)| *other == OpKind::List);
+        let is_read = kind == OpKind::Read || (kind == OpKind::List && has_lists);
+        let is_like_writes = is_read && !self.answered.contains_key(&(node, kind));
+        self.served.contains(&(node, if is_like_writes { OpKind::Write } else { kind }))
+    }
+
     fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
         // Of two nodes, at least one was a follower.
         let nodes = self.answered.keys().filter(|(_, kind)| *kind == example.kind()).count();
@@ -229,7 +236,7 @@ impl Baseline {
 
     fn of_others(&self, node: NodeId, kind: OpKind) -> Refusals {
         let others =
-            self.of_whole_load.iter().filter(|(place, _)| place.0 != node && place.1 == kind);
+            self.of_all_times.iter().filter(|(place, _)| place.0 != node && place.1 == kind);
         if others.clone().count() < 2 {
             return Refusals::Unknown;
         }
@@ -282,6 +289,11 @@ fn is_stream(kind: OpKind) -> bool {
     matches!(kind, OpKind::Watch | OpKind::Poll)
 }
 
+/// Returns the load and the ordinary final reads.
+fn of_clients(history: &History) -> impl Iterator<Item = &Operation> {
+    history.operations.iter().filter(|operation| !(operation.is_final && operation.op.is_local()))
+}
+
 fn load(history: &History) -> impl Iterator<Item = &Operation> {
     history.operations.iter().filter(|operation| !operation.is_final)
 }
@@ -307,7 +319,7 @@ mod tests {
         let mut baseline = Baseline::default();
         for (node, reason) in [(1, None), (2, Some("not-leader")), (3, Some("broken"))] {
             let reasons = reason.map(Reason::new).into_iter().collect();
-            baseline.of_whole_load.insert((NodeId(node), OpKind::Read), reasons);
+            baseline.of_all_times.insert((NodeId(node), OpKind::Read), reasons);
         }
 
         let refusals = baseline.requirement(NodeId(3), &read).refusals;

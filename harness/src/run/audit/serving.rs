@@ -29,6 +29,8 @@ const FAILURES_MAX: usize = 10;
 struct Stages {
     kinds: Vec<Requirement>,
     nodes: Vec<Requirement>,
+    /// Before `keys`, whose writes could repair a key that a node cannot read.
+    last_failures: Vec<Requirement>,
     keys: Vec<Requirement>,
     keys_at_nodes: Vec<Requirement>,
 }
@@ -50,10 +52,14 @@ impl Run<'_> {
         let may_write = self.may_write();
 
         // The probes of kinds and nodes share keys, and would disturb each other.
-        let Stages { kinds, nodes, keys, keys_at_nodes } = stages;
-        for (mut requirements, clients) in
-            [(kinds, 1), (nodes, 1), (keys, CLIENTS), (keys_at_nodes, CLIENTS)]
-        {
+        let Stages { kinds, nodes, last_failures, keys, keys_at_nodes } = stages;
+        for (mut requirements, clients) in [
+            (kinds, 1),
+            (nodes, 1),
+            (last_failures, CLIENTS),
+            (keys, CLIENTS),
+            (keys_at_nodes, CLIENTS),
+        ] {
             requirements.retain(|requirement| may_write || !needs_write(requirement));
 
             let from = self.clock.now();
@@ -81,11 +87,9 @@ impl Run<'_> {
         if self.plan.purpose == Purpose::Test {
             let now = self.clock.now();
             let faults = self.time_of_faults().unwrap_or(Window { from: now, to: now });
-            stages.keys_at_nodes = requirements::of_last_failures(history, faults);
-            if self.target.description().leaders.is_one() {
-                stages.keys_at_nodes.extend(requirements::of_reads_at_each_node(history, faults));
-            } else {
-                stages.keys_at_nodes.extend(requirements::of_keys_at_each_node(history, faults));
+            stages.last_failures = requirements::of_last_failures(history, faults);
+            if !self.target.description().leaders.is_one() {
+                stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
             }
             if self.target.client_nodes().len() > 1 {
                 stages.nodes = requirements::of_nodes(history, faults);
