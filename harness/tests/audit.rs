@@ -1,7 +1,7 @@
 //! What the final audit must notice besides the flaws of the matrix: faults at the very end of
 //! the load, and nodes that refuse only some requests.
 
-use crate::broken_stores::{FAIL, PASS, Toy};
+use crate::broken_stores::{FAIL, Toy, UNDECIDED};
 
 /// Returns a store whose last node is down until the load has ended.
 fn killed_until_the_end(nodes: u16) -> Toy {
@@ -23,7 +23,7 @@ fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
 }
 
 #[test]
-fn followers_may_refuse_with_an_answer_that_the_description_does_not_list() {
+fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
     killed_until_the_end(3)
         .workload("{ register: { keys: 2 } }")
         .with_positions()
@@ -31,5 +31,5 @@ fn followers_may_refuse_with_an_answer_that_the_description_does_not_list() {
         .instead_of("      create: {}\n", "")
         .instead_of("status: 503", "status: 599")
         .run("rate: 200")
-        .ends(PASS, &["serving held"]);
+        .ends(UNDECIDED, &["serving held", "not enough evidence for nodes"]);
 }

@@ -31,7 +31,7 @@ runs:
   # n3 leads first: with equal logs `bully` elects the highest number. It is cut off. n2 becomes
   # leader, acknowledges writes together with n1, and is killed; what it had sent to n3 is lost.
   # After the heal n1 receives old messages of n3, accepts n3 as leader and cuts the entries that n2
-  # had acknowledged. No running node has them any more. Then the same happens again.
+  # had acknowledged. No running node has them any more. Then the next two leaders get the same faults.
   - name: accept-lower-epoch
     target: { store: { bug: accept-lower-epoch, set: { election: bully } } }
     workload: set
@@ -39,8 +39,8 @@ runs:
     faults:
       - partition: { isolate: n3, at: 200ms, when: { leader_is: n3, acknowledged: 150 }, for: 3500ms, at_most: 4s }
       - kill: { node: n2, at: 200ms, when: { leader_is: n2, acknowledged: 250 }, for: 4500ms, at_most: 6s }
-      - partition: { isolate: n3, at: 9s, when: { leader_is: n3 }, for: 3500ms, at_most: 2s }
-      - kill: { node: n2, at: 10s, when: { leader_is: n2 }, for: 3500ms, at_most: 3s }
+      - partition: { isolate: leader, at: 9s, for: 3500ms }
+      - kill: { node: leader, at: 11s, for: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, set: { election: bully } } }
 

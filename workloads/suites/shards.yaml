@@ -73,14 +73,15 @@ runs:
   - name: decision-in-memory
     target:
       store: { profile: sharded, set: { shards: 2, in-doubt-timeout: 1s, commit-delay: 200ms, commit-decision: memory } }
-    workload: { bank: { accounts: 32, reads: 25 } }
+    workload: { bank: { accounts: 32, reads: 12 } }
     clients: 9
     rate: 30
-    duration: 13s
+    duration: 18s
     faults:
       - kill: { node: all, at: 2s, for: 500ms }
       - kill: { node: all, at: 6500ms, for: 500ms }
       - kill: { node: all, at: 11s, for: 500ms }
+      - kill: { node: all, at: 15500ms, for: 500ms }
     expect: { fail: wrong-total }
     control:
       store: { profile: sharded, set: { shards: 2, in-doubt-timeout: 1s, commit-delay: 200ms, commit-decision: replicated } }

@@ -118,7 +118,7 @@ mod tests {
         agreement: unknown: no node was asked for its own data: the history has no final local reads (not every target offers them)
         ");
         insta::assert_snapshot!(summaries(&cut("set", lines, 3)), @"
-        linearizable: fail: 1 lost-write, before the file was cut off
+        linearizable: fail: 1 stale-read, before the file was cut off
         lost-write: unknown: the history is cut off after 2 operations: its trailer is missing; this checker needs all reads at the end
         agreement: unknown: the history is cut off after 2 operations: its trailer is missing; this checker needs all reads at the end
         ");

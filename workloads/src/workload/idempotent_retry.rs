@@ -91,6 +91,7 @@ impl Workload for IdempotentRetrySpec {
             again: VecDeque::new(),
             later: VecDeque::new(),
             sent: FxHashMap::default(),
+            last_done: None,
         })
     }
 
@@ -116,6 +117,8 @@ struct RetryGenerator {
     later: VecDeque<(u32, Op)>,
     /// The number of attempts of each request that may still be resent.
     sent: FxHashMap<RequestKey, u8>,
+    /// The last acknowledged request that is not to be resent.
+    last_done: Option<Op>,
 }
 
 impl Generator for RetryGenerator {
@@ -145,8 +148,16 @@ impl Generator for RetryGenerator {
         Some(Op::Once { request: RequestKey(number), op: Box::new(op) })
     }
 
-    /// Continues with the next list. A limited number of lists would be used up too early.
+    /// Resends the last request, whose key must outlast the fault, and continues with the next list. A
+    /// limited number of lists would be used up too early.
     fn retire_keys(&mut self) {
+        if self.spec.again > 0
+            && let Some(op @ Op::Once { request, .. }) = self.last_done.take()
+        {
+            self.sent.insert(request, 1);
+            self.again.push_back(op);
+        }
+
         if self.spec.keys.is_none() {
             self.position = self.position.next_multiple_of(self.spec.elements);
         }
@@ -171,6 +182,9 @@ impl Generator for RetryGenerator {
             && sent == 1
             && self.random.random_range(0..100) < self.spec.again;
         if !(is_lost || is_repeated) || sent >= SENDINGS_MAX {
+            if matches!(outcome, Outcome::Ok(_)) {
+                self.last_done = Some(op.clone());
+            }
             return;
         }
         self.sent.insert(*request, sent);
