@@ -153,8 +153,16 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Che
         .filter(|(key, _)| !is_unreplicated(key))
         .min_by_key(|(_, nodes)| nodes.len());
     match fewest {
+        // A control may avoid the anomaly of its canary by not replicating.
+        Some((_, nodes))
+            if nodes.len() < 2 && matches!(run.setup.purpose, Purpose::Control { .. }) =>
+        {
+            Check::not_measured(NAME, RULE, "the control keeps only one")
+        }
         Some((key, nodes)) if nodes.len() < 2 => {
-            Check::new(NAME, RULE, format!("only 1 of {key}"), false)
+            Check::new(NAME, RULE, format!("only 1 of {key}"), false).with_help(
+                "a store that keeps one copy by design needs a description without local reads",
+            )
         }
         Some((_, nodes)) => Check::new(NAME, RULE, format!("{} of each key", nodes.len()), true),
         None if compared.is_empty() => Check::new(NAME, RULE, "none", false),
