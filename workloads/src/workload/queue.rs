@@ -1,5 +1,8 @@
 //! The `queue` workload: enqueues and dequeues on a few FIFO queues. Each operation states the
 //! position at which the tail or head was last seen; see [`crate::operation::queue`].
+//!
+//! A dequeue of unknown outcome explains any missing element, and every fault causes such dequeues. So
+//! queues are retired like keys: no dequeue follows, and their elements must be there at the end.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +11,7 @@ use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Value};
@@ -66,14 +70,17 @@ impl Workload for QueueSpec {
         Box::new(QueueGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
+            queues: (0..self.queues).map(key).collect(),
             next_value: 1,
             ends: FxHashMap::default(),
             fronts: FxHashMap::default(),
         })
     }
 
-    fn final_reads(&self, _written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
-        (0..self.queues).map(|queue| Op::ReadQueue { queue: key(queue), consistency }).collect()
+    fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
+        let queues: BTreeSet<Key> =
+            (0..self.queues).map(key).chain(written.iter().cloned()).collect();
+        queues.into_iter().map(|queue| Op::ReadQueue { queue, consistency }).collect()
     }
 }
 
@@ -84,6 +91,7 @@ fn key(queue: u32) -> Key {
 struct QueueGenerator {
     spec: QueueSpec,
     random: Stream,
+    queues: Keys,
     /// Unique across queues, so that a value identifies one operation.
     next_value: i64,
     /// The last observed tail and head position of each queue; 0 if absent.
@@ -93,18 +101,27 @@ struct QueueGenerator {
 
 impl Generator for QueueGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
-        let queue = key(self.random.random_range(0..self.spec.queues));
+        let slot = self.random.random_range(0..self.queues.len());
         if self.random.random_range(0..100) >= self.spec.enqueues {
+            let queue = self.queues.current(slot);
             let at = self.fronts.get(&queue).copied().unwrap_or(0);
             return Some(Op::Dequeue { queue, at });
         }
+
+        let queue = self.queues.for_write(slot);
         let at = self.ends.get(&queue).copied().unwrap_or(0);
         let value = Value(self.next_value);
         self.next_value += 1;
         Some(Op::Enqueue { queue, value, at })
     }
 
+    fn retire_keys(&mut self) {
+        self.queues.retire_recent();
+    }
+
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
+        self.queues.completed(op, outcome);
+
         let (positions, at) = match op {
             Op::Enqueue { at, .. } => (&mut self.ends, *at),
             Op::Dequeue { at, .. } => (&mut self.fronts, *at),
@@ -134,6 +151,7 @@ mod tests {
         for _ in 0..500 {
             let op = generator.next(ClientId(0)).unwrap();
             let reply = match &op {
+                Op::Enqueue { queue, .. } if *queue != key(0) => Reply::Enqueued,
                 Op::Enqueue { value, at, .. } if *at == tail => {
                     queue.push_back(*value);
                     tail += 1;
@@ -154,6 +172,16 @@ mod tests {
         }
         assert_eq!(missed, 2, "once at each end");
         assert!(taken.len() > 150 && taken.is_sorted(), "{}", taken.len());
+    }
+
+    #[test]
+    fn a_retired_queue_gets_no_dequeue() {
+        let mut generator = QueueSpec { queues: 1, enqueues: 55 }.generator(Seed(3));
+        let enqueue = Op::Enqueue { queue: key(0), value: Value(1), at: 0 };
+        generator.completed(ClientId(0), &enqueue, &Outcome::Ok(Reply::Enqueued));
+        generator.retire_keys();
+
+        assert!((0..100).all(|_| *generator.next(ClientId(0)).unwrap().key() != key(0)));
     }
 
     #[test]

@@ -29,10 +29,11 @@ pub fn cells() -> Vec<Cell> {
 }
 
 fn run(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
-    // A rolling restart must have the time to reach every node.
+    // A rolling restart must have the time to reach every node, and the load must outlast a stop.
     let seconds = match (fault, variant) {
         ("rolling-restart", Variant::SlowStart | Variant::SlowStop) => 42,
         ("rolling-restart" | "task", _) => 6,
+        ("stop", Variant::SlowStop) => 14,
         _ => 2,
     };
 

@@ -120,7 +120,10 @@ impl Replica {
         if self.shows(Flaw::AppliesTwice) && !op.is_read() {
             self.repeat_earlier_write(op, now);
         }
-        self.execute_at(op, now.max(self.latest + 1).saturating_sub(self.age_of_data(op, is_final)))
+        let at = now.max(self.latest + 1).saturating_sub(self.age_of_data(op, is_final));
+        let outcome = self.execute_at(op, at);
+        self.repeat_overwritten(op);
+        outcome
     }
 
     /// Returns how much of each log this node has.
@@ -207,6 +210,17 @@ impl Replica {
             && let Some(earlier) = self.to_repeat.pop_front()
         {
             self.execute_at(&earlier, now.max(self.latest + 1));
+        }
+    }
+
+    /// Brings a pending repetition forward if `op` has just overwritten it, so that it does harm.
+    fn repeat_overwritten(&mut self, op: &Op) {
+        let is_overwritten = |earlier: &Op| earlier != op && earlier.key() == op.key();
+        if matches!(op, Op::Write { .. } | Op::Delete { .. })
+            && let Some(index) = self.to_repeat.iter().position(is_overwritten)
+            && let Some(earlier) = self.to_repeat.remove(index)
+        {
+            self.execute_at(&earlier, self.latest + 1);
         }
     }
 

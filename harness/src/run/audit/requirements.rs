@@ -68,13 +68,22 @@ pub(super) fn of_nodes(history: &History, faults: Window) -> Vec<Requirement> {
     requirements
 }
 
-/// Returns a requirement for each key that the load has changed: it must accept the same kinds of
+/// Returns a requirement for each key that the load may have changed: it must accept the same kinds of
 /// write again.
 pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
     let mut writes: BTreeMap<(OpKind, &Key), Op> = BTreeMap::new();
     for write in load(history).filter(|write| write.op.is_acknowledged_write(&write.outcome)) {
         for (key, op) in writes_by_key(&write.op) {
             writes.insert((op.kind(), key), op);
+        }
+    }
+
+    // A write that a fault has interrupted is the most likely one to leave its key locked.
+    let kinds: BTreeSet<OpKind> = writes.keys().map(|(kind, _)| *kind).collect();
+    let interrupted = load(history).filter(|write| matches!(write.outcome, Outcome::Info(_)));
+    for write in interrupted.filter(|write| kinds.contains(&write.op.kind())) {
+        for (key, op) in writes_by_key(&write.op) {
+            writes.entry((op.kind(), key)).or_insert(op);
         }
     }
 
