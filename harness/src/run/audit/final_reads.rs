@@ -25,9 +25,10 @@ impl Run<'_> {
     /// Sends some of these reads to each node of a store with one leader. The load no longer reads the
     /// keys that it has retired. A failure ends the sample, and the probes repeat that read.
     pub(super) async fn sample_followers(&self, reads: &[Op]) -> anyhow::Result<()> {
-        let applies =
-            self.plan.purpose == Purpose::Test && self.target.description().leaders.is_one();
-        let Some(faults) = self.time_of_faults().filter(|_| applies) else { return Ok(()) };
+        if self.plan.purpose != Purpose::Test || !self.target.description().leaders.is_one() {
+            return Ok(());
+        }
+        let Some(faults) = self.time_of_faults() else { return Ok(()) };
 
         let kinds = reads.iter().map(Op::kind).collect();
         let readers = requirements::readers(&self.history_so_far().await?, faults, &kinds);
