@@ -273,7 +273,8 @@ fn every_word_of_the_reports_is_explained() {
         let reasons = client.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
     }
-    assert!(words.contains("write-guarded") && words.contains("not-offered"), "{words:?}");
+    words.insert(splitbrain_workloads::operation::Reason::NOT_OFFERED.to_string());
+    assert!(words.contains("write-guarded") && words.contains("driver-broken"), "{words:?}");
     let is_unknown = |word: &&String| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
         !command.args(["explain", word]).output().unwrap().status.success()

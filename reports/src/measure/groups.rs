@@ -4,6 +4,7 @@
 //! invoked, so one that is close to a move may count for the wrong group.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{Key, NodeId};
@@ -15,6 +16,8 @@ use crate::record::{Event, EventRecord, GroupId, Role};
 pub struct Groups {
     /// The owners of each key, ordered by time.
     owners: BTreeMap<Key, Vec<(Micros, GroupId)>>,
+    /// For each move of a key, the time between the last sample of its old owner and the first of its new.
+    moving: BTreeMap<Key, Vec<Range<Micros>>>,
     /// The groups of each node, ordered by time.
     hosted: BTreeMap<NodeId, Vec<(Micros, Vec<GroupId>)>>,
 }
@@ -32,14 +35,18 @@ pub struct Move {
 
 impl Groups {
     /// The groups of a store that is not sharded.
-    pub const NONE: Groups = Groups { owners: BTreeMap::new(), hosted: BTreeMap::new() };
+    pub const NONE: Groups =
+        Groups { owners: BTreeMap::new(), moving: BTreeMap::new(), hosted: BTreeMap::new() };
 
     /// Collects the groups from the events of a run.
     pub fn of(events: &[EventRecord]) -> Groups {
         let mut groups = Groups::NONE;
         for EventRecord { us, event } in events {
             match event {
-                Event::Owner { key, group, .. } => {
+                Event::Owner { key, group, moved_after } => {
+                    if let Some(after) = moved_after {
+                        groups.moving.entry(key.clone()).or_default().push(*after..*us);
+                    }
                     groups.owners.entry(key.clone()).or_default().push((*us, *group));
                 }
                 Event::Replicas { node, replicas } => {
@@ -94,14 +101,26 @@ impl Groups {
     }
 
     /// Returns the operations of the load by group. A transaction can be in several.
+    ///
+    /// An operation on a key that may have moved already is left out. Otherwise the first success at each
+    /// key's new owner would count for the old one, and hide that it serves nothing.
     pub fn operations<'h>(&self, history: &'h History) -> BTreeMap<GroupId, Vec<&'h Operation>> {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
         for operation in history.operations.iter().filter(|operation| !operation.is_final) {
+            if self.may_have_moved(operation) {
+                continue;
+            }
             for group in self.of_operation(operation) {
                 by_group.entry(group).or_default().push(operation);
             }
         }
         by_group
+    }
+
+    fn may_have_moved(&self, operation: &Operation) -> bool {
+        let keys = operation.op.keys();
+        let mut periods = keys.into_iter().filter_map(|key| self.moving.get(key)).flatten();
+        periods.any(|period| period.contains(&operation.invoked.at))
     }
 
     /// Returns the moves of a key, ordered by time.

@@ -175,10 +175,16 @@ impl Scenario {
             Load::Counter => self.settings.counters == Counters::Register,
             _ => false,
         };
-        for found in assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies) {
+        let anomalies = assessment.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+        let repeats_ids = self.load == Load::UniqueIds
+            && anomalies.clone().any(|found| found.kind == AnomalyKind::Duplicate);
+        for found in anomalies {
             let explanation = format!("{}: {}", found.kind, found.explanation.join(" "));
             let anomaly = match found.kind {
-                AnomalyKind::Duplicate if self.load == Load::UniqueIds => Anomaly::Duplicate,
+                // Two increments that return the same ID raise the counter only once.
+                AnomalyKind::Duplicate | AnomalyKind::LostWrite if repeats_ids => {
+                    Anomaly::Duplicate
+                }
                 AnomalyKind::Divergence => Anomaly::Divergence,
                 AnomalyKind::Phantom | AnomalyKind::AbortedRead | AnomalyKind::FutureRead => {
                     panic!("no setting allows this, in {self}: {explanation}")

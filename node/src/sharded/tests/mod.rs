@@ -100,7 +100,8 @@ fn idle_groups_do_not_keep_the_log_from_being_purged() {
     let scenario = Scenario::new(line, Load::Registers, Cause::Concurrency, 0);
     let findings = Scenario { moves_ranges: false, ..scenario }.run();
     assert_eq!(findings.problem(), None);
-    assert!(findings.successes > 600 && findings.longest_log < 250, "{findings:?}");
+    // The log may hold a few records for each key, but far fewer than the load has written.
+    assert!(findings.successes > 2000 && findings.longest_log < 500, "{findings:?}");
 }
 
 #[test]
