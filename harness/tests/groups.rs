@@ -49,8 +49,10 @@ fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
 
 #[test]
 fn a_dead_group_fails_liveness_while_the_others_serve() {
-    // On a busy machine, the move alone takes half of the default duration.
-    let run = [REGISTER, MOVE, "liveness: 3s", "duration: 14s"];
+    // The group keeps a sixth of the keys, and must get writes without a break. On a busy machine, the
+    // move alone takes half of the default duration.
+    let workload = "workload: { register: { keys: 60, reads: 20, compare-and-sets: 0 } }";
+    let run = [workload, MOVE, "liveness: 2s", "duration: 14s"];
     let expected = ["no write succeeded: group g1 (n1)", "serving BROKEN", "linearizable pass"];
     sharded("stays-frozen", UNCHANGED, &run, FAIL, &expected);
 }

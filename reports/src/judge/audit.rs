@@ -199,6 +199,7 @@ fn no_load_after_faults(run: &Facts<'_>) -> Option<Check> {
     let has_write = later.any(|write| write.op.is_acknowledged_write(&write.outcome));
 
     let rule = "the healed cluster gets writes of the workload";
-    (run.setup.purpose == Purpose::Test && !has_write)
-        .then(|| Check::not_measured("load-after-faults", rule, "no write was acknowledged"))
+    (run.setup.purpose == Purpose::Test && !has_write).then(|| {
+        Check::not_measured("load-after-faults", rule, "no write succeeded after the last heal")
+    })
 }
