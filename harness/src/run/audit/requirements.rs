@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::ProbeScope;
 use splitbrain_workloads::history::{History, Kind, Micros, Operation};
-use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Step};
+use splitbrain_workloads::operation::{
+    Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Step,
+};
 
 /// A refusal is usual if a healthy node gave it to at least one of this many operations of a kind.
 const USUAL_ONE_IN: usize = 4;
@@ -117,8 +119,11 @@ pub(super) fn readers(
 
     let mut readers = Vec::new();
     for &kind in kinds.iter().filter(|kind| !is_stream(**kind)) {
-        let nodes: Vec<NodeId> =
-            history.header.client_nodes().filter(|node| baseline.serves(*node, kind)).collect();
+        let nodes: Vec<NodeId> = history
+            .header
+            .client_nodes()
+            .filter(|node| baseline.serves(*node, kind) && !baseline.reads_only_weakly(*node))
+            .collect();
         if nodes.len() >= 2 {
             readers.extend(nodes.into_iter().map(|node| (node, kind)));
         }
@@ -142,6 +147,7 @@ pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Require
             && !operation.outcome.is_not_offered()
             && !is_stream(kind)
             && baseline.serves(node, kind)
+            && !(is_strong_read(&operation.op) && baseline.reads_only_weakly(node))
         {
             let requirement = baseline.requirement(node, &operation.op);
             if !requirement.refusals.allow(&operation.outcome) {
@@ -186,6 +192,8 @@ pub(super) fn refusal(outcome: &Outcome) -> Option<&Reason> {
 struct Baseline {
     answered: BTreeMap<(NodeId, OpKind), usize>,
     served: BTreeSet<(NodeId, OpKind)>,
+    /// For each node that served reads, whether any of them was a strong one.
+    reads_strongly: BTreeMap<NodeId, bool>,
     /// The usual refusals, each with whether it is one of reads. Followers often refuse only writes.
     refusals: BTreeSet<(bool, Reason)>,
     /// The refusals in the whole history, for each node and kind of operation with any answer.
@@ -210,6 +218,10 @@ impl Baseline {
             *baseline.answered.entry(place).or_default() += 1;
             if is_served(operation) {
                 baseline.served.insert(place);
+                if operation.op.is_read() {
+                    *baseline.reads_strongly.entry(node).or_default() |=
+                        is_strong_read(&operation.op);
+                }
             } else if let Some(reason) = refusal(&operation.outcome) {
                 *refused.entry((place, operation.op.is_read(), reason)).or_default() += 1;
             }
@@ -230,6 +242,11 @@ impl Baseline {
         let is_read = kind == OpKind::Read || (kind == OpKind::List && has_lists);
         let is_like_writes = is_read && !self.answered.contains_key(&(node, kind));
         self.served.contains(&(node, if is_like_writes { OpKind::Write } else { kind }))
+    }
+
+    /// A standby that serves the load's stale reads may still refuse the strong ones of the audit.
+    fn reads_only_weakly(&self, node: NodeId) -> bool {
+        self.reads_strongly.get(&node) == Some(&false)
     }
 
     fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
@@ -307,6 +324,15 @@ fn load(history: &History) -> impl Iterator<Item = &Operation> {
     history.operations.iter().filter(|operation| !operation.is_final)
 }
 
+fn is_strong_read(op: &Op) -> bool {
+    match op {
+        Op::Read { consistency, .. }
+        | Op::List { consistency, .. }
+        | Op::ReadList { consistency, .. } => *consistency == Consistency::Linearizable,
+        other => other.is_read() && !other.is_local(),
+    }
+}
+
 fn is_served(operation: &Operation) -> bool {
     let outcome = &operation.outcome;
     operation.reply().is_some() || outcome.is_unmet_condition() || outcome.is_no_replica()
@@ -318,8 +344,6 @@ fn is_answered(operation: &Operation) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::operation::Consistency;
-
     use super::*;
 
     #[test]
