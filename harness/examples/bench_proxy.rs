@@ -15,8 +15,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use splitbrain::testbed::LinkChange::{AddProfile, RemoveProfile};
 use splitbrain::testbed::host::local::RunAddress;
-use splitbrain::testbed::network::{LinkProfile, Network};
+use splitbrain::testbed::network::{LinkProfile, Links as _, Proxies};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -105,10 +106,10 @@ fn measure() -> Result<bool> {
 
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let (network, _unknown_peers) = Network::new(Arc::new(RunAddress::take()?));
+    let (network, _unknown_peers) = Proxies::new(Arc::new(RunAddress::take()?));
     let node = NodeId(1);
     network.add_node(node, upstream, upstream);
-    let proxy = runtime.block_on(network.client_proxy(node))?;
+    let proxy = runtime.block_on(async { network.client_proxy(node) })?;
     let copy = runtime.block_on(copy_loop(upstream))?;
     let routes = [("direct", upstream), ("plain copy loop", copy), ("our proxy", proxy.addr())];
 
@@ -122,7 +123,7 @@ fn measure() -> Result<bool> {
         }
     }
     let met = report(processors, &routes.map(|(name, _)| name), &samples);
-    delays(&network, node, proxy.addr())?;
+    runtime.block_on(delays(&network, node, proxy.addr()))?;
     runtime.block_on(network.shutdown());
     Ok(met)
 }
@@ -276,7 +277,7 @@ fn report(processors: usize, names: &[&str], samples: &[Vec<Sample>]) -> bool {
 }
 
 /// Prints by how much the actual delays exceed the requested ones.
-fn delays(network: &Network, node: NodeId, address: SocketAddr) -> Result<()> {
+async fn delays(network: &Proxies, node: NodeId, address: SocketAddr) -> Result<()> {
     println!("\ndelays, one way: how much later than asked");
     let mut base = ping(address, 200)?;
     base.sort_unstable();
@@ -284,14 +285,14 @@ fn delays(network: &Network, node: NodeId, address: SocketAddr) -> Result<()> {
     for millis in [1, 2, 5, 20] {
         let profile =
             LinkProfile { delay: Duration::from_millis(millis), ..LinkProfile::default() };
-        network.shape(&[Link::to_node(node)], profile)?;
+        network.change(&[Link::to_node(node)], AddProfile(profile)).await?;
         let mut late: Vec<f64> = ping(address, 200)?
             .into_iter()
             .map(|time| {
                 (time.saturating_sub(base).as_secs_f64() - profile.delay.as_secs_f64()) * 1e6
             })
             .collect();
-        network.unshape(&[Link::to_node(node)], profile)?;
+        network.change(&[Link::to_node(node)], RemoveProfile(profile)).await?;
         late.sort_by(f64::total_cmp);
         let (p50, p99) = (late[late.len() / 2], late[late.len() * 99 / 100]);
         println!("  {millis:2} ms asked  p50 {p50:+6.0} us  p99 {p99:+6.0} us");

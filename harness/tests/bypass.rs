@@ -4,7 +4,7 @@
 //! `side_channel.py` adds traffic that takes another path. Namespaces would prevent that, so they are
 //! switched off.
 
-use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/side_channel.py");
 
@@ -45,7 +45,7 @@ fn udp_past_the_proxies_is_found() {
 fn udp_to_a_proxy_is_reported_instead_of_other_advice() {
     let report = with_side_channel("udp", "{n1.dial}")
         .run("rate: 2")
-        .ends(UNDECIDED, &["n2 sent UDP to n1, which was dropped"]);
+        .ends(ENVIRONMENT, &["n2 sent UDP to n1, which was dropped"]);
     assert!(!report.contains("longer `duration`"), "{report}");
 }
 

@@ -149,12 +149,19 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
     engine.output("docker volume create --label splitbrain.owner=elsewhere/1/1/0 abandoned");
 
     let report = engine.output("./splitbrain run suite.yaml --verbose");
-    for evidence in ["datagrams, nothing passed", "of n4 ended", "reported n3 as stopped"] {
+    for evidence in ["packets, nothing passed", "of n4 ended", "reported n3 as stopped"] {
         assert!(report.contains(evidence), "no {evidence:?} in\n{report}");
     }
     let log = fs::read_to_string(engine.path("runs/latest/faults/nodes/n3/stderr.log")).unwrap();
     assert_eq!(log.matches("ETCD_PRE_VOTE").count(), 2, "one line for each start:\n{log}");
     assert_eq!(engine.objects(), "theirs");
+}
+
+#[test]
+fn the_switch_between_containers_behaves_like_a_bridge() {
+    let Some(engine) = Engine::start() else { return };
+    crate::probes::write_to(engine.directory.path());
+    engine.output("/usr/bin/python3 compare.py compose ./splitbrain");
 }
 
 #[test]
@@ -164,8 +171,8 @@ fn nothing_is_left_after_the_harness_is_killed() {
     assert!(written.contains("3 nodes were started"), "{written}");
     let mut harness =
         engine.command("exec ./splitbrain run suite.yaml >/dev/null").spawn().unwrap();
-    until("three nodes and their agents run", || {
-        engine.output("docker ps -q").split(' ').count() == 6
+    until("three nodes, their agents and the switch run", || {
+        engine.output("docker ps -q").split(' ').count() == 7
     });
     harness.kill().unwrap();
     harness.wait().unwrap();
@@ -189,7 +196,6 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
     }
     for (example, from, to, expected) in [
         ("compose", "kill:", "disk-loss:", "its nodes are containers"),
-        ("compose", "kill:", "half-open:", "can only be cut, delayed"),
         (
             "compose",
             "reads: linearizable }\n  when",

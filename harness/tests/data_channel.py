@@ -1,7 +1,7 @@
 """Sends data from n2 to a port of n1 that no description knows, and checks what happened to it.
 
     data_channel.py run NODE DIRECTORY_OF_N1 HOST
-    data_channel.py arrived|silent|retransmitted DIRECTORY_OF_N1
+    data_channel.py silent|retransmitted DIRECTORY_OF_N1
 """
 
 import contextlib
@@ -17,8 +17,8 @@ RETRANSMISSIONS = 100
 
 
 def receive(directory, host):
-    server = socket.create_server((host, 0))
-    (directory / "address").write_text("%s %d" % server.getsockname())
+    server = socket.create_server((host, 0), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+    (directory / "address").write_text("%s %d" % server.getsockname()[:2])
     with open(directory / "arrived", "w", buffering=1) as arrived:
         for line in server.accept()[0].makefile():
             print(line.strip(), time.monotonic(), file=arrived)
@@ -30,8 +30,11 @@ def connect(directory):
         try:
             host, port = (directory / "address").read_text().split()
             return socket.create_connection((host, int(port)))
+        except ConnectionRefusedError:
+            (directory / "refused").touch()
         except (OSError, ValueError):
-            time.sleep(0.05)
+            pass
+        time.sleep(0.05)
 
 
 def send(directory):
@@ -55,5 +58,5 @@ numbers, retransmissions, sent, arrived = zip(*(map(float, line.split()) for lin
 slowest = max(end - start for start, end in zip(sent, arrived))
 print(f"{len(numbers)} arrived, slowest {slowest:.3f} s, {retransmissions[-1]:.0f} retransmissions")
 assert numbers == tuple(range(len(numbers))), "the stream has a gap"
-holds = {"arrived": True, "silent": slowest >= 1, "retransmitted": retransmissions[-1] >= 5}
+holds = {"silent": slowest >= 1, "retransmitted": retransmissions[-1] >= 5}
 sys.exit(0 if holds[mode] else 1)

@@ -39,11 +39,11 @@ def ping(own_host, other):
     assert asker.getsockname()[0] == own_host, asker.getsockname()
     asker.settimeout(0.1)
     while True:
-        asker.send(b"ping")
         try:
+            asker.send(b"ping")
             return asker.recv(99)
-        except socket.timeout:
-            pass
+        except (socket.timeout, ConnectionRefusedError):
+            time.sleep(0.05)
 
 
 def send(address, other):

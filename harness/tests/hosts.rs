@@ -1,6 +1,7 @@
 //! Runs nodes on three hosts over SSH. The hosts are network namespaces, and the checks are in `hosts.sh`.
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::Command;
 
 /// The exit code of `three-hosts.sh` if this machine cannot make the hosts.
@@ -9,11 +10,16 @@ const UNAVAILABLE: i32 = 77;
 #[test]
 fn faults_work_on_hosts_and_nothing_outlives_a_run() {
     let directory = tempfile::tempdir().unwrap();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts.sh");
+    on_hosts(directory.path(), &[script, env!("CARGO_BIN_EXE_splitbrain")]);
+}
+
+/// Runs a command that can reach the hosts `a`, `b` and `c`, and asserts that it succeeds.
+pub(crate) fn on_hosts(directory: &Path, command: &[&str]) {
     let output =
         Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/dev/three-hosts.sh"))
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts.sh"))
-            .arg(env!("CARGO_BIN_EXE_splitbrain"))
-            .current_dir(directory.path())
+            .args(command)
+            .current_dir(directory)
             .output()
             .unwrap();
     let [stdout, stderr] =

@@ -1,11 +1,9 @@
-//! Network namespaces by default, and the packet faults that they make possible.
+//! The packet switch as the default network, and the stores that cannot talk through it.
 //!
 //! The toy store replicates through the addresses that it is given. `data_channel.py` adds a
 //! connection to a port that the description does not know.
 
-use std::fs;
-
-use crate::broken_stores::{ENVIRONMENT, PASS, Toy, UNDECIDED};
+use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED};
 use crate::namespaces::are_possible;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data_channel.py");
@@ -26,8 +24,9 @@ fn with_data_channel(host: &str, fault: &str, check: &str) -> Toy {
 
 #[test]
 fn data_that_goes_directly_to_another_node_is_partitioned() {
-    for host in ["{client.host}", "127.0.0.1"].into_iter().filter(|_| are_possible("net")) {
-        with_data_channel(host, CUT, "silent").ends(PASS, &["nothing passed"]);
+    for host in ["{client.host}", "{client.ipv6}"].into_iter().filter(|_| are_possible("net")) {
+        with_data_channel(host, CUT, "silent")
+            .ends(PASS, &["nothing passed", "network packet switch"]);
     }
 }
 
@@ -40,7 +39,7 @@ fn lost_packets_make_the_sender_retransmit() {
 }
 
 #[test]
-fn a_store_that_needs_a_service_of_the_machine_runs_without_namespaces() {
+fn a_store_that_needs_a_service_of_the_machine_gets_proxies_or_the_cause() {
     if !are_possible("net") {
         return;
     }
@@ -49,16 +48,13 @@ fn a_store_that_needs_a_service_of_the_machine_runs_without_namespaces() {
     let code = format!(
         "import socket, time; socket.create_connection((\\\"127.0.0.1\\\", {port})); time.sleep(600)"
     );
-    let directory = tempfile::tempdir().unwrap();
-    Toy::new()
-        .nodes(2)
-        .target(&format!("sidecars: {{ needs: 'python3 -c \"{code}\"' }}"))
-        .run("duration: 3s")
-        .run(&format!("faults: [{{ {CUT} }}]"))
-        .ends_in(&directory, PASS, &[]);
-    let events =
-        fs::read_to_string(directory.path().join("runs/latest/only/events.jsonl")).unwrap();
-    assert!(events.contains("the nodes share the network of this machine"), "{events}");
+    let store = || Toy::new().target(&format!("sidecars: {{ needs: 'python3 -c \"{code}\"' }}"));
+
+    let cause = format!("could not reach the program at 127.0.0.1:{port}");
+    store().target("after: ['sleep 30']").ends(ENVIRONMENT, &[&cause]);
+
+    let path = "proxies (the description names a port at localhost)";
+    store().target(&format!("env: {{ SERVICE: 'localhost:{port}' }}")).ends(PASS, &[path]);
 }
 
 #[test]
@@ -73,22 +69,27 @@ fn a_packet_fault_without_packets_has_no_effect() {
 }
 
 #[test]
-fn a_start_that_fails_only_once_is_not_blamed_on_the_namespaces() {
-    if are_possible("net") {
+fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
+    for host in ["127.0.0.1", "::1"].into_iter().filter(|_| are_possible("net")) {
         Toy::new()
             .nodes(2)
-            .target("before: [\"sh -c '! mkdir tried'\"]")
-            .run("faults: [{ partition: { isolate: n2, at: 500ms, for: 500ms } }]")
-            .ends(ENVIRONMENT, &["one of two starts failed: `before` of n1 failed"]);
+            .target(&format!(
+                "sidecars: {{ direct: 'python3 \"{SCRIPT}\" run {{node}} {{n1.folder}} {host}' }}"
+            ))
+            .target("after: ['test -e {n1.folder}/refused']")
+            .ends(ENVIRONMENT, &["n2 could not reach n1 at", "links: proxies"]);
     }
 }
 
 #[test]
-fn a_packet_fault_that_misses_a_port_at_localhost_has_no_effect() {
+fn nodes_can_be_given_the_real_addresses_of_their_peers() {
     if are_possible("net") {
-        let loss = "packet: { node: n2, loss: 20%, at: 500ms, for: 1s }";
-        with_data_channel("127.0.0.1", loss, "arrived")
-            .ends(UNDECIDED, &["NO EFFECT: n2->n1 used a port at 127.0.0.1"]);
+        Toy::new()
+            .nodes(2)
+            .command(&COMMAND.replace("others.dial", "others.peer"))
+            .run("duration: 4s")
+            .run(&format!("faults: [{{ {CUT} }}]"))
+            .ends(PASS, &["nothing passed"]);
     }
 }
 

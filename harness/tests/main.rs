@@ -27,6 +27,7 @@ mod namespaces;
 mod network;
 mod no_harm;
 mod power_cut;
+mod probes;
 mod replay;
 mod routing;
 mod schema;

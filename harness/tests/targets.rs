@@ -342,7 +342,7 @@ fn links_between_nodes_in_namespaces_can_be_cut() {
     run(directory.path(), &suite, 0, &["nothing passed", "2 of 2 faults took effect"]);
     let (status, text) = without_namespaces(directory.path());
     assert_eq!(status, 4, "{text}");
-    let why = "links: each node needs a network of its own: ";
+    let why = "links: `links: namespaces` needs a network of its own for each node: ";
     assert!(text.contains(&format!("but it cannot run on this machine: {why}")), "{text}");
     assert!(text.contains(&format!("error: {why}")), "{text}");
     assert_eq!(text.matches("run as root, or let users make namespaces").count(), 2, "{text}");

@@ -43,7 +43,7 @@ fn with_datagrams(fault: &str, at_n1: &str, at_n2: &str, expected: &[&str]) {
 #[test]
 fn a_one_way_partition_drops_datagrams_in_one_direction() {
     let fault = "{ partition: { links: [n2->n1], at: 1s, for: 1500ms } }";
-    with_datagrams(fault, "gap", "complete", &["datagrams, nothing passed"]);
+    with_datagrams(fault, "gap", "complete", &["packets, nothing passed"]);
 }
 
 #[test]

@@ -28,7 +28,7 @@ runs:
     workload: { register: { keys: 2 } }
     faults:
       - delay: { node: leader, direction: inbound, by: 100ms, ramp: 1s, at: 1s, for: 3s }
-      - partition: { one-way: { node: leader, direction: outbound }, at: 2500ms, for: 1500ms }
+      - partition: { one-way: { node: leader, direction: outbound }, action: stall, at: 2500ms, for: 1500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
 
   - name: old-leader-starts-last

@@ -40,7 +40,7 @@ runs:
   - name: one-way-cut
     workload: { register: { keys: 8 } }
     faults:
-      - partition: { one-way: { node: leader, direction: inbound }, at: 1500ms, for: 3s }
+      - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 1500ms, for: 3s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: partition, form: one-way, hits: leader }

@@ -76,7 +76,7 @@ runs:
     timeout: 2s
     duration: 9s
     faults:
-      - partition: { isolate: leader, direction: inbound, at: 1s, every: 2500ms, for: 1500ms }
+      - partition: { isolate: leader, direction: inbound, action: stall, at: 1s, every: 2500ms, for: 1500ms }
     expect: { fail: aborted-read }
     control: { store: { nodes: 3 } }
 

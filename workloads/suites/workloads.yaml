@@ -178,7 +178,7 @@ runs:
     target: { store: { profile: raft, set: { idempotency: off } } }
     workload: { idempotent-retry: { again: 0 } }
     faults:
-      - partition: { isolate: leader, direction: outbound, scope: clients, at: 1s, for: 1500ms }
+      - partition: { isolate: leader, direction: outbound, action: stall, scope: clients, at: 1s, for: 1500ms }
     expect: { fail: duplicate }
     control: { store: { profile: raft, set: { idempotency: on } } }
 

@@ -527,6 +527,17 @@ impl FaultTask {
         }
     }
 
+    /// Measures for how long TCP still holds back what a healed network fault has made it repeat.
+    fn backoff(&self, record: &FaultRecord) -> Option<Micros> {
+        if record.links.is_empty() {
+            return None;
+        }
+
+        // A lasting error ends the run when the audit asks again.
+        let backoff = self.shared.injector.testbed.links().backoff().ok()?;
+        (!backoff.is_zero()).then(|| micros(backoff))
+    }
+
     fn heal_requested(&self, record: &mut FaultRecord) {
         record.heal_requested = Some(self.shared.injector.clock.now());
         self.shared.reservations.begin_heal(record.id);
@@ -634,6 +645,7 @@ impl FaultTask {
         if undone.is_ok() {
             let Injector { clock, events, status, .. } = &self.shared.injector;
             record.healed = Some(clock.now());
+            record.backoff = self.backoff(record);
             self.report(FaultStep::Healed);
             catch_up::report(record.id, self.before.clone(), events.clone(), status.clone());
         }

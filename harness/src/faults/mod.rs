@@ -46,7 +46,7 @@ use crate::config::units::Time;
 pub use acknowledgements::Acknowledgements;
 pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
 pub use injector::{Injection, Injector};
-pub use needs::{Feature, Needs, PeerAccess, Refusal, VictimKinds};
+pub use needs::{Feature, Needs, Refusal, VictimKinds};
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
 pub use reservations::Resource;

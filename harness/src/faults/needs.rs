@@ -9,20 +9,19 @@ use crate::config::units::Time;
 use crate::store::description::Description;
 use crate::store::disk;
 use crate::store::files::FileRole;
-use crate::testbed::host::local::namespace;
-use crate::testbed::{Instrument, Replacement};
+use crate::testbed::{Instrument, Placement, Replacement};
 
 /// Everything that validation, planning and the testbed must know about a fault before it runs.
 #[derive(Clone, Debug, Default)]
 pub struct Needs {
     /// The features that the target must have. The first missing one is reported.
     pub features: &'static [Feature],
-    /// The effect on links, if the fault needs the traffic to pass through the proxies.
+    /// The effect on links, if it is a network fault.
     pub links: Option<OnLinks>,
     /// The effect on stored data, if the fault has one.
     pub data: Option<OnData>,
-    /// What the fault does to the links between nodes.
-    pub peers: PeerAccess,
+    /// Whether some of those links are between nodes.
+    pub has_peers: bool,
     /// The program that the fault starts instead of the target's own.
     pub program: Option<Replacement>,
     /// The role of the files that the fault damages. The target must declare it in `on-disk`.
@@ -45,18 +44,6 @@ pub struct Needs {
     pub kills: bool,
     /// Whether the fault may give up a victim before its planned end.
     pub ends_early: bool,
-}
-
-/// The control that a fault needs over the links between nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PeerAccess {
-    /// It does not touch them.
-    #[default]
-    None,
-    /// It holds, delays or resets their traffic, which also works between containers.
-    Traffic,
-    /// It needs the proxies between local processes.
-    Proxies,
 }
 
 /// A feature of a target on which a fault depends.
@@ -88,8 +75,8 @@ pub enum Feature {
     Membership,
     /// The cluster has a spare node.
     SpareNode,
-    /// Each node can run in a network namespace of its own.
-    Namespaces,
+    /// Single packets between nodes can be disturbed.
+    Packets,
 }
 
 /// The processes that a suite may name as the victims of a fault.
@@ -119,17 +106,8 @@ impl Needs {
     }
 
     /// Returns the needs of a network fault. `has_peers` is whether it touches links between nodes.
-    pub(super) fn proxies(effect: OnLinks, has_peers: bool) -> Needs {
-        let peers = if has_peers { PeerAccess::Proxies } else { PeerAccess::None };
-        Needs { links: Some(effect), peers, holds: Resource::Links, ..Needs::default() }
-    }
-
-    /// Declares that a network fault also works between containers.
-    pub(super) fn or_containers(self) -> Needs {
-        match self.peers {
-            PeerAccess::None => self,
-            _ => Needs { peers: PeerAccess::Traffic, ..self },
-        }
+    pub(super) fn of_links(effect: OnLinks, has_peers: bool) -> Needs {
+        Needs { links: Some(effect), has_peers, holds: Resource::Links, ..Needs::default() }
     }
 
     /// Returns whether the fault needs `feature`.
@@ -156,27 +134,24 @@ impl Needs {
     }
 
     /// Returns why this machine cannot meet the needs for `target`, if it cannot.
-    pub fn unavailable_here(&self, target: &Description) -> Option<&'static str> {
-        if self.has(Feature::Namespaces) {
-            return namespace::refusal_of_kernel();
+    pub fn unavailable_here(&self, target: &Description) -> Option<String> {
+        if self.has(Feature::Packets) {
+            return Placement::of(target, &[]).require_switch("it").err().map(|error| error.what);
         }
-        (self.has(Feature::FileLayer) && target.disk.is_none()).then(disk::cannot_mount)?
+        (self.has(Feature::FileLayer) && target.disk.is_none())
+            .then(disk::cannot_mount)?
+            .map(String::from)
     }
 
     /// Returns why `target` does not meet the needs. A missing leader is reported separately,
     /// because another selector can avoid it.
     fn unmet_by(&self, target: &Description) -> Option<String> {
         let mut features = self.features.iter().filter(|feature| **feature != Feature::Leader);
-        let reason = match self.peers {
-            PeerAccess::Traffic | PeerAccess::Proxies if !target.addresses.is_empty() => {
-                "the links between its nodes do not pass splitbrain; use `scope: clients` or `command`"
-            }
-            PeerAccess::Proxies if target.compose.is_some() => {
-                "links between containers can only be cut, delayed, limited and reset"
-            }
-            _ => return features.find_map(|feature| feature.missing_from(target)),
-        };
-        Some(reason.to_string())
+        if self.has_peers && !target.addresses.is_empty() {
+            let reason = "the links between its nodes do not pass splitbrain; use `scope: clients` or `command`";
+            return Some(reason.to_string());
+        }
+        features.find_map(|feature| feature.missing_from(target))
     }
 }
 
@@ -199,11 +174,10 @@ impl Feature {
             | Feature::FailingWrites => {
                 requires(!is_external, "`run`: this fault needs nodes that splitbrain starts")
             }
-            Feature::Namespaces => (!target.allows_namespaces()).then(|| {
-                "this fault needs network namespaces: local nodes with `run`, and neither `host` \
-                 nor `links: proxies`"
-                    .to_string()
-            }),
+            Feature::Packets if target.has_own_processes() => target
+                .needs_shared_network()
+                .map(|why| format!("this fault needs the packet switch, but {why}")),
+            Feature::Packets => Feature::Supervision.missing_from(target),
             Feature::Kill => requires(!is_external || target.kill.is_some(), "`kill` and `start`")
                 .or(requires(
                     is_here || target.process.is_some(),
@@ -292,7 +266,7 @@ fn supported_kinds(target: &Description) -> Vec<&'static str> {
         let examples = (kind.examples)();
         // Every fault with a `scope` can be limited to the links of clients.
         let is_met = |fault: &AnyFault| {
-            Needs { peers: PeerAccess::None, ..fault.needs() }.unmet_by(target).is_none()
+            Needs { has_peers: false, ..fault.needs() }.unmet_by(target).is_none()
         };
         !target.refuses.contains_key(kind.name)
             && (kind.name != "task" || !target.tasks.is_empty())

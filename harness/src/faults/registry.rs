@@ -114,8 +114,6 @@ registry! {
         "reset the open connections of nodes, once or repeatedly",
     network::half_open::HalfOpen.node = "half-open":
         "make nodes forget their connections; the other ends do not notice",
-    network::slow_close::SlowClose.node = "slow-close":
-        "delay the end of connections, but not their bytes",
     network::packet::Packet.node = "packet":
         "drop, duplicate or reorder TCP and UDP packets between nodes",
     disk::loss::DiskLoss.node = "disk-loss":

@@ -88,7 +88,7 @@ impl ClientPool {
     ) -> anyhow::Result<Worker> {
         let mut proxies = BTreeMap::new();
         for node in self.reachable_from(node) {
-            proxies.insert(node, self.cluster.client_proxy(node).await?);
+            proxies.insert(node, self.cluster.client_proxy(node)?);
         }
         let client = self.connect(node, &proxies, timeout);
         Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
@@ -160,7 +160,7 @@ impl Worker {
             return Ok(());
         }
         if let Entry::Vacant(entry) = self.proxies.entry(node) {
-            entry.insert(self.pool.cluster.client_proxy(node).await?);
+            entry.insert(self.pool.cluster.client_proxy(node)?);
         }
         self.client = self.pool.connect(node, &self.proxies, self.timeout);
         (self.node, self.id) = (node, self.pool.next_id());

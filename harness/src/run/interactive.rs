@@ -12,7 +12,6 @@ use splitbrain_reports::record::{Event, Phase};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
 use super::batch::{Batch, Progress, listener};
-use super::isolation::{self, Isolation};
 use super::pool::Aborted;
 use super::{Run, RunContext, begin};
 use crate::store::GroupId;
@@ -63,12 +62,7 @@ pub(super) async fn serve(
     context: RunContext,
     on_ready: OnReady<'_>,
 ) -> anyhow::Result<()> {
-    // The user's own programs must reach the cluster as its description says.
-    let isolation = match isolation::is_required(plan, context.target.description()) {
-        true => Isolation::Required,
-        false => Isolation::Off,
-    };
-    let (recording, started) = begin(plan, None, &isolation, context).await?;
+    let (recording, started) = begin(plan, None, context).await?;
     let run = started?;
     let result = run.until_interrupted(on_ready).await;
     let stopped = run.cluster.stop().await;
@@ -90,7 +84,7 @@ impl Run<'_> {
         let mut proxies = Vec::new();
         let mut endpoints = Vec::new();
         for node in self.target.client_nodes() {
-            let proxy = self.cluster.client_proxy(node).await?;
+            let proxy = self.cluster.client_proxy(node)?;
             let (address, is_leader) = (proxy.addr(), leader == Some(node));
             let examples = self.examples(node, address);
             endpoints.push(Endpoint { name: node.to_string(), address, is_leader, examples });

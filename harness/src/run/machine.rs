@@ -1,11 +1,10 @@
 //! Checks the kernel features that a run needs: FUSE for disk faults, and network namespaces.
 
-use super::isolation;
 use crate::store::SetupError;
 use crate::store::description::Description;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::Placement;
 use crate::testbed::host::local::intercept;
-use crate::testbed::host::local::namespace;
 
 /// Returns the reason why this machine cannot execute `run`, if there is one.
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<SetupError> {
@@ -13,11 +12,11 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<SetupErro
         // Its nodes need nothing of this machine.
         return None;
     }
-    if isolation::is_required(run, description)
-        && let Some(why) = namespace::refusal_of_kernel()
+    if let Some(subject) = run.needs_switch(description)
+        && let Err(error) = Placement::of(description, &run.hosts)
+            .require_switch(&format!("{}: {subject}", run.name))
     {
-        let what = format!("{}: each node needs a network of its own: {why}", run.name);
-        return Some(SetupError { what, help: namespace::HELP.to_string() });
+        return Some(error);
     }
     if let Some(planned) = run.faults.iter().find(|planned| !planned.start.calls().is_empty())
         && let Some(why) = intercept::unavailable()

@@ -18,7 +18,6 @@ pub mod evaluate;
 mod first_start;
 mod hosts;
 pub mod interactive;
-mod isolation;
 pub mod job;
 mod live_check;
 mod load;
@@ -46,7 +45,6 @@ use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
 
 use self::clients::ClientPool;
-use self::isolation::Isolation;
 use self::recording::{Listener, Recording};
 pub use self::setup::setup;
 use crate::results::directory::RunDirectory;
@@ -55,7 +53,7 @@ use crate::store::Target;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Replacement;
 use crate::testbed::clock::Clock;
-use crate::testbed::cluster::{Cluster, ClusterSpec};
+use crate::testbed::cluster::Cluster;
 use crate::testbed::events::EventLog;
 use crate::testbed::host::local::process::Processes;
 
@@ -83,50 +81,9 @@ pub async fn execute(
     setup: RunSetup,
     context: RunContext,
 ) -> anyhow::Result<()> {
-    let RunContext { target, processes, directory, listener, interrupt } = context;
-    let listener = Arc::new(listener);
-    let context = || {
-        let listener = listener.clone();
-        RunContext {
-            target: target.clone(),
-            processes: processes.clone(),
-            directory: directory.clone(),
-            listener: Box::new(move |at, event, ok| listener(at, event, ok)),
-            interrupt: interrupt.clone(),
-        }
-    };
-    let isolation = Isolation::of(plan, target.description());
-    let failure = attempt(plan, setup.clone(), &isolation, None, context()).await?;
-    let Some(failure) = failure.filter(|_| isolation == Isolation::Preferred) else {
-        return Ok(());
-    };
-    // Only a failure that repeats can be due to the namespaces. The fallback must not hide any other.
-    let clear = || directory.remove_all_but_plan().context("cannot remove the files of a start");
-    clear()?;
-    if attempt(plan, setup.clone(), &isolation, Some(&failure), context()).await?.is_none() {
-        return Ok(());
-    }
-    clear()?;
-    let why = format!("the cluster did not start in network namespaces: {failure}");
-    let without = Isolation::Unavailable(why.clone());
-    if attempt(plan, setup, &without, None, context()).await?.is_none() {
-        isolation::give_up(&plan.target, why);
-    }
-    Ok(())
-}
-
-/// Executes a run once. Returns the first line of its error if that came before the load.
-/// `earlier` is the error of the same attempt before, which is recorded if this one has none.
-async fn attempt(
-    plan: &PlannedRun,
-    setup: RunSetup,
-    isolation: &Isolation,
-    earlier: Option<&str>,
-    context: RunContext,
-) -> anyhow::Result<Option<String>> {
     let interrupt = context.interrupt.clone();
     let earlier_panics = panics::count();
-    let (recording, started) = begin(plan, Some(setup), isolation, context).await?;
+    let (recording, started) = begin(plan, Some(setup), context).await?;
     let result = match started {
         Ok(run) => run.run_and_stop().await,
         Err(_) if *interrupt.borrow() => {
@@ -135,21 +92,14 @@ async fn attempt(
         }
         Err(error) => Err(error),
     };
-    let mut failure = None;
+
     if let Err(error) = result {
-        let error = secret::masked(&format!("{error:#}"));
-        if !recording.events.contains(&Event::Phase(Phase::Load)) {
-            failure = error.lines().next().map(str::to_string);
-        }
-        recording.events.emit(Event::Aborted(error));
-    } else if let Some(earlier) = earlier {
-        recording.events.emit(Event::Aborted(format!("one of two starts failed: {earlier}")));
+        recording.events.emit(Event::Aborted(secret::masked(&format!("{error:#}"))));
     }
     if let Some(message) = panics::first_after(earlier_panics) {
         recording.events.emit(Event::Panicked(secret::masked(&message)));
     }
-    recording.finish().await?;
-    Ok(failure)
+    recording.finish().await
 }
 
 /// Creates the files of a run, then starts its cluster. The inner error is that of the cluster.
@@ -157,7 +107,6 @@ async fn attempt(
 async fn begin<'a>(
     plan: &'a PlannedRun,
     setup: Option<RunSetup>,
-    isolation: &Isolation,
     context: RunContext,
 ) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt } = context;
@@ -190,8 +139,7 @@ async fn begin<'a>(
     let is_observed = setup.is_some() && first_start::is_observed(plan);
     setup.into_iter().for_each(|setup| events.emit(Event::Setup(Box::new(setup))));
     events.emit(Event::Phase(Phase::Start));
-    isolation.note().into_iter().for_each(|note| events.emit(Event::Note(note)));
-    let spec = ClusterSpec { namespaces: isolation.namespaces(), ..plan.cluster_spec() };
+    let spec = plan.cluster_spec();
     // The time makes the token unique, because process ids are reused.
     let now = chrono::Utc::now().timestamp_micros();
     let token = format!("splitbrain-{}-{now}", std::process::id());

@@ -21,6 +21,7 @@ use crate::faults::{Injection, Injector};
 use crate::results::{secret, space};
 use crate::store::GroupId;
 use crate::suite::stop::Stop;
+use crate::testbed::Testbed as _;
 use crate::testbed::cluster::Frozen;
 use crate::testbed::host::local::cpu_time::CpuTime;
 use crate::testbed::status::ClusterStatus;
@@ -59,7 +60,7 @@ impl Run<'_> {
         if let Some(injection) = unfinished.injection {
             self.heal(injection).await.ok();
         }
-        let monitored = self.record_unproxied_traffic().await;
+        let monitored = self.record_network().await;
         let fetched = self.cluster.fetch_logs().await;
         if let Some(regions) = &self.plan.regions {
             let delay = |links: &[_]| self.cluster.measured_delay(links);
@@ -96,6 +97,10 @@ impl Run<'_> {
         self.events.emit(Event::Phase(Phase::Heal));
         self.heal(unfinished.injection.take().expect("the load started it")).await?;
         let observe = async {
+            // The time limits of the audit are for the store, which cannot make TCP send earlier.
+            if self.uses_links() {
+                tokio::time::sleep(self.cluster.links().backoff()?).await;
+            }
             self.audit(&before).await?;
             self.run_checks().await
         };
@@ -160,10 +165,9 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         let plan = self.plan;
         let load = self.new_load().await?;
-        if plan.regions.is_some()
-            || plan.faults.iter().any(|planned| planned.fault.needs().links.is_some())
-        {
-            self.cluster.watch_traffic()?;
+        // Nodes may connect directly before this, while the cluster is set up.
+        if self.uses_links() {
+            self.cluster.links().watch_bypasses()?;
         }
         self.events.emit(Event::Phase(Phase::Load));
         let cpu_before = CpuTime::now();
@@ -279,13 +283,20 @@ impl Run<'_> {
         healed
     }
 
-    /// Stops the traffic monitor, and records the traffic that the proxies did not carry.
-    async fn record_unproxied_traffic(&self) -> anyhow::Result<()> {
-        let dropped = self.cluster.dropped_udp().into_iter();
-        dropped.for_each(|dropped| self.events.emit(Event::DroppedUdp(dropped)));
-        if let Some(bypasses) = self.cluster.bypasses().await? {
-            let bypasses = bypasses.into_iter().chain(self.clients.bypasses());
-            bypasses.for_each(|bypass| self.events.emit(Event::Bypass(bypass)));
+    fn uses_links(&self) -> bool {
+        let mut needs = self.plan.faults.iter().map(|planned| planned.fault.needs());
+        self.plan.regions.is_some() || needs.any(|needs| needs.links.is_some())
+    }
+
+    /// Records the traffic that the network did not treat as a real one would, or did not carry.
+    async fn record_network(&self) -> anyhow::Result<()> {
+        self.cluster.record_network_findings()?;
+
+        if self.uses_links() {
+            let bypasses = self.cluster.links().bypasses().await?;
+            for bypass in bypasses.into_iter().chain(self.clients.bypasses()) {
+                self.events.emit(Event::Bypass(bypass));
+            }
         }
         Ok(())
     }

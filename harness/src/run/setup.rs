@@ -6,6 +6,7 @@ use splitbrain_reports::record::{Day, RunSetup, TargetRecord};
 use super::audit;
 use crate::store::Target;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::Placement;
 use crate::testbed::clock::micros;
 
 /// Returns the setup of a run that begins now.
@@ -18,6 +19,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         day: Day(now.with_timezone(&Utc).date_naive()),
         target: TargetRecord {
             hosts: plan.hosts.iter().map(ToString::to_string).collect(),
+            network: Placement::of(target.description(), &plan.hosts).path(),
             ..record
         },
         spares: target.spares(),

@@ -277,17 +277,17 @@ pub struct Description {
     pub switches: Option<Vec<String>>,
 }
 
-/// The way in which traffic between nodes is routed through proxies.
+/// The path of the traffic between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Links {
-    /// `namespaces` in runs that affect links between nodes, if the cluster starts in them.
-    /// Otherwise `proxies`.
+    /// `namespaces` if the kernel allows them, unless the description has `host` or names a port at
+    /// localhost. Otherwise `proxies`.
     #[default]
     Auto,
     /// Each node is configured with the addresses of proxies.
     Proxies,
-    /// Each node has its own network namespace, in which proxies have the other nodes' addresses.
+    /// Each node has its own network namespace, and a packet switch connects them.
     Namespaces,
 }
 
@@ -464,16 +464,6 @@ impl Description {
     /// Returns whether the nodes are processes that splitbrain itself starts.
     pub fn has_own_processes(&self) -> bool {
         self.addresses.is_empty() && self.compose.is_none()
-    }
-
-    /// Returns whether the nodes can run in network namespaces.
-    pub fn allows_namespaces(&self) -> bool {
-        match self.links {
-            // With a fixed `host`, the nodes would not have addresses of their own.
-            Links::Auto => self.has_own_processes() && self.host.is_none(),
-            Links::Proxies => false,
-            Links::Namespaces => true,
-        }
     }
 
     /// Returns whether the status identifies the leader.

@@ -25,6 +25,7 @@ pub(crate) mod like;
 mod members;
 pub(crate) mod merge;
 mod names;
+mod network_needs;
 mod node_kinds;
 pub(crate) mod omissions;
 pub(crate) mod operators;
@@ -64,7 +65,7 @@ pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
 pub use timeouts::{Timeouts, TimeoutsSpec};
-pub use topology::{Endpoints, PASSWORD_VARIABLE, Port, Sidecar, Topology};
+pub use topology::{Endpoints, PASSWORD_VARIABLE, Port, Sidecar, Topology, ipv6_of};
 
 /// A problem with this machine that prevents a run, such as a missing program. The exit code is 4.
 #[derive(Debug, Error)]

@@ -64,7 +64,7 @@ impl Names<'_> {
         let own = self.topology.nodes.get(&self.node);
         let is_port = |word: &str| own.is_some_and(|own| own.ports.contains_key(word));
         let (whose, name) = match name.split_once('.') {
-            Some((whose, name)) if !["port", "host"].contains(&name) && !is_port(whose) => {
+            Some((whose, name)) if !["port", "host", "ipv6"].contains(&name) && !is_port(whose) => {
                 (whose, name)
             }
             _ => ("", name),
@@ -115,6 +115,10 @@ impl Names<'_> {
         };
         Some(match part {
             "port" => address.port().to_string(),
+            "ipv6" => match address.ip() {
+                std::net::IpAddr::V4(ip) => super::ipv6_of(ip).to_string(),
+                ip => ip.to_string(),
+            },
             "host" => address.ip().to_string(),
             _ => address.to_string(),
         })

@@ -10,6 +10,7 @@ use super::description::{
     Description, LOCAL_KEYS, Links, REDIRECT_BY_DRIVER, REDIRECT_BY_LOCATION, VARS_FILE, to_json,
 };
 use super::keys::{self, Scope};
+use super::network_needs::RealAddress;
 use super::request::Request;
 use super::{node_kinds, operators, shell, template};
 use crate::config::{self, Problem, nearest};
@@ -110,7 +111,7 @@ impl NameChecker<'_> {
     }
 
     fn check_keys(&self, add: &mut impl FnMut(&[&str], String)) {
-        let Description { run, spare, addresses, http, driver, files, sidecars, services, .. } =
+        let Description { run, addresses, http, driver, files, sidecars, services, .. } =
             self.description;
         let kinds = &self.description.kinds;
         let has_own_commands = !kinds.is_empty() && kinds.iter().all(|kind| kind.run.is_some());
@@ -208,22 +209,17 @@ impl NameChecker<'_> {
                 add(&[key, name], format!("the name `{name}` cannot have a name in braces"));
             }
         }
-        let of_kinds = kinds.iter().map(|kind| ("kinds", &kind.run));
-        let lines = [("run", run), ("spare", spare)].into_iter().chain(of_kinds);
-        for (key, line) in lines.filter(|_| !is_apart) {
-            for name in line.iter().flat_map(|line| template::names(line)) {
-                let Some((nodes, rest)) = name.split_once('.') else { continue };
-                let is_of_peers =
-                    ["all", "others", "previous", "next"].contains(&nodes) || self.is_kind(nodes);
-                let advice = match rest.rsplit('.').next() {
-                    _ if !is_of_peers => continue,
-                    Some("client" | "peer") => "`dial` instead of `client` or `peer`".to_string(),
-                    Some(port) if self.is_port(port) => format!("`{{{name}.dial}}`"),
-                    _ => continue,
-                };
-                let what =
-                    format!("`{{{name}}}` leads past the proxies, so links could not be cut");
-                add(&[key], format!("{what}; write {advice}"));
+        if let Some(why) = self.description.needs_shared_network() {
+            for RealAddress { key, name, advice } in self.description.real_addresses() {
+                add(
+                    &[key],
+                    format!(
+                        "`{{{name}}}` leads past the proxies, so links could not be cut; write {advice}"
+                    ),
+                );
+            }
+            if is_apart {
+                add(&["links"], format!("each namespace has its own address, but {why}"));
             }
         }
         for row in self.description.consistency.keys() {
@@ -310,7 +306,7 @@ impl NameChecker<'_> {
             add(&["ports"], "nodes at given `addresses` cannot be given more ports".into());
         }
         // The names of kinds and ports become part of placeholders, where they must be unambiguous.
-        let others = ["kind", "port", "host", "env", "pid", "run", "timeout-ms"];
+        let others = ["kind", "port", "host", "ipv6", "env", "pid", "run", "timeout-ms"];
         let built_in: [&[&str]; _] = [
             &LISTS,
             &RELATIVES,
@@ -538,11 +534,11 @@ impl NameChecker<'_> {
             ["kind"] => !self.description.kinds.is_empty(),
             [port, ref rest @ ..] if self.is_port(port) => matches!(
                 rest,
-                [] | ["dial" | "advertised" | "host" | "port"]
-                    | ["dial" | "advertised", "host" | "port"]
+                [] | ["dial" | "advertised" | "host" | "ipv6" | "port"]
+                    | ["dial" | "advertised", "host" | "ipv6" | "port"]
             ),
             [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
-            [address, "host" | "port"] => ADDRESSES.contains(&address),
+            [address, "host" | "ipv6" | "port"] => ADDRESSES.contains(&address),
             _ => false,
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{Read, Seek, SeekFrom};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -43,6 +43,11 @@ pub struct Port {
     pub advertised: SocketAddr,
     /// The proxy through which each other process must connect to this port.
     pub dialled_by: BTreeMap<NodeId, SocketAddr>,
+}
+
+/// Returns the IPv6 address that a node with this address has on the switch (a unique local one, RFC 4193).
+pub fn ipv6_of(address: Ipv4Addr) -> Ipv6Addr {
+    Ipv6Addr::new(0xfd73, 0x6200, 0, 0, 0, 0, 0, 0) | address.to_ipv6_compatible()
 }
 
 /// The logs of a node.

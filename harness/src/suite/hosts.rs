@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::plan::PlannedRun;
 use crate::faults::Feature;
-use crate::store::description::{Description, Links};
+use crate::store::description::Description;
 use crate::store::template;
 
 /// The placeholders for the paths of a node.
@@ -20,6 +20,13 @@ impl PlannedRun {
         Some(format!("{} cannot run on hosts: {why}", self.name))
     }
 
+    /// Returns the part of this run that proxies cannot carry, if there is one.
+    pub fn needs_switch(&self, description: &Description) -> Option<String> {
+        let mut faults = self.faults.iter().map(|planned| &planned.fault);
+        let fault = faults.find(|fault| fault.needs().has(Feature::Packets));
+        description.needs_own_networks().or(fault.map(|fault| format!("`{}`", fault.kind())))
+    }
+
     fn unsupported_on_hosts(&self, description: &Description) -> Option<String> {
         let mut seen = BTreeSet::new();
         if let Some(host) = self.hosts.iter().find(|host| !seen.insert(*host)) {
@@ -28,15 +35,10 @@ impl PlannedRun {
         if description.node_commands().next().is_none() {
             return Some("the target has no `run`, so splitbrain does not start its nodes".into());
         }
-        if description.links == Links::Namespaces {
-            return Some(
-                "the target has `links: namespaces`, which works only on one machine".into(),
-            );
-        }
-        if self.faults.iter().any(|planned| planned.fault.needs().has(Feature::Namespaces)) {
-            return Some(
-                "`packet` needs network namespaces, which work only on one machine".into(),
-            );
+        if let Some(subject) = self.needs_switch(description) {
+            return Some(format!(
+                "{subject} needs the packet switch, which works only on one machine"
+            ));
         }
         let commands = self.faults.iter().flat_map(|planned| planned.fault.needs().commands);
         let mut texts: Vec<String> = commands.map(|(_, line)| line).collect();

@@ -6,15 +6,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Leaders;
-use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
 use super::host::breakpoints::Breakpoints;
 use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, Program, Replacement};
-use super::network::{DialPolicy, HalfOpen, LinkEvidence, LinkProfile, Network, PacketProfile};
+use super::network::Links;
 use super::status::ClusterStatus;
 use crate::store::clock::ClockReading;
 use crate::store::disk::{DiskControl, DiskReport};
@@ -63,40 +61,6 @@ pub enum NodeChange {
     AdvanceMonotonicClock(Duration),
 }
 
-/// A change to a set of directed links.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum LinkChange {
-    /// Cut the links, and wait until no byte is in flight on them.
-    Cut(DialPolicy),
-    /// Undo a cut with the same policy.
-    Heal(DialPolicy),
-    /// Slow down all traffic from now on.
-    AddProfile(LinkProfile),
-    /// Remove one such profile. Queued bytes keep their delay.
-    RemoveProfile(LinkProfile),
-    /// Drop, duplicate and reorder packets from now on.
-    AddPacketProfile(PacketProfile),
-    /// Remove one such profile.
-    RemovePacketProfile(PacketProfile),
-    /// Reset every established connection.
-    Reset,
-}
-
-impl LinkChange {
-    /// Applies the change to a network of proxies.
-    pub async fn apply(self, network: &Network, links: &[Link]) -> anyhow::Result<()> {
-        Ok(match self {
-            LinkChange::Cut(policy) => network.cut(links, policy).await,
-            LinkChange::Heal(policy) => network.heal(links, policy),
-            LinkChange::AddProfile(profile) => network.shape(links, profile),
-            LinkChange::RemoveProfile(profile) => network.unshape(links, profile),
-            LinkChange::AddPacketProfile(profile) => network.disturb(links, profile),
-            LinkChange::RemovePacketProfile(profile) => network.undisturb(links, profile),
-            LinkChange::Reset => network.reset(links).await,
-        }?)
-    }
-}
-
 /// A running cluster. A [`TargetFailure`](splitbrain_reports::record::TargetFailure) error is a finding
 /// about the store; any other error is a problem of the machine or of a user's command.
 #[async_trait]
@@ -106,8 +70,8 @@ pub trait Testbed: Send + Sync {
     /// Changes one node.
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()>;
 
-    /// Changes links.
-    async fn change_links(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()>;
+    /// Returns the links, to change and to observe.
+    fn links(&self) -> &dyn Links;
 
     /// Allows the victims of a partition the exits that the description lists under `cut-off`.
     fn expect_fencing(&self, _victims: &[NodeId]) {}
@@ -116,10 +80,6 @@ pub trait Testbed: Send + Sync {
     async fn end_fencing(&self, _victims: &[NodeId]) -> anyhow::Result<()> {
         Ok(())
     }
-
-    /// Makes every connection on these links half-open: its end at one of the `forgetting` nodes is reset,
-    /// and the other end hears nothing until the result is dropped.
-    async fn half_open(&self, links: &[Link], forgetting: &[NodeId]) -> anyhow::Result<HalfOpen>;
 
     /// Asks a node to become the leader. Returns the store's refusal, if any; a failing command is an error.
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>>;
@@ -194,9 +154,6 @@ pub trait Testbed: Send + Sync {
 
     /// Returns the counters of a node's file layer; `None` if the node has none.
     async fn disk_report(&self, node: NodeId) -> Option<DiskReport>;
-
-    /// Returns the counters of a link; `None` if there is no such link.
-    fn traffic(&self, link: Link) -> Option<LinkEvidence>;
 
     /// Returns the complete lines that a node has printed since `position`, and advances that.
     async fn new_log_lines(&self, _node: NodeId, _position: &mut LogPosition) -> String {

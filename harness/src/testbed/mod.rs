@@ -1,8 +1,9 @@
 //! The testbed: a running cluster, with its processes, its network, its status and its events.
 //!
 //! [`cluster::Cluster`] owns all of it for one run, and faults see it through the [`Testbed`] trait. It
-//! reaches processes and files through a [`host::Host`], and links through the [`network`] of proxies.
+//! reaches processes and files through a [`host::Host`], and links through [`network::Links`].
 
+mod channel;
 pub mod clock;
 pub mod cluster;
 pub mod compose;
@@ -11,10 +12,13 @@ pub mod file_layer;
 pub mod host;
 mod interface;
 pub mod network;
+mod placement;
 pub mod ssh;
 pub mod status;
 
 pub use host::breakpoints::{FileCall, HeldCall};
 pub use host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 pub use host::{ExitStatus, Instrument, ProcessInfo, Program, Replacement};
-pub use interface::{LinkChange, NodeChange, Testbed};
+pub use interface::{NodeChange, Testbed};
+pub use network::LinkChange;
+pub use placement::Placement;

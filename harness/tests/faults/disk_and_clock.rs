@@ -22,12 +22,11 @@ use splitbrain::testbed::host::local::files::LocalFiles;
 use splitbrain::testbed::host::local::limits;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::ProcessStat;
-use splitbrain::testbed::network::{HalfOpen, LinkEvidence};
+use splitbrain::testbed::network::Links;
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{
-    DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program, Testbed,
+    DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
-use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
 const NODE: NodeId = NodeId(1);
@@ -259,11 +258,7 @@ impl Testbed for StoreNode {
 
     // Disk and clock faults use none of the following.
 
-    async fn change_links(&self, _: &[Link], _: LinkChange) -> anyhow::Result<()> {
-        unreachable!()
-    }
-
-    async fn half_open(&self, _: &[Link], _: &[NodeId]) -> anyhow::Result<HalfOpen> {
+    fn links(&self) -> &dyn Links {
         unreachable!()
     }
 
@@ -304,10 +299,6 @@ impl Testbed for StoreNode {
     }
 
     async fn program(&self, _: NodeId) -> Option<Program> {
-        unreachable!()
-    }
-
-    fn traffic(&self, _: Link) -> Option<LinkEvidence> {
         unreachable!()
     }
 

@@ -14,13 +14,13 @@ use super::sleep_cluster::{SleepCluster, inject, sink};
 /// Network faults, each with its expected evidence, and with the expected reason if it is a no-op.
 const NETWORK_FAULTS: [(&str, &str, &str); 7] = [
     (
-        "partition: { isolate: n1, scope: clients, flap: { cut: 60ms, healed: 40ms }, \
+        "partition: { isolate: n1, scope: clients, action: stall, flap: { cut: 60ms, healed: 40ms }, \
          at: 100ms, for: 500ms }",
         " times, held ",
         "bytes passed on client->n1",
     ),
     (
-        "partition: { isolate: n1, scope: clients, direction: inbound, dials: refuse, at: 100ms, \
+        "partition: { isolate: n1, scope: clients, direction: inbound, action: reject, at: 100ms, \
          for: 500ms }",
         "nothing passed",
         "bytes passed on client->n1",
@@ -78,53 +78,6 @@ async fn no_op_network_faults_have_no_effect() {
     cluster.processes.shutdown().await.unwrap();
 }
 
-const SLOW_CLOSE: &str =
-    "slow-close: { node: n1, by: 30ms, scope: clients, at: 100ms, for: 600ms }";
-
-/// Starts a client that closes each connection after one message.
-async fn start_closing_client(cluster: &Arc<SleepCluster>) -> [tokio::task::JoinHandle<()>; 2] {
-    // `start_client` also adds the nodes and their links.
-    let clients = start_client(cluster).await;
-    let proxy = cluster.network.client_proxy(NodeId(1)).await.unwrap();
-    let closing = tokio::spawn(async move {
-        while let Ok(mut stream) = TcpStream::connect(proxy.addr()).await {
-            stream.write_all(b"a word").await.ok();
-            // The proxy drops a connection that closes before its source has been identified.
-            tokio::time::sleep(Duration::from_millis(30)).await;
-        }
-    });
-    [clients, closing]
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_slow_close_is_proven_by_delayed_closes() {
-    let cluster = SleepCluster::start(true).await;
-    let clients = start_closing_client(&cluster).await;
-    let record = inject(&cluster, SLOW_CLOSE).await;
-    let Effect::Seen(evidence) = &record.effect else { panic!("{record:?}") };
-    assert!(evidence.contains(" ends of connections were delayed by "), "{evidence}");
-    clients.iter().for_each(tokio::task::JoinHandle::abort);
-    cluster.processes.shutdown().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_slow_close_has_no_effect_without_a_close_or_as_a_no_op() {
-    let cluster = SleepCluster::start(true).await;
-    let clients = start_client(&cluster).await;
-    let record = inject(&cluster, SLOW_CLOSE).await;
-    let why = "no connection over these links ended with a delay".to_string();
-    assert_eq!(record.effect, Effect::None(why));
-    clients.abort();
-    cluster.processes.shutdown().await.unwrap();
-    let cluster = SleepCluster::start(false).await;
-    let clients = start_closing_client(&cluster).await;
-    let record = inject(&cluster, SLOW_CLOSE).await;
-    let Effect::None(why) = &record.effect else { panic!("{record:?}") };
-    assert!(why.contains("bytes passed, and none were delayed"), "{why}");
-    clients.iter().for_each(tokio::task::JoinHandle::abort);
-    cluster.processes.shutdown().await.unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_links_without_traffic_have_no_effect() {
     let cluster = SleepCluster::start(true).await;
@@ -146,7 +99,7 @@ async fn start_client(cluster: &Arc<SleepCluster>) -> tokio::task::JoinHandle<()
     for node in NodeId::first(3) {
         cluster.network.add_node(node, peer, client);
     }
-    let proxy = cluster.network.client_proxy(NodeId(1)).await.unwrap();
+    let proxy = cluster.network.client_proxy(NodeId(1)).unwrap();
     tokio::spawn(async move {
         let _guards = (address, acceptor);
         loop {
@@ -163,7 +116,7 @@ async fn start_client(cluster: &Arc<SleepCluster>) -> tokio::task::JoinHandle<()
 const CUT: &str = "partition: { isolate: n1, scope: clients, at: 100ms, for: 500ms }";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_is_proven_by_the_bytes_that_it_held() {
+async fn a_cut_is_proven_by_the_packets_that_it_dropped() {
     let cluster = SleepCluster::start(true).await;
     let clients = start_client(&cluster).await;
     let record = inject(&cluster, CUT).await;

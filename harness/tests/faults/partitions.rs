@@ -12,8 +12,9 @@ const FORMS: [&str; 21] = [
     "isolate: follower, keep: majority",
     "isolate: leader, follow: leader",
     "isolate: all, scope: peers+clients",
-    "isolate: n1, dials: refuse",
-    "halves: random",
+    "isolate: n1, action: reject",
+    // The former name of `action: stall`.
+    "halves: random, dials: hold",
     "halves: [n1, n3], direction: outbound",
     "halves: redrawn, flap: { cut: 60ms, healed: 40ms }",
     "groups: [[n1, n2], [n3]]",

@@ -21,13 +21,13 @@ use splitbrain::testbed::host::local::address::RunAddress;
 use splitbrain::testbed::host::local::files::LocalFiles;
 use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
 use splitbrain::testbed::host::local::process_table::{ProcessStat, Root};
-use splitbrain::testbed::network::{HalfOpen, LinkEvidence, Network};
+use splitbrain::testbed::network::{LinkEvidence, Links, Proxies};
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{
     DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program,
     Replacement, Testbed,
 };
-use splitbrain_reports::record::{Effect, FaultRecord, Link, Role};
+use splitbrain_reports::record::{Effect, FaultRecord, Link, NetworkFinding, Role};
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -37,7 +37,7 @@ use tokio::task::JoinSet;
 /// A testbed of three `sleep` processes. It can ignore all changes, which turns faults into no-ops.
 pub(crate) struct SleepCluster {
     pub(crate) processes: Processes,
-    pub(crate) network: Network,
+    pub(crate) network: Proxies,
     running: Mutex<BTreeMap<NodeId, Process>>,
     pub(crate) directory: tempfile::TempDir,
     /// The programs of upgraded nodes.
@@ -54,7 +54,7 @@ impl SleepCluster {
     pub(crate) async fn start(applies_changes: bool) -> Arc<SleepCluster> {
         let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
         let processes = reaper.into_async().unwrap();
-        let (network, _unknown_peers) = Network::new(Arc::new(RunAddress::take().unwrap()));
+        let (network, _unknown_peers) = Proxies::new(Arc::new(RunAddress::take().unwrap()));
         let cluster = SleepCluster {
             processes,
             network,
@@ -146,8 +146,8 @@ impl Testbed for SleepCluster {
         Ok(())
     }
 
-    async fn change_links(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
-        if self.applies_changes { change.apply(&self.network, links).await } else { Ok(()) }
+    fn links(&self) -> &dyn Links {
+        self
     }
 
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)> {
@@ -211,13 +211,6 @@ impl Testbed for SleepCluster {
         Ok(())
     }
 
-    async fn half_open(&self, links: &[Link], victims: &[NodeId]) -> anyhow::Result<HalfOpen> {
-        match self.applies_changes {
-            true => Ok(self.network.half_open(links, victims).await?),
-            false => Ok(HalfOpen::default()),
-        }
-    }
-
     async fn is_ready(&self, node: NodeId) -> bool {
         self.process(node).await.is_some()
     }
@@ -256,9 +249,24 @@ impl Testbed for SleepCluster {
     async fn disk_report(&self, _node: NodeId) -> Option<DiskReport> {
         None
     }
+}
+
+#[async_trait]
+impl Links for SleepCluster {
+    async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
+        if self.applies_changes { self.network.change(links, change).await } else { Ok(()) }
+    }
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {
-        self.network.evidence(link).ok()
+        self.network.traffic(link)
+    }
+
+    fn backoff(&self) -> anyhow::Result<Duration> {
+        self.network.backoff()
+    }
+
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        self.network.findings()
     }
 }
 
@@ -280,6 +288,8 @@ pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
 pub(crate) async fn inject(cluster: &Arc<SleepCluster>, faults: &str) -> FaultRecord {
     let (mut records, events) = run_plan(cluster, planned(faults), |_| async {}).await;
     let record = records.remove(0);
+    // A sender that still backs off would offer nothing to the next fault.
+    tokio::time::sleep(cluster.network.backoff().unwrap()).await;
     assert!(
         events.contains(&expected_note(&record)),
         "{} is not among the events: {events}",
@@ -381,9 +391,9 @@ pub(crate) async fn start_traffic(cluster: &Arc<SleepCluster>) -> Traffic {
     }
     let mut addresses = Vec::new();
     for from in NodeId::first(3) {
-        addresses.push(cluster.network.client_proxy(from).await.unwrap().addr());
+        addresses.push(cluster.network.client_proxy(from).unwrap().addr());
         for to in NodeId::first(3).filter(|to| *to != from) {
-            addresses.push(cluster.network.peer_port(from, to).await.unwrap());
+            addresses.push(cluster.network.peer_port(from, to).unwrap());
         }
     }
     for address in addresses {

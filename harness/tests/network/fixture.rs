@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splitbrain::testbed::host::local::RunAddress;
 use splitbrain::testbed::host::local::process_table::Root;
-use splitbrain::testbed::network::{LinkEvidence, Network, UnknownPeer};
+use splitbrain::testbed::network::{LinkEvidence, Links as _, Proxies, UnknownPeer};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -26,7 +26,7 @@ pub(crate) const N3: NodeId = NodeId(3);
 
 /// A network of three nodes, all of which are played by the test process.
 pub(crate) struct Fixture {
-    pub(crate) network: Network,
+    pub(crate) network: Proxies,
     pub(crate) unknown_peers: mpsc::Receiver<UnknownPeer>,
     pub(crate) listeners: Vec<TcpListener>,
     pub(crate) address: Arc<RunAddress>,
@@ -35,7 +35,7 @@ pub(crate) struct Fixture {
 impl Fixture {
     pub(crate) async fn new() -> Fixture {
         let address = Arc::new(RunAddress::take().unwrap());
-        let (network, unknown_peers) = Network::new(Arc::clone(&address));
+        let (network, unknown_peers) = Proxies::new(Arc::clone(&address));
         let mut listeners = Vec::new();
         for node in NodeId::first(3) {
             let listener =
@@ -54,7 +54,7 @@ impl Fixture {
         dialler: NodeId,
         acceptor: NodeId,
     ) -> (TcpStream, TcpStream) {
-        let dialled = self.dial(self.network.peer_port(dialler, acceptor).await.unwrap()).await;
+        let dialled = self.dial(self.network.peer_port(dialler, acceptor).unwrap()).await;
         (dialled, self.accept(acceptor).await)
     }
 
@@ -74,7 +74,7 @@ impl Fixture {
     }
 
     pub(crate) fn evidence(&self, link: Link) -> LinkEvidence {
-        self.network.evidence(link).unwrap()
+        self.network.traffic(link).unwrap()
     }
 
     pub(crate) async fn until(&self, link: Link, what: impl Fn(LinkEvidence) -> bool) {

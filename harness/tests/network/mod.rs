@@ -14,8 +14,9 @@ use std::time::Duration;
 use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
+use splitbrain::testbed::LinkChange::*;
 use splitbrain::testbed::host::local::process_table::Root;
-use splitbrain::testbed::network::{DialPolicy, LinkProfile};
+use splitbrain::testbed::network::{CutAction, LinkProfile, Links as _};
 use splitbrain_reports::record::Link;
 
 use fixture::*;
@@ -36,9 +37,9 @@ async fn bytes_pass_unchanged_both_ways_for_any_chunk_sizes_and_cuts() {
         let faults = async {
             for round in 0..10 {
                 let links = &links[round % 2..];
-                fixture.network.cut(links, DialPolicy::Hold).await.unwrap();
+                fixture.network.change(links, Cut(CutAction::Stall)).await.unwrap();
                 tokio::time::sleep(Duration::from_millis(seed % 4)).await;
-                fixture.network.heal(links, DialPolicy::Hold).unwrap();
+                fixture.network.change(links, Heal(CutAction::Stall)).await.unwrap();
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
@@ -60,12 +61,8 @@ async fn bytes_pass_unchanged_both_ways_for_any_chunk_sizes_and_cuts() {
     }
     // The receiver may read bytes before the proxy has counted them.
     fixture.until(Link::peers(N1, N2), |seen| seen.passed == 8 * 3_000_000).await;
-    let evidence = fixture.evidence(Link::peers(N1, N2));
-    assert_eq!(evidence.passed_while_cut, 0);
-    assert_eq!(evidence.dials_passed, 8);
 }
 
-/// Sends enough for the proxy to use splice(2), and changes the link during the transfer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bulk_transfer_arrives_unchanged_through_cuts_and_delays() {
     const LENGTH: usize = 24 << 20;
@@ -82,11 +79,11 @@ async fn a_bulk_transfer_arrives_unchanged_through_cuts_and_delays() {
     let faults = tokio::spawn(async move {
         let slow = LinkProfile { delay: Duration::from_millis(2), ..LinkProfile::default() };
         loop {
-            network.cut(&[link], DialPolicy::Hold).await.unwrap();
-            network.heal(&[link], DialPolicy::Hold).unwrap();
-            network.shape(&[link], slow).unwrap();
+            network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
+            network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
+            network.change(&[link], AddProfile(slow)).await.unwrap();
             tokio::time::sleep(Duration::from_millis(1)).await;
-            network.unshape(&[link], slow).unwrap();
+            network.change(&[link], RemoveProfile(slow)).await.unwrap();
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
@@ -96,12 +93,12 @@ async fn a_bulk_transfer_arrives_unchanged_through_cuts_and_delays() {
     // Close only on a healed link, because a close during a cut discards the held bytes.
     faults.abort();
     assert!(within(faults).await.unwrap_err().is_cancelled());
-    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
     let mut dialled = within(sender).await.unwrap();
     dialled.shutdown().await.unwrap();
     assert_eq!(within(accepted.read(&mut received)).await.unwrap(), 0, "extra bytes arrived");
     let seen = fixture.evidence(link);
-    assert_eq!((seen.passed, seen.passed_while_cut), (LENGTH as u64, 0));
+    assert_eq!(seen.passed, LENGTH as u64);
 }
 
 #[tokio::test]
@@ -117,22 +114,22 @@ async fn a_half_close_is_passed_on_and_the_answer_still_arrives() {
 }
 
 #[tokio::test]
-async fn a_cut_holds_and_delivers_in_order_after_the_heal() {
+async fn a_stall_holds_and_delivers_in_order_after_the_heal() {
     let fixture = Fixture::new().await;
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     dialler.write_all(b"before ").await.unwrap();
     expect(&mut acceptor, b"before ").await;
     let link = Link::peers(N1, N2);
     let before = fixture.evidence(link);
-    fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+    fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
     for part in [&b"one "[..], b"two ", b"three"] {
         dialler.write_all(part).await.unwrap();
         expect_nothing(&mut acceptor).await;
     }
-    fixture.until(link, |seen| seen.offered_while_cut == 13).await;
+    fixture.until(link, |seen| seen.held == 13).await;
     let during = fixture.evidence(link).since(before);
-    assert_eq!((during.passed, during.passed_while_cut), (0, 0));
-    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    assert_eq!(during.passed, 0);
+    fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
     expect(&mut acceptor, b"one two three").await;
     dialler.write_all(b" after").await.unwrap();
     expect(&mut acceptor, b" after").await;
@@ -143,7 +140,7 @@ async fn a_full_hold_buffer_blocks_the_sender_and_loses_nothing() {
     let fixture = Fixture::new().await;
     let (dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = Link::peers(N1, N2);
-    fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+    fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
     let bulk = noise(5, 24 << 20);
     let (sent, copy) = (Arc::new(AtomicU64::new(0)), bulk.clone());
     let progress = Arc::clone(&sent);
@@ -155,11 +152,11 @@ async fn a_full_hold_buffer_blocks_the_sender_and_loses_nothing() {
         }
         dialler
     });
-    fixture.until(link, |seen| seen.offered_while_cut >= 1 << 20).await;
+    fixture.until(link, |seen| seen.held >= 1 << 20).await;
     tokio::time::sleep(QUIET).await;
-    assert!(fixture.evidence(link).offered_while_cut < 2 << 20, "the hold buffer is unbounded");
+    assert!(fixture.evidence(link).held < 2 << 20, "the hold buffer is unbounded");
     assert!(sent.load(Ordering::SeqCst) < 24 << 20, "the sender was not made to wait");
-    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
     let mut seen = vec![0; bulk.len()];
     within(acceptor.read_exact(&mut seen)).await.unwrap();
     assert!(seen == bulk, "wrong bytes arrived");
@@ -167,11 +164,11 @@ async fn a_full_hold_buffer_blocks_the_sender_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() {
+async fn a_one_way_stall_holds_that_way_on_connections_dialled_from_either_side() {
     let fixture = Fixture::new().await;
     let (mut one_dialled, mut two_accepted) = fixture.connect(N1, N2).await;
     let (mut two_dialled, mut one_accepted) = fixture.connect(N2, N1).await;
-    fixture.network.cut(&[Link::peers(N1, N2)], DialPolicy::Hold).await.unwrap();
+    fixture.network.change(&[Link::peers(N1, N2)], Cut(CutAction::Stall)).await.unwrap();
     for from_two in [&mut two_accepted, &mut two_dialled] {
         from_two.write_all(b"from two").await.unwrap();
     }
@@ -186,7 +183,7 @@ async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() 
     let (mut other, mut third) = fixture.connect(N1, N3).await;
     other.write_all(b"hello").await.unwrap();
     expect(&mut third, b"hello").await;
-    fixture.network.heal(&[Link::peers(N1, N2)], DialPolicy::Hold).unwrap();
+    fixture.network.change(&[Link::peers(N1, N2)], Heal(CutAction::Stall)).await.unwrap();
     expect(&mut two_accepted, b"from one").await;
     expect(&mut two_dialled, b"from one").await;
 }
@@ -195,42 +192,34 @@ async fn a_one_way_cut_holds_that_way_on_connections_dialled_from_either_side() 
 async fn a_dial_waits_for_the_heal_while_either_direction_is_cut() {
     let fixture = Fixture::new().await;
     let there = Link::peers(N1, N2);
-    let at = fixture.network.peer_port(N1, N2).await.unwrap();
+    let at = fixture.network.peer_port(N1, N2).unwrap();
     for cut in [there, there.reverse()] {
-        fixture.network.cut(&[cut], DialPolicy::Hold).await.unwrap();
-        let held = fixture.evidence(cut).dials_held;
-        let mut dialler = fixture.dial(at).await;
-        dialler.write_all(b"hello").await.unwrap();
-        fixture.until(cut, |seen| seen.dials_held == held + 1).await;
+        fixture.network.change(&[cut], Cut(CutAction::Drop)).await.unwrap();
+        let before = fixture.evidence(cut);
+        let dial = tokio::spawn(TcpStream::connect(at));
+        fixture.until(cut, |seen| seen.since(before).dropped > 0).await;
         fixture.expect_no_connection(N2).await;
-        fixture.network.heal(&[cut], DialPolicy::Hold).unwrap();
+        assert!(!dial.is_finished());
+
+        fixture.network.change(&[cut], Heal(CutAction::Drop)).await.unwrap();
+        let mut dialler = within(dial).await.unwrap().unwrap();
+        dialler.write_all(b"hello").await.unwrap();
         let mut acceptor = fixture.accept(N2).await;
         expect(&mut acceptor, b"hello").await;
         acceptor.write_all(b"hello back").await.unwrap();
         expect(&mut dialler, b"hello back").await;
     }
-    // A connection that is closed during the cut never reaches the acceptor.
-    fixture.network.cut(&[there], DialPolicy::Hold).await.unwrap();
-    let held = fixture.evidence(there).dials_held;
-    let mut dialler = fixture.dial(at).await;
-    dialler.write_all(b"hello").await.unwrap();
-    fixture.until(there, |seen| seen.dials_held == held + 1).await;
-    // Dropping is not enough: a process forked by another test may hold a copy.
-    dialler.shutdown().await.unwrap();
-    drop(dialler);
-    fixture.network.heal(&[there], DialPolicy::Hold).unwrap();
-    fixture.expect_no_connection(N2).await;
 }
 
 #[tokio::test]
 async fn a_cut_also_holds_back_the_close_of_a_connection() {
     let fixture = Fixture::new().await;
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
-    fixture.network.cut(&[Link::peers(N2, N1)], DialPolicy::Hold).await.unwrap();
+    fixture.network.change(&[Link::peers(N2, N1)], Cut(CutAction::Stall)).await.unwrap();
     dialler.write_all(b"before").await.unwrap();
     expect(&mut acceptor, b"before").await;
     acceptor.write_all(b"never seen").await.unwrap();
-    fixture.until(Link::peers(N2, N1), |seen| seen.offered_while_cut == 10).await;
+    fixture.until(Link::peers(N2, N1), |seen| seen.held == 10).await;
     drop(acceptor);
     expect_nothing(&mut dialler).await;
     // The second write meets the reset that answers the first; the cut holds that back too.
@@ -238,7 +227,7 @@ async fn a_cut_also_holds_back_the_close_of_a_connection() {
         dialler.write_all(b"to the dead").await.unwrap();
         expect_nothing(&mut dialler).await;
     }
-    fixture.network.heal(&[Link::peers(N2, N1)], DialPolicy::Hold).unwrap();
+    fixture.network.change(&[Link::peers(N2, N1)], Heal(CutAction::Stall)).await.unwrap();
     assert_eq!(rest(&mut dialler).await, b"");
 }
 
@@ -285,8 +274,8 @@ async fn a_receiver_that_does_not_read_does_not_delay_a_cut() {
         }
     })
     .await;
-    within(fixture.network.cut(&[link], DialPolicy::Hold)).await.unwrap();
-    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    within(fixture.network.change(&[link], Cut(CutAction::Stall))).await.unwrap();
+    fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
     let mut seen = vec![0; bulk.len()];
     within(acceptor.read_exact(&mut seen)).await.unwrap();
     assert!(seen == bulk, "wrong bytes arrived");
@@ -318,9 +307,9 @@ async fn no_byte_passes_after_a_cut_has_returned() {
     for _ in 0..30 {
         let before = fixture.evidence(link);
         fixture.until(link, |seen| seen.since(before).passed > 10_000).await;
-        fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+        fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
         let at_cut = fixture.evidence(link);
-        fixture.until(link, |seen| seen.since(before).offered_while_cut > 0).await;
+        fixture.until(link, |seen| seen.since(before).held > 0).await;
         // Exactly the bytes that the proxy has counted arrive.
         within(async {
             while received.load(Ordering::SeqCst) < at_cut.passed {
@@ -331,9 +320,8 @@ async fn no_byte_passes_after_a_cut_has_returned() {
         tokio::time::sleep(Duration::from_millis(5)).await;
         assert_eq!(received.load(Ordering::SeqCst), at_cut.passed);
         assert_eq!(fixture.evidence(link).passed, at_cut.passed);
-        fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+        fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
     }
-    assert_eq!(fixture.evidence(link).passed_while_cut, 0);
     tasks.shutdown().await;
 }
 
@@ -347,13 +335,13 @@ async fn a_fault_that_was_never_injected_shows_bytes_passed_and_none_offered() {
     dialler.write_all(b"as if nothing were").await.unwrap();
     expect(&mut acceptor, b"as if nothing were").await;
     let seen = fixture.evidence(link).since(before);
-    assert_eq!((seen.passed, seen.offered_while_cut, seen.dials_held), (18, 0, 0));
+    assert_eq!((seen.passed, seen.held, seen.dropped), (18, 0, 0));
 }
 
 #[tokio::test]
 async fn a_refused_request_is_known_not_to_have_been_sent() {
     let mut fixture = Fixture::new().await;
-    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let proxy = fixture.network.client_proxy(N1).unwrap();
     let before = proxy.forwarded();
     let mut client = fixture.dial(proxy.addr()).await;
     client.write_all(b"request").await.unwrap();
@@ -372,31 +360,26 @@ async fn a_refused_request_is_known_not_to_have_been_sent() {
     assert_eq!(rest(&mut client).await, b"");
     let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    assert!(fixture.evidence(Link::to_node(N1)).dials_refused > 0);
 }
 
 #[tokio::test]
 async fn an_abandoned_client_proxy_delivers_nothing_more() {
     let fixture = Fixture::new().await;
     let link = Link::to_node(N1);
-    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let proxy = fixture.network.client_proxy(N1).unwrap();
     let mut client = fixture.dial(proxy.addr()).await;
     client.write_all(b"first ").await.unwrap();
     let mut node = fixture.accept(N1).await;
     expect(&mut node, b"first ").await;
-    fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+    fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
     let before = proxy.forwarded();
     client.write_all(b"held").await.unwrap();
-    fixture.until(link, |seen| seen.offered_while_cut == 4).await;
-    // A second connection, which may or may not have been accepted yet.
-    let mut second = fixture.dial(proxy.addr()).await;
-    second.write_all(b"held as well").await.unwrap();
+    fixture.until(link, |seen| seen.held == 4).await;
     let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+    fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
     assert_eq!(rest(&mut node).await, b"");
     assert_eq!(rest(&mut client).await, b"");
-    assert_eq!(rest(&mut second).await, b"");
     fixture.expect_no_connection(N1).await;
     // The proxy stays usable, even after all clients were closed.
     fixture.network.close_clients().await.unwrap();
@@ -408,7 +391,7 @@ async fn an_abandoned_client_proxy_delivers_nothing_more() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_settled_client_proxy_forwards_nothing_even_under_load() {
     let fixture = Fixture::new().await;
-    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let proxy = fixture.network.client_proxy(N1).unwrap();
     for seed in 0..100 {
         let mut client = fixture.dial(proxy.addr()).await;
         let bulk = tokio::spawn(async move {
@@ -430,7 +413,7 @@ async fn a_settled_client_proxy_forwards_nothing_even_under_load() {
 async fn a_connection_in_the_accept_queue_is_abandoned_too() {
     // This thread does not yield between connect and abandon, so the proxy cannot accept.
     let fixture = Fixture::new().await;
-    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let proxy = fixture.network.client_proxy(N1).unwrap();
     let clients: Vec<_> = (0..10)
         .map(|_| {
             let mut client = std::net::TcpStream::connect(proxy.addr()).unwrap();
@@ -451,7 +434,7 @@ async fn a_connection_in_the_accept_queue_is_abandoned_too() {
 #[tokio::test]
 async fn a_client_proxy_listens_again_while_its_socket_is_referenced_elsewhere() {
     let fixture = Fixture::new().await;
-    let proxy = fixture.network.client_proxy(N1).await.unwrap();
+    let proxy = fixture.network.client_proxy(N1).unwrap();
     let SocketAddr::V4(address) = proxy.addr() else { panic!("{}", proxy.addr()) };
     let at = |fd: &RawFd| {
         getsockname::<SockaddrIn>(*fd).is_ok_and(|bound| SocketAddrV4::from(bound) == address)
@@ -479,7 +462,8 @@ async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
         dialled.write_all(b"before").await.unwrap();
         expect(&mut accepted, b"before").await;
         let before = (fixture.evidence(link), fixture.evidence(back));
-        let silence = fixture.network.half_open(&[link, back], &[victim]).await.unwrap();
+        let from_victim = [if victim == N1 { link } else { back }];
+        fixture.network.change(&from_victim, HalfOpen).await.unwrap();
         let (gone, silent) = match victim == N1 {
             true => (&mut dialled, &mut accepted),
             false => (&mut accepted, &mut dialled),
@@ -489,13 +473,13 @@ async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
         silent.write_all(b"is anybody there?").await.unwrap();
         let sends = if victim == N1 { back } else { link };
         let earlier = if victim == N1 { before.1 } else { before.0 };
-        fixture.until(sends, |seen| seen.since(earlier).into_silence == 17).await;
+        fixture.until(sends, |seen| seen.since(earlier).dropped > 0).await;
         expect_nothing(silent).await;
         // The victim can connect again.
         let (mut again, mut there) = fixture.connect(N1, N2).await;
         again.write_all(b"again").await.unwrap();
         expect(&mut there, b"again").await;
-        drop(silence);
+        fixture.network.change(&from_victim, EndHalfOpen).await.unwrap();
         let mut byte = [0];
         let ended = within(silent.read(&mut byte)).await;
         assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
@@ -504,37 +488,11 @@ async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
 }
 
 #[tokio::test]
-async fn a_slow_close_delays_the_close_but_not_the_bytes() {
-    let fixture = Fixture::new().await;
-    let link = Link::peers(N1, N2);
-    let late = Duration::from_secs(1);
-    let slow = LinkProfile { close: late, ..LinkProfile::default() };
-    for resets in [false, true] {
-        let (mut dialled, mut accepted) = fixture.connect(N1, N2).await;
-        fixture.network.shape(&[link], slow).unwrap();
-        let began = std::time::Instant::now();
-        dialled.write_all(b"at once").await.unwrap();
-        expect(&mut accepted, b"at once").await;
-        let passed = began.elapsed();
-        if resets {
-            dialled.set_zero_linger().unwrap();
-        }
-        let ends = std::time::Instant::now();
-        drop(dialled);
-        assert_eq!(rest(&mut accepted).await, b"");
-        assert!(ends.elapsed() >= late, "the end came after {:?}", ends.elapsed());
-        assert!(passed < late, "bytes took {passed:?}");
-        fixture.network.unshape(&[link], slow).unwrap();
-    }
-    assert_eq!(fixture.evidence(link).slowed.ends, 2);
-}
-
-#[tokio::test]
 async fn a_shutdown_closes_all_connections_and_listeners() {
     let fixture = Fixture::new().await;
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
-    let proxy = fixture.network.client_proxy(N1).await.unwrap();
-    let at = fixture.network.peer_port(N1, N2).await.unwrap();
+    let proxy = fixture.network.client_proxy(N1).unwrap();
+    let at = fixture.network.peer_port(N1, N2).unwrap();
     fixture.network.shutdown().await;
     assert_eq!(rest(&mut dialler).await, b"");
     assert_eq!(rest(&mut acceptor).await, b"");
@@ -549,7 +507,7 @@ async fn two_networks_are_independent() {
     let (mut dialler, mut acceptor) = one.connect(N1, N2).await;
     let _also = two.connect(N1, N2).await;
     let links = [Link::peers(N1, N2), Link::peers(N2, N1)];
-    two.network.cut(&links, DialPolicy::Hold).await.unwrap();
+    two.network.change(&links, Cut(CutAction::Stall)).await.unwrap();
     dialler.write_all(b"still there").await.unwrap();
     expect(&mut acceptor, b"still there").await;
 }
@@ -558,8 +516,11 @@ async fn two_networks_are_independent() {
 async fn an_unknown_link_cannot_be_cut() {
     let fixture = Fixture::new().await;
     let nowhere = Link::peers(N1, NodeId(9));
-    let error =
-        fixture.network.cut(&[Link::peers(N1, N2), nowhere], DialPolicy::Hold).await.unwrap_err();
+    let error = fixture
+        .network
+        .change(&[Link::peers(N1, N2), nowhere], Cut(CutAction::Stall))
+        .await
+        .unwrap_err();
     assert_eq!(error.to_string(), "n1->n9: no such link between known nodes");
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     dialler.write_all(b"not cut").await.unwrap();
@@ -614,19 +575,19 @@ fn dial_script(at: SocketAddr) -> String {
 async fn held_bytes_are_discarded_when_their_sender_dies() {
     let fixture = Fixture::new().await;
     let link = Link::peers(N1, N2);
-    let at = fixture.network.peer_port(N1, N2).await.unwrap();
+    let at = fixture.network.peer_port(N1, N2).unwrap();
     for round in 1..=8 {
         let mut caller = DialProcess::new(&dial_script(at));
         fixture.network.set_processes(N1, &[Root::alone(caller.pid())]);
         caller.go();
         let mut acceptor = fixture.accept(N2).await;
         expect(&mut acceptor, b"first").await;
-        fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+        fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
         caller.go();
-        fixture.until(link, |seen| seen.offered_while_cut == 6 * round).await;
+        fixture.until(link, |seen| seen.held == 6 * round).await;
         // Kill and heal without yielding, so that the proxy has not yet noticed the close.
         caller.kill();
-        fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+        fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
         assert_eq!(rest(&mut acceptor).await, b"", "round {round}");
     }
 }
@@ -634,7 +595,7 @@ async fn held_bytes_are_discarded_when_their_sender_dies() {
 #[tokio::test]
 async fn the_source_of_a_connection_to_an_advertised_port_is_identified() {
     let fixture = Fixture::new().await;
-    let at = fixture.network.advertised_port(N3).await.unwrap();
+    let at = fixture.network.advertised_port(N3).unwrap();
     let mut one = DialProcess::new(&dial_script(at));
     // Here the connection comes from a child of the node's process, in a pipeline.
     let mut two = DialProcess::new(&format!("bash -c '{}' <&0 | cat | cat", dial_script(at)));
@@ -646,17 +607,16 @@ async fn the_source_of_a_connection_to_an_advertised_port_is_identified() {
         caller.go();
         let mut acceptor = fixture.accept(N3).await;
         expect(&mut acceptor, b"first").await;
-        assert_eq!(fixture.evidence(link).dials_passed, 1);
         assert_eq!(fixture.evidence(other), before);
         // A cut of the other node's link does not affect this connection; a cut of its own does.
-        fixture.network.cut(&[other], DialPolicy::Hold).await.unwrap();
+        fixture.network.change(&[other], Cut(CutAction::Stall)).await.unwrap();
         acceptor.write_all(b"x").await.unwrap();
         fixture.until(link.reverse(), |seen| seen.passed == 1).await;
-        fixture.network.heal(&[other], DialPolicy::Hold).unwrap();
-        fixture.network.cut(&[link], DialPolicy::Hold).await.unwrap();
+        fixture.network.change(&[other], Heal(CutAction::Stall)).await.unwrap();
+        fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
         caller.go();
-        fixture.until(link, |seen| seen.offered_while_cut == 6).await;
-        fixture.network.heal(&[link], DialPolicy::Hold).unwrap();
+        fixture.until(link, |seen| seen.held == 6).await;
+        fixture.network.change(&[link], Heal(CutAction::Stall)).await.unwrap();
         expect(&mut acceptor, b"second").await;
     }
 }
@@ -666,10 +626,10 @@ async fn an_unknown_peer_is_dropped_and_reported_at_every_kind_of_listener() {
     let mut fixture = Fixture::new().await;
     // The dialling processes are children of this one, so it must not count as a node.
     NodeId::first(3).for_each(|node| fixture.network.set_processes(node, &[]));
-    let proxy = fixture.network.client_proxy(N3).await.unwrap();
+    let proxy = fixture.network.client_proxy(N3).unwrap();
     let listeners = [
-        ("n1->n3", fixture.network.peer_port(N1, N3).await.unwrap()),
-        ("*->n3", fixture.network.advertised_port(N3).await.unwrap()),
+        ("n1->n3", fixture.network.peer_port(N1, N3).unwrap()),
+        ("*->n3", fixture.network.advertised_port(N3).unwrap()),
         ("client->n3", proxy.addr()),
     ];
     for (name, at) in listeners {

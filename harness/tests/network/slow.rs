@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use splitbrain::testbed::network::{DialPolicy, LinkProfile};
+use splitbrain::testbed::LinkChange::*;
+use splitbrain::testbed::network::{CutAction, LinkProfile, Links as _};
 use splitbrain_reports::record::Link;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -18,7 +19,7 @@ const SAMPLES: usize = 101;
 async fn latency(fixture: &Fixture, delay: Duration) -> Duration {
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let profile = LinkProfile { delay, ..LinkProfile::default() };
-    fixture.network.shape(&[Link::peers(N1, N2)], profile).unwrap();
+    fixture.network.change(&[Link::peers(N1, N2)], AddProfile(profile)).await.unwrap();
     let mut late = Vec::new();
     for _ in 0..SAMPLES {
         let began = Instant::now();
@@ -26,7 +27,7 @@ async fn latency(fixture: &Fixture, delay: Duration) -> Duration {
         expect(&mut acceptor, b"x").await;
         late.push(began.elapsed());
     }
-    fixture.network.unshape(&[Link::peers(N1, N2)], profile).unwrap();
+    fixture.network.change(&[Link::peers(N1, N2)], RemoveProfile(profile)).await.unwrap();
     assert!(late.iter().all(|late| *late >= delay), "a byte came before its time");
     late.sort();
     late[late.len() / 10]
@@ -64,7 +65,7 @@ async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
     let link = [Link::peers(N1, N2)];
     let (delay, jitter) = (Duration::from_millis(40), Duration::from_millis(30));
     let profile = LinkProfile { delay, jitter, seed: 3, ..LinkProfile::default() };
-    fixture.network.shape(&link, profile).unwrap();
+    fixture.network.change(&link, AddProfile(profile)).await.unwrap();
     let bytes = noise(5, 3_000_000);
     let (sent, began) = (bytes.clone(), Instant::now());
     let writer = tokio::spawn(async move {
@@ -74,7 +75,7 @@ async fn a_delay_does_not_add_up_over_chunks_and_bytes_stay_in_order() {
     });
     // Heal while bytes are queued. They must keep their order.
     fixture.until(link[0], |seen| seen.slowed.chunks > 10).await;
-    fixture.network.unshape(&link, profile).unwrap();
+    fixture.network.change(&link, RemoveProfile(profile)).await.unwrap();
     assert_eq!(rest(&mut acceptor).await, bytes);
     assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
     drop(writer.await.unwrap());
@@ -86,7 +87,7 @@ async fn all_connections_of_a_link_share_its_bandwidth() {
     let link = [Link::peers(N1, N2)];
     let mut ends = [fixture.connect(N1, N2).await, fixture.connect(N1, N2).await];
     let profile = LinkProfile { bytes_per_second: Some(400_000), ..LinkProfile::default() };
-    fixture.network.shape(&link, profile).unwrap();
+    fixture.network.change(&link, AddProfile(profile)).await.unwrap();
     let began = Instant::now();
     let all = ends.iter_mut().enumerate().map(async |(seed, (dialler, acceptor))| {
         let bytes = noise(seed as u64, 100_000);
@@ -110,15 +111,14 @@ async fn a_cut_holds_what_a_delay_had_queued() {
     // Longer than this test can be descheduled between the first write and the cut.
     let delay = Duration::from_secs(1);
     let profile = LinkProfile { delay, ..LinkProfile::default() };
-    fixture.network.shape(&link, profile).unwrap();
+    fixture.network.change(&link, AddProfile(profile)).await.unwrap();
     dialler.write_all(b"one ").await.unwrap();
-    fixture.network.cut(&link, DialPolicy::Hold).await.unwrap();
+    fixture.network.change(&link, Cut(CutAction::Stall)).await.unwrap();
     dialler.write_all(b"two").await.unwrap();
     let read = timeout(delay + QUIET, acceptor.read_u8()).await;
     assert!(read.is_err(), "{read:?} came through a cut");
-    fixture.network.heal(&link, DialPolicy::Hold).unwrap();
+    fixture.network.change(&link, Heal(CutAction::Stall)).await.unwrap();
     expect(&mut acceptor, b"one two").await;
-    assert_eq!(fixture.evidence(link[0]).passed_while_cut, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,7 +131,7 @@ async fn a_reset_ends_both_ends_of_every_connection_of_the_link_and_no_other() {
     expect(&mut one_far, b"x").await;
     two.write_all(b"x").await.unwrap();
     expect(&mut two_far, b"x").await;
-    fixture.network.reset(&[Link::peers(N1, N2)]).await.unwrap();
+    fixture.network.change(&[Link::peers(N1, N2)], Reset).await.unwrap();
     for end in [&mut one, &mut one_far, &mut two, &mut two_far] {
         let error = within(end.read(&mut [0; 8])).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
@@ -146,22 +146,17 @@ async fn a_reset_ends_both_ends_of_every_connection_of_the_link_and_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refusing_cut_resets_new_connections_and_holds_old_ones() {
+async fn a_rejecting_cut_refuses_new_connections_and_old_ones_survive() {
     let fixture = Fixture::new().await;
     let (mut old, mut old_far) = fixture.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
-    fixture.network.cut(&link, DialPolicy::Refuse).await.unwrap();
+    fixture.network.change(&link, Cut(CutAction::Reject)).await.unwrap();
     old.write_all(b"held").await.unwrap();
-    let port = fixture.network.peer_port(N1, N2).await.unwrap();
-    // The reset may arrive before `connect` returns.
-    let error = match within(TcpStream::connect(port)).await {
-        Ok(mut new) => within(new.read(&mut [0; 8])).await.unwrap_err(),
-        Err(error) => error,
-    };
-    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
-    fixture.until(link[0], |seen| seen.dials_turned_away == 1 && seen.offered_while_cut == 4).await;
-    assert_eq!(fixture.evidence(link[0]).passed_while_cut, 0);
-    fixture.network.heal(&link, DialPolicy::Refuse).unwrap();
+    let port = fixture.network.peer_port(N1, N2).unwrap();
+    let error = within(TcpStream::connect(port)).await.unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
+    fixture.until(link[0], |seen| seen.ports_closed == 1 && seen.dropped > 0).await;
+    fixture.network.change(&link, Heal(CutAction::Reject)).await.unwrap();
     expect(&mut old_far, b"held").await;
     let (mut next, mut next_far) = fixture.connect(N1, N2).await;
     next.write_all(b"next").await.unwrap();
@@ -176,7 +171,8 @@ async fn the_latency_between_regions_is_permanent_and_not_counted_as_a_fault() {
     let (far, by) = (Duration::from_millis(30), Duration::from_millis(20));
     fixture
         .network
-        .set_distance(link, LinkProfile { delay: far, ..LinkProfile::default() })
+        .change(&[link], SetDistance(LinkProfile { delay: far, ..LinkProfile::default() }))
+        .await
         .unwrap();
     let mut send = async || {
         let began = Instant::now();
@@ -188,11 +184,11 @@ async fn the_latency_between_regions_is_permanent_and_not_counted_as_a_fault() {
     fixture.until(link, |seen| seen.far == 1).await;
     assert_eq!(fixture.evidence(link).slowed.chunks, 0, "there was no fault");
     let profile = LinkProfile { delay: by, ..LinkProfile::default() };
-    fixture.network.shape(&[link], profile).unwrap();
+    fixture.network.change(&[link], AddProfile(profile)).await.unwrap();
     assert!(send().await >= far + by);
     fixture.until(link, |seen| seen.slowed.chunks == 1 && seen.far == 2).await;
     assert_eq!(fixture.evidence(link).slowed.asked, by.as_micros() as u64);
-    fixture.network.unshape(&[link], profile).unwrap();
+    fixture.network.change(&[link], RemoveProfile(profile)).await.unwrap();
     assert!(send().await >= far, "the heal of a fault brought the regions together");
     fixture.until(link, |seen| seen.far == 3).await;
     let seen = fixture.evidence(link);

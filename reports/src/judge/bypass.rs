@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use splitbrain_workloads::operation::NodeId;
 
 use super::result::Decision;
-use crate::record::{Bypass, DroppedUdp, Effect, FaultRecord, Link, Party, RunResult};
+use crate::record::{Bypass, Effect, FaultRecord, Link, Party, RunResult};
 
 /// The number of findings that a message lists. They usually have one cause.
 const LISTED_MAX: usize = 2;
@@ -15,7 +15,6 @@ const LISTED_MAX: usize = 2;
 #[derive(Default)]
 pub(super) struct UnproxiedTraffic<'a> {
     pub bypasses: Vec<&'a Bypass>,
-    pub dropped: Vec<&'a DroppedUdp>,
 }
 
 impl UnproxiedTraffic<'_> {
@@ -48,23 +47,16 @@ impl UnproxiedTraffic<'_> {
 
     /// Describes the findings, if there are any.
     pub(super) fn describe(&self) -> Option<String> {
-        let lists = list(&self.bypasses).into_iter().chain(list(&self.dropped));
-        lists.reduce(|bypasses, dropped| format!("{bypasses}; {dropped}"))
+        list(&self.bypasses)
     }
 
     /// Corrects a decision that does not rest on a proven violation or a crash.
-    ///
-    /// A store may pass without its datagrams, for example by falling back to TCP. If it does not pass,
-    /// their loss is the likely cause, and the store is not to blame.
     pub(super) fn correct(&self, (result, why): Decision) -> Decision {
         let Some(found) = self.describe() else { return (result, why) };
-        let bypass = self.bypasses.first().copied();
-        let for_udp = "make the nodes use TCP between each other, or set `links: namespaces`";
-        let help = bypass.map_or(for_udp, Bypass::help);
+        let help = self.bypasses[0].help();
         match result {
-            RunResult::Pass if bypass.is_none() => (result, why),
-            RunResult::Fail if self.dropped.is_empty() => (result, why),
-            RunResult::Pass | RunResult::Undecided | RunResult::Fail => {
+            RunResult::Fail => (result, why),
+            RunResult::Pass | RunResult::Undecided => {
                 (RunResult::Undecided, format!("{found}\n  = help: {help}"))
             }
             _ => (result, format!("{why}\n  = note: {found}")),
@@ -72,7 +64,7 @@ impl UnproxiedTraffic<'_> {
     }
 }
 
-fn list(findings: &[impl ToString]) -> Option<String> {
+pub(super) fn list(findings: &[impl ToString]) -> Option<String> {
     let mut listed: Vec<_> = findings.iter().take(LISTED_MAX).map(ToString::to_string).collect();
     if findings.len() > LISTED_MAX {
         listed.push(format!("{} more like this", findings.len() - LISTED_MAX));
@@ -89,7 +81,7 @@ mod tests {
     fn against(bypass: Bypass, link: &str) -> (bool, bool) {
         let (links, effect) = (vec![link.parse().unwrap()], Effect::Seen("held".to_string()));
         let mut faults = [FaultRecord { links, effect, ..FaultRecord::pending(FaultId(1), "x") }];
-        let mut unproxied = UnproxiedTraffic { bypasses: vec![&bypass], dropped: Vec::new() };
+        let mut unproxied = UnproxiedTraffic { bypasses: vec![&bypass] };
         unproxied.apply(&NodeId::first(3).collect(), false, &mut faults);
         (!unproxied.bypasses.is_empty(), faults[0].took_effect())
     }

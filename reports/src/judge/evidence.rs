@@ -110,12 +110,14 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     checks.extend(setup.has_backup.then(|| backup(run.backup)));
     checks.extend(run.regions.map(distances));
     if let Some(found) = run.unproxied.describe() {
-        let is_clean = run.unproxied.bypasses.is_empty();
-        checks.push(Check::new(
-            "proxies",
-            "no traffic evades the faults of links",
-            found,
-            is_clean,
+        checks.push(Check::new("proxies", "no traffic evades the faults of links", found, false));
+    }
+    if !run.network.is_empty() {
+        let found: Vec<String> = run.network.iter().map(ToString::to_string).collect();
+        checks.push(Check::not_measured(
+            "network",
+            "it behaves like a real one",
+            &found.join("; "),
         ));
     }
     checks

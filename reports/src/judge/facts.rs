@@ -7,8 +7,9 @@ use super::bypass::UnproxiedTraffic;
 use crate::measure::Window;
 use crate::measure::starvation::Starvation;
 use crate::record::{
-    Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord, Phase,
-    ProcessChange, RegionsRecord, RunSetup, Serving, Settling, StopRecord, WorkerExit,
+    Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
+    NetworkFinding, Phase, ProcessChange, RegionsRecord, RunSetup, Serving, Settling, StopRecord,
+    WorkerExit,
 };
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
@@ -35,6 +36,7 @@ pub(super) struct Facts<'a> {
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
     pub unproxied: UnproxiedTraffic<'a>,
+    pub network: Vec<NetworkFinding>,
     pub live_check: LiveCheckRecord,
     /// The error that aborted the run.
     pub error: Option<&'a str>,
@@ -68,6 +70,7 @@ impl<'a> Facts<'a> {
             backup: None,
             regions: None,
             unproxied: UnproxiedTraffic::default(),
+            network: Vec::new(),
             live_check: LiveCheckRecord::default(),
             error: None,
             panic: None,
@@ -105,7 +108,7 @@ impl<'a> Facts<'a> {
                 Event::Backup(backup) => run.backup = Some(backup),
                 Event::Regions(regions) => run.regions = Some(regions),
                 Event::Bypass(bypass) => run.unproxied.bypasses.push(bypass),
-                Event::DroppedUdp(dropped) => run.unproxied.dropped.push(dropped),
+                Event::Network(finding) => run.network.push(*finding),
                 Event::ViolationFound(violation) => {
                     run.live_check.violation = Some(violation.clone());
                 }

@@ -288,7 +288,9 @@ fn sample(
     let loss = measures.loss.as_ref();
     match gate.metric {
         Metric::Recovery => longest(measures.recovery(), "no request was sent after a heal"),
-        Metric::Unavailability => longest(measures.unavailability(), "no fault was active"),
+        Metric::Unavailability => {
+            longest(measures.unavailability(&run.faults), "no fault was active")
+        }
         Metric::Availability => {
             or_missing(measures.availability.share().map(Sample::Share), "no operation was sent")
         }

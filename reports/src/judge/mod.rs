@@ -23,6 +23,7 @@ mod gates;
 mod invariants;
 mod liveness;
 mod missed_data;
+mod network;
 mod recheck;
 mod result;
 mod schedule;
@@ -133,7 +134,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         checks: run.checks,
         evidence: evidence.into_iter().map(|check| check.record).collect(),
         recovery: measures.recovery().exact(),
-        unavailability: measures.unavailability().exact(),
+        unavailability: measures.unavailability(&run.faults).exact(),
         convergence: measures.convergence,
         operations: measures.operations,
         latency: measures.latency,

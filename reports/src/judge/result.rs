@@ -34,6 +34,10 @@ pub(super) struct Findings<'a> {
 
 /// Decides one run, without regard to its controls.
 pub(super) fn decide(findings: &Findings<'_>) -> Decision {
+    super::network::excuse(findings, decide_as_observed(findings))
+}
+
+fn decide_as_observed(findings: &Findings<'_>) -> Decision {
     let run = findings.run;
     let mut decision = match run.setup.expectation {
         Expectation::Pass => findings.as_test(),

@@ -105,8 +105,8 @@ fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash(
     assert_eq!(results(&[r#"{"backup":{"failed":"no"}}"#], &[]), [Environment, Fail, Fail, Fail]);
     assert_eq!(results(&[r#""interrupted""#], &[]), [Undecided, Undecided, Fail, Fail]);
     assert_eq!(
-        results(&[r#"{"dropped-udp":{"from":null,"to":"n1"}}"#], &[])[1..],
-        [Undecided, Fail, Fail]
+        results(&[r#"{"network":{"dropped-udp":{"from":null,"to":"n1"}}}"#], &[])[1..],
+        [Environment, Fail, Fail]
     );
     let cut_off = (r#"{"phase":"stopped"}"#, r#"{"note":""}"#);
     assert_eq!(results(&[], &[cut_off]), [Undecided, Undecided, Fail, Fail]);

@@ -160,9 +160,11 @@ impl RunMeasures {
         LongestDuration::of(self.faults.iter().map(|fault| fault.recovery.duration()))
     }
 
-    /// Returns the unavailability of the run: the longest over all faults.
-    pub fn unavailability(&self) -> LongestDuration {
-        LongestDuration::of(self.faults.iter().map(|fault| fault.service.outage()))
+    /// Returns the unavailability of the run: the longest over all faults, without the backoff of TCP.
+    pub fn unavailability(&self, faults: &[FaultRecord]) -> LongestDuration {
+        LongestDuration::of(
+            self.faults.iter().map(|measured| measured.service.without_backoff(faults).outage()),
+        )
     }
 
     /// Copies the measures of each fault into its record.

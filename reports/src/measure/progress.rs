@@ -143,7 +143,7 @@ pub fn demanded_of_each(
 
 fn active(faults: &[FaultRecord], at: Micros) -> impl Iterator<Item = &FaultRecord> {
     faults.iter().filter(move |fault| {
-        fault.requested.is_some_and(|from| from <= at) && fault.healed.is_none_or(|to| at < to)
+        fault.requested.is_some_and(|from| from <= at) && fault.ended().is_none_or(|to| at < to)
     })
 }
 
@@ -158,7 +158,7 @@ fn windows(
     moments.extend(events.iter().filter(|record| is_process(record)).map(|record| record.us));
     for fault in faults {
         moments.extend(fault.requested);
-        moments.extend(fault.healed);
+        moments.extend(fault.ended());
     }
     let within: Vec<Micros> =
         moments.into_iter().filter(|at| load.from <= *at && *at <= load.to).collect();

@@ -97,6 +97,26 @@ impl Service {
         }
     }
 
+    /// Shortens the outage by the time in which TCP was backing off after the heals of `faults`.
+    pub(super) fn without_backoff(self, faults: &[FaultRecord]) -> Service {
+        let excused = |from, to| backoff_between(faults, from, to);
+
+        match self {
+            Service::Lost { from, until } => {
+                Service::Lost { from, until: Micros(until.0 - excused(from.0, until.0)) }
+            }
+            Service::NotRestored { from, at_least: Micros(length) } => Service::NotRestored {
+                from,
+                at_least: Micros(length - excused(from.0, from.0 + length)),
+            },
+            Service::NotObserved { last_sent: Some(last), at_least: Some(Micros(length)) } => {
+                let at_least = Some(Micros(length - excused(last.0 - length, last.0)));
+                Service::NotObserved { last_sent: Some(last), at_least }
+            }
+            other => other,
+        }
+    }
+
     /// Returns the length of an outage that ended.
     pub fn lost_for(self) -> Option<Micros> {
         match self {
@@ -108,6 +128,20 @@ impl Service {
             | Service::NotObserved { .. } => None,
         }
     }
+}
+
+/// Returns for how many of the microseconds between `from` and `to` TCP was backing off.
+fn backoff_between(faults: &[FaultRecord], mut from: u64, to: u64) -> u64 {
+    let mut periods: Vec<_> =
+        faults.iter().filter_map(|fault| fault.healed.zip(fault.ended())).collect();
+    periods.sort_unstable();
+
+    let mut sum = 0;
+    for (healed, ended) in periods {
+        sum += ended.0.min(to).saturating_sub(healed.0.max(from));
+        from = from.max(ended.0);
+    }
+    sum
 }
 
 /// How long the nodes took to recover after a heal.
@@ -252,7 +286,7 @@ fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> S
 
 fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     let Some(in_force) = fault.in_force else { return Service::NoFault };
-    let healed = fault.healed.unwrap_or(Micros(u64::MAX));
+    let healed = fault.ended().unwrap_or(Micros(u64::MAX));
     let writes: Vec<&Operation> =
         operations.iter().copied().filter(|op| !op.is_final && !op.op.is_read()).collect();
     let mut served: Vec<Micros> = writes.iter().filter_map(|write| succeeded_at(write)).collect();
@@ -309,7 +343,10 @@ pub fn recovery(
     let load = until_end_of_load(history, events);
     let nodes = history.header.nodes;
     let end = events.iter().map(|record| record.us).max().unwrap_or(healed);
-    let since_heal = |at: Micros| Micros(at.0.saturating_sub(healed.0));
+    // TCP may still be backing off from this fault or from an earlier one.
+    let earlier = faults.iter().filter(|other| other.healed <= fault.healed).chain([fault]);
+    let ended = earlier.filter_map(FaultRecord::ended).fold(healed, Micros::max);
+    let since_heal = |at: Micros| Micros(at.0.saturating_sub(ended.0));
     let (mut slowest, mut missing, mut at_least) = (Micros(0), Vec::new(), Micros(0));
     for node in NodeId::first(nodes) {
         let caught_up = match caught_up.get(&node) {
@@ -495,6 +532,19 @@ mod tests {
     fn never(missing: &[u16], at_least: u64) -> Recovery {
         let missing = missing.iter().copied().map(NodeId).collect();
         Recovery::Never { missing, at_least: Micros(at_least) }
+    }
+
+    #[test]
+    fn only_the_backoff_within_an_outage_is_excused_and_only_once() {
+        let cut = |healed, backoff| FaultRecord {
+            healed: Some(Micros(healed)),
+            backoff: Some(Micros(backoff)),
+            ..FaultRecord::pending(crate::record::FaultId(1), "partition")
+        };
+        let outage = Service::Lost { from: Micros(100), until: Micros(200) };
+
+        let faults = [cut(50, 20), cut(120, 20), cut(130, 20), cut(190, 500)];
+        assert_eq!(outage.without_backoff(&faults).lost_for(), Some(Micros(60)));
     }
 
     #[test]

@@ -38,6 +38,7 @@ pub fn restored(
     let windows: Vec<Window> = faults.iter().filter_map(Window::of_fault).collect();
     let first = windows.iter().map(|window| window.from).min().ok_or("no fault was active")?;
     let healed = windows.iter().map(|window| window.to).max().unwrap_or(first);
+    let healed = faults.iter().filter_map(FaultRecord::ended).fold(healed, Micros::max);
     let answered =
         history.operations.iter().filter_map(|op| Some((op.completed?.at, latency(op)?)));
     let mut answered: Vec<(Micros, Micros)> = answered.collect();

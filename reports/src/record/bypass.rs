@@ -116,19 +116,3 @@ impl fmt::Display for Bypass {
         }
     }
 }
-
-/// Datagrams that a node sent to the address of a proxy, where they were dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DroppedUdp {
-    /// The sender, if only one node is given that address.
-    pub from: Option<NodeId>,
-    /// The node behind the proxy.
-    pub to: NodeId,
-}
-
-impl fmt::Display for DroppedUdp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let from = self.from.map_or("a node".to_string(), |from| from.to_string());
-        write!(f, "{from} sent UDP to {}, which was dropped: the proxies carry only TCP", self.to)
-    }
-}

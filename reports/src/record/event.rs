@@ -5,9 +5,8 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Key, NodeId};
 
 use super::{
-    Bypass, CheckRecord, Decrease, DroppedUdp, EarlyViolation, FaultId, FaultRecord, GroupId,
-    Leadership, Link, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, Serving,
-    StopRecord,
+    Bypass, CheckRecord, Decrease, EarlyViolation, FaultId, FaultRecord, GroupId, Leadership, Link,
+    NetworkFinding, RegionsRecord, ReplicaComparison, ReplicaRecord, RunSetup, Serving, StopRecord,
 };
 
 /// One line of `events.jsonl`.
@@ -187,8 +186,8 @@ pub enum Event {
     Check(CheckRecord),
     /// Traffic bypassed the proxies at some time during the load.
     Bypass(Bypass),
-    /// A proxy dropped datagrams at some time during the run.
-    DroppedUdp(DroppedUdp),
+    /// The network differed from a real one at some time during the run.
+    Network(NetworkFinding),
     /// The planned and the measured delays between regions.
     Regions(RegionsRecord),
     /// The log of a node has a line that the description lists under `crash`.

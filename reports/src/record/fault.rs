@@ -76,6 +76,9 @@ pub struct FaultRecord {
     pub heal_requested: Option<Micros>,
     /// The time at which it was confirmed to be over.
     pub healed: Option<Micros>,
+    /// The time from `healed` until the last retransmission that was then pending; `None` if none was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Micros>,
     /// The evidence that it took effect, or why there is none.
     pub effect: Effect,
     /// A failure of the target during the injection or the heal.
@@ -87,13 +90,18 @@ pub struct FaultRecord {
     /// The longest outage of writes that began during the fault, as `measure/recovery.rs` defines it;
     /// `None` if there was none or if it never ended.
     pub unavailable: Option<Micros>,
-    /// The time from `healed` until every node was back, as `measure/recovery.rs` defines it.
+    /// The time from `healed` and `backoff` until every node was back, as `measure/recovery.rs` defines it.
     pub recovered_after: Option<Micros>,
     /// The lost writes that `measure/loss.rs` attributes to this fault.
     pub lost_writes: Option<u64>,
 }
 
 impl FaultRecord {
+    /// Returns the time from which the store can recover: the heal, plus the backoff of TCP.
+    pub fn ended(&self) -> Option<Micros> {
+        Some(Micros(self.healed?.0 + self.backoff.unwrap_or_default().0))
+    }
+
     /// Whether it is an operator's task, which may change any group and any membership.
     pub fn is_task(&self) -> bool {
         self.kind == "task"
@@ -125,6 +133,7 @@ impl FaultRecord {
             in_force: None,
             heal_requested: None,
             healed: None,
+            backoff: None,
             effect: Effect::Skipped("the run ended first".to_string()),
             failure: None,
             failed: None,

@@ -10,7 +10,9 @@ use schemars::JsonSchema;
 use splitbrain_workloads::operation::NodeId;
 
 /// An endpoint of a link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub enum Party {
     /// A node of the target.
     Node(NodeId),

@@ -175,6 +175,9 @@ pub struct TargetRecord {
     /// The machines that got its nodes in turn; none if they ran beside the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
+    /// The path of the traffic between its nodes; `None` if that did not pass the harness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<super::NetworkPath>,
 }
 
 impl TargetRecord {

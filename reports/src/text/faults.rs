@@ -191,6 +191,13 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
         };
         lines.extend(table::wrapped("     ", &format!("{done}: {links}")));
     }
+    if let Some(backoff) = fault.backoff {
+        let text = format!(
+            "TCP backed off for {} after the heal; time limits exclude that",
+            units::duration(backoff)
+        );
+        lines.extend(table::wrapped("     ", &text));
+    }
     lines
 }
 

@@ -1,5 +1,7 @@
 //! The section NEXT with commands to copy, and the last line with the exit code.
 
+use std::collections::BTreeSet;
+
 use splitbrain_workloads::verdict::Verdict;
 
 use super::table::wrapped;
@@ -59,12 +61,20 @@ pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
         command.contains("--seed") || repeats.iter().any(|start| command.starts_with(start));
     let seeded = if has_seed { String::new() } else { format!(" --seed {seed}") };
     let hash = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN));
+    let paths: BTreeSet<String> = suite
+        .runs
+        .iter()
+        .flat_map(|run| &run.target.network)
+        .map(|path| format!("network: {path}"))
+        .collect();
+    let inputs: Vec<String> =
+        hash.map(|hash| format!("suite sha256 {hash}")).into_iter().chain(paths).collect();
     let build = format!("in {} with splitbrain {version}", units::duration(*took));
     [
         vec![String::new()],
         page::command("ran          ", &format!("{command}{seeded}")),
         wrapped("             ", &build),
-        hash.map(|hash| format!("             suite sha256 {hash}")).into_iter().collect(),
+        if inputs.is_empty() { Vec::new() } else { wrapped("             ", &inputs.join("; ")) },
         page::command("full report  ", &format!("splitbrain report {}", words::quoted(directory))),
     ]
     .concat()

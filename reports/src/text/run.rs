@@ -115,6 +115,12 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
     }
     nodes.extend((!run.leaders.is_one()).then(|| format!(", leaders: {}", run.leaders.name())));
     lines.extend(table::wrapped("  target    ", &format!("{target}, {nodes}")));
+    lines.extend(
+        run.target
+            .network
+            .iter()
+            .flat_map(|path| table::wrapped("  network   ", &path.to_string())),
+    );
     lines.extend(table::wrapped(
         "  workload  ",
         &format!("{}; {}", run.workload, operations::load(run)),

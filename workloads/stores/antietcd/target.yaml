@@ -3,8 +3,6 @@
 # are plain text, and a comparison has no `result`. By default reads can be stale; here they must not.
 name: antietcd
 about: antietcd, a replacement for etcd in JavaScript
-# It has not been tried in network namespaces.
-links: proxies
 run: >-
   antietcd --ip {client.host} --port {client.port} --data {data}.gz --node_id {node}
   --cluster_key {cluster} --cluster {all.node}=http://{all.dial}

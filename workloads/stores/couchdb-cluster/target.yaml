@@ -1,6 +1,6 @@
 # CouchDB 3.3 as one cluster, in which any node coordinates quorum reads and writes. Sources: the manual
-# (https://docs.couchdb.org, "Cluster Management") and experiments. Nodes would look up each other's ports
-# in epmd; peers.erl returns the ports of the proxies instead.
+# (https://docs.couchdb.org, "Cluster Management") and experiments. All nodes use one port for Erlang's
+# distribution, so each needs its own network namespace.
 like: couchdb
 name: couchdb-cluster
 about: a CouchDB cluster with quorum reads and writes
@@ -12,22 +12,20 @@ set:
   copies: { default: "3", counts: nodes, about: "on how many nodes a document is stored (`n`)" }
   quorums: { about: "parameters of reads and writes, such as `r=3&w=3`; by default a majority of the copies" }
 leaders: none
-host: 127.0.0.1
+links: namespaces
 # net_ticktime is 60 s by default. A node takes that long to notice a partition, and requests wait.
 run: >-
-  sh {folder}/start.sh -name {node}@127.0.0.1 -pa {folder} -epmd_module peers -start_epmd false
-  -kernel inet_dist_use_interface {127,0,0,1} inet_dist_listen_min {peer.port} inet_dist_listen_max {peer.port}
-  prevent_overlapping_partitions false net_ticktime 4 net_setuptime 2
-env: { PEERS: "{others.node}={others.dial}" }
+  sh {folder}/start.sh -name {node}@{client.host} -start_epmd false -erl_epmd_port 4370
+  -kernel prevent_overlapping_partitions false net_ticktime 4 net_setuptime 2
 before: ["sh {folder}/prepare.sh"]
 
 driver: splitbrain-couchdb --conflicts {conflicts} --cluster --accepted {accepted} [--quorums {quorums}]
 
-include: [prepare.sh, join.sh, peers.erl]
+include: [prepare.sh, join.sh]
 files:
   local.ini: |
     [cluster]
     n = {copies}
-    seedlist = {all.node}@127.0.0.1,...
+    seedlist = {all.node}@{all.client.host},...
     reconnect_interval_sec = 1
-vars: { DIR: "{folder}", FIRST_DIR: "{n1.folder}", NODE: "{node}" }
+vars: { DIR: "{folder}", NODE: "{node}" }

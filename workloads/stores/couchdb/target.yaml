@@ -2,9 +2,6 @@
 # (https://docs.couchdb.org, "Replication and conflict model") and experiments.
 name: couchdb
 about: CouchDB servers that replicate from each other; every server takes writes
-# The store does not need this: one run with a partition has passed in network namespaces. But its recorded
-# results were measured without them, and no whole suite has run in them.
-links: proxies
 set:
   conflicts:
     default: ignore

@@ -1,9 +1,6 @@
 # A small key-value store on hashicorp/raft, the library of Consul, Nomad and Vault. Its source is in server/.
 name: hashicorp-raft
 about: a key-value store on the Go library hashicorp/raft
-# The store does not need this: one run with a partition has passed in network namespaces. But the results in
-# docs/bugs.md depend on timing, and were measured without them.
-links: proxies
 set:
   snapshot-entries: { default: "8192", about: "the entries between two snapshots, and those that the log keeps before one" }
 run: >-

@@ -2,8 +2,6 @@
 # one topic, with a replica on every broker. Sources: the manual (https://kafka.apache.org/43/), and experiments.
 name: kafka
 about: Kafka; each partition has a leader and in-sync replicas, and a controller elects the leaders
-# It has not been tried in network namespaces.
-links: proxies
 nodes: 4
 kinds:
   - { name: broker }

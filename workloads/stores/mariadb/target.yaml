@@ -3,9 +3,6 @@
 # ID" in the manual.
 name: mariadb
 about: MariaDB with GTIDs and, if wanted, semi-synchronous replication; an operator promotes replicas
-# The store does not need this: one run with a partition has passed in network namespaces. But its recorded
-# results were measured without them, and no whole suite has run in them.
-links: proxies
 set:
   semi-sync: { default: "0", values: ["0", "1"], about: whether a commit waits until a replica has received it }
   semi-sync-timeout: { default: "10000", about: for how many milliseconds it waits }

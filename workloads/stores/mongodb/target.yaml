@@ -3,9 +3,6 @@
 # in the configuration, and recognizes itself there through its proxy.
 name: mongodb
 about: a MongoDB replica set; its members elect the primary
-# The store does not need this: one run with a partition has passed in network namespaces. But its recorded
-# results were measured without them, and no whole suite has run in them.
-links: proxies
 set:
   program:
     default: conda-forge

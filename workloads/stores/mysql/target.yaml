@@ -3,9 +3,6 @@
 name: mysql
 like: mariadb
 about: MySQL with GTIDs and, if wanted, semi-synchronous replication; an operator promotes replicas
-# The store does not need this: one run with a partition has passed in network namespaces. But its recorded
-# results were measured without them, and no whole suite has run in them.
-links: proxies
 set:
   program: { default: conda-forge, about: "the server, such as `/usr/sbin/mysqld`; `conda-forge` is the one from scripts/install-targets.sh" }
   wait-point:

@@ -1,8 +1,6 @@
 # An example of `services`: stateless nodes in front of one SeaweedFS.
 name: object-store
 about: stateless nodes that keep every value in SeaweedFS
-# It has not been tried in network namespaces.
-links: proxies
 services:
   objects:
     run: >-

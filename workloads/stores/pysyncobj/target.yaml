@@ -2,9 +2,6 @@
 # all its peers, which is also its name.
 name: pysyncobj
 about: a key-value store on the Raft library PySyncObj
-# The store does not need this: one run with a partition has passed in network namespaces. But the results in
-# docs/bugs.md depend on timing, and were measured without them.
-links: proxies
 set:
   release: { default: debian, values: [debian, "0.3.17"], about: "the version of the library; Debian 12 has 0.3.11" }
   snapshot-entries: { default: "5000", about: the length of the log at which a node makes a snapshot }

@@ -1,4 +1,4 @@
 # shellcheck shell=bash
 # Sourced by scripts/install-targets.sh.
-need_recent rabbitmq-server 4 rabbitmq-server erl erlc epmd
+need_recent rabbitmq-server 4 rabbitmq-server erl epmd
 need_driver rabbitmq

@@ -2,9 +2,6 @@
 # built-in store, and has no hooks for tests. We wrote it and its two bugs ourselves.
 name: small-raft
 about: a plain Raft store in Python, in which a forgotten vote or the bug of figure 8 can be turned on
-# The store does not need this: one run with a partition has passed in network namespaces. But the results in
-# docs/bugs.md depend on timing, and were measured without them.
-links: proxies
 set:
   bug:
     values: [forgotten-vote, figure-8]

@@ -9,8 +9,6 @@ set:
   snapshot-count: { about: "the largest number of transactions between two snapshots (snapCount)" }
 run: sh {folder}/start.sh [{options}...] [-Dzookeeper.snapCount={snapshot-count}]
 ports: [election]
-before: ["cc -shared -fPIC -O2 -o {folder}/proxied.so {folder}/proxied.c -ldl"]
-env: { LD_PRELOAD: "{folder}/proxied.so" }
 links: namespaces
 exits: [143]
 on-disk: { log: "version-2/log.*", snapshot: "version-2/snapshot.*", metadata: "version-2/*Epoch" }
@@ -21,7 +19,7 @@ version: >-
 console: /usr/share/zookeeper/bin/zkCli.sh -server {client}
 install: "install it: scripts/install-targets.sh zookeeper"
 
-include: [start.sh, zoo.cfg, proxied.c]
+include: [start.sh, zoo.cfg]
 vars: { DIR: "{folder}", DATA: "{data}", ID: "{id}" }
 
 status: { driver: status }

@@ -79,7 +79,7 @@ runs:
     workload: { register: { keys: 8 } }
     duration: 7s
     faults:
-      - partition: { isolate: follower, direction: outbound, dials: refuse, at: 1500ms, for: 1500ms }
+      - partition: { isolate: follower, direction: outbound, action: reject, at: 1500ms, for: 1500ms }
       - partition: { isolate: leader, scope: clients, at: 4500ms, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:

@@ -42,11 +42,7 @@ fn run(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
     parameters["at"] = json!("1s");
     parameters["for"] = json!(format!("{seconds}s"));
 
-    let mut faults = vec![json!({ fault: parameters })];
-    if fault == "slow-close" {
-        // It acts only on connections that end.
-        faults.push(json!({ "kill": { "node": "n1", "at": "1500ms", "for": "200ms" } }));
-    }
+    let faults = [json!({ fault: parameters })];
 
     Ok(json!({
         "name": "cell",
@@ -86,7 +82,6 @@ fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
         ("bandwidth", Ok(json!({ "node": "leader", "limit": "2kB" }))),
         ("reset", on("leader")),
         ("half-open", on("leader")),
-        ("slow-close", Ok(json!({ "node": "follower", "by": "500ms" }))),
         ("packet", Ok(json!({ "node": "leader", "loss": "10%" }))),
         ("disk-loss", on("all")),
         ("disk-torn", on("all")),

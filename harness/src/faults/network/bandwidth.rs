@@ -96,7 +96,7 @@ impl Fault for Bandwidth {
     }
 
     fn needs(&self) -> Needs {
-        self.links().needs(OnLinks::Slowed).or_containers()
+        self.links().needs(OnLinks::Slowed)
     }
 
     fn describe(&self) -> String {

@@ -63,7 +63,7 @@ impl Fault for Delay {
     }
 
     fn needs(&self) -> Needs {
-        self.links().needs(OnLinks::Slowed).or_containers()
+        self.links().needs(OnLinks::Slowed)
     }
 
     fn describe(&self) -> String {

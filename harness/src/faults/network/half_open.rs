@@ -3,7 +3,7 @@
 //! RFC 793, section 3.4, calls a connection half-open if one end has "closed or aborted the
 //! connection at its end without the knowledge of the other", as after a reboot or when a load
 //! balancer loses its table. This differs from a one-way `partition`, where both ends keep the
-//! connection and one direction stalls.
+//! connection and one direction is cut.
 
 use async_trait::async_trait;
 use schemars::JsonSchema;
@@ -18,7 +18,7 @@ use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Needs, Problem, ResolvedFault, Selector,
     Skip,
 };
-use crate::testbed::network::HalfOpen as Silence;
+use crate::testbed::LinkChange;
 
 /// Resets the connections of nodes at their own end only; the other ends do not notice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -73,8 +73,18 @@ impl Fault for HalfOpen {
 #[derive(Default)]
 struct HalfOpenAction {
     before: LinkCounters,
-    /// Keeps the surviving ends open and silent until it is dropped.
-    silence: Silence,
+}
+
+/// Returns one link for each pair of parties. Its sender is the victim that loses its connections.
+fn from_victims(ctx: &FaultContext<'_>) -> Vec<Link> {
+    let mut chosen = Vec::new();
+    for link in ctx.links {
+        let is_from_victim = matches!(link.from, Party::Node(node) if ctx.victims.contains(&node));
+        if is_from_victim && !chosen.contains(&link.reverse()) {
+            chosen.push(*link);
+        }
+    }
+    chosen
 }
 
 #[async_trait]
@@ -83,13 +93,11 @@ impl Action for HalfOpenAction {
         // The surviving end sends on the reverse link.
         let both: Vec<Link> = ctx.links.iter().flat_map(|link| [*link, link.reverse()]).collect();
         self.before = LinkCounters::read(ctx, &both);
-        self.silence = ctx.half_open(ctx.links, ctx.victims).await?;
-        Ok(())
+        ctx.links().change(&from_victims(ctx), LinkChange::HalfOpen).await
     }
 
-    async fn heal(&mut self, _ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.silence = Silence::default();
-        Ok(())
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.links().change(&from_victims(ctx), LinkChange::EndHalfOpen).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
@@ -100,11 +108,11 @@ impl Action for HalfOpenAction {
             return Err(nothing.to_string());
         }
         check_every_part(ctx, ctx.links, |link| seen[&link].connections_half_open > 0, nothing)?;
-        let into_silence = seen.values().map(|link| link.into_silence).sum();
+        let dropped = seen.values().map(|link| link.dropped).sum();
         Ok(format!(
             "{} left half open, {} sent into them in vain",
             units::counted(count, "connection"),
-            units::counted(into_silence, "byte")
+            units::counted(dropped, "packet")
         ))
     }
 }

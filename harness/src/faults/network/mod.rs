@@ -6,4 +6,3 @@ pub(crate) mod half_open;
 pub(crate) mod packet;
 pub(crate) mod partition;
 pub(crate) mod reset;
-pub(crate) mod slow_close;

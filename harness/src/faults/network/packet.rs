@@ -1,6 +1,7 @@
 //! The `packet` fault: TCP and UDP packets between nodes are lost, duplicated or reordered.
 
 use std::collections::BTreeMap;
+use std::ops::Add;
 
 use async_trait::async_trait;
 use rand_xoshiro::rand_core::Rng as _;
@@ -71,7 +72,7 @@ impl Fault for Packet {
     }
 
     fn needs(&self) -> Needs {
-        Needs { features: &[Feature::Namespaces], ..self.links().needs(OnLinks::Packets) }
+        Needs { features: &[Feature::Packets], ..self.links().needs(OnLinks::Packets) }
     }
 
     fn describe(&self) -> String {
@@ -142,30 +143,23 @@ impl PacketAction {
 impl Action for PacketAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = LinkCounters::read(ctx, ctx.links);
-        ctx.change_links(ctx.links, LinkChange::AddPacketProfile(self.profile)).await
+        ctx.links().change(ctx.links, LinkChange::AddPacketProfile(self.profile)).await
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        ctx.change_links(ctx.links, LinkChange::RemovePacketProfile(self.profile)).await
+        ctx.links().change(ctx.links, LinkChange::RemovePacketProfile(self.profile)).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let seen: BTreeMap<Link, LinkEvidence> = self.before.since(ctx)?;
-        if let Some((link, _)) = seen.iter().find(|(_, counters)| counters.to_localhost > 0) {
-            return Err(format!(
-                "{link} used a port at 127.0.0.1, whose packets cannot be disturbed; let the nodes \
-                 listen at `{{client.host}}`"
-            ));
-        }
-        let add = |one: PacketStats, other: PacketStats| one.zip(other, u64::saturating_add);
-        let tcp = seen.values().map(|link| link.tcp_packets).fold(PacketStats::default(), add);
-        let udp = seen.values().map(|link| link.udp_packets).fold(PacketStats::default(), add);
-        let all = add(tcp, udp);
+        let tcp = seen.values().map(|link| link.tcp_packets).fold(PacketStats::default(), Add::add);
+        let udp = seen.values().map(|link| link.udp_packets).fold(PacketStats::default(), Add::add);
+        let all = tcp + udp;
         if let Some((what, _)) = self.effects(all).into_iter().find(|(_, count)| *count == 0) {
             return Err(format!("of {}, none was {what}", units::counted(all.sent, "packet")));
         }
         let was_hit = |link: Link| {
-            let stats = add(seen[&link].tcp_packets, seen[&link].udp_packets);
+            let stats = seen[&link].tcp_packets + seen[&link].udp_packets;
             self.effects(stats).iter().any(|(_, count)| *count > 0)
         };
         check_every_part(ctx, ctx.links, was_hit, "no packet was disturbed")?;

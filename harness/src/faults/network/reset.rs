@@ -57,7 +57,7 @@ impl Fault for Reset {
     }
 
     fn needs(&self) -> Needs {
-        self.links().needs(OnLinks::Reset).or_containers()
+        self.links().needs(OnLinks::Reset)
     }
 
     fn describe(&self) -> String {
@@ -89,7 +89,7 @@ struct ResetAction {
 impl Action for ResetAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.before = LinkCounters::read(ctx, ctx.links);
-        ctx.change_links(ctx.links, LinkChange::Reset).await
+        ctx.links().change(ctx.links, LinkChange::Reset).await
     }
 
     async fn sustain(
@@ -102,7 +102,7 @@ impl Action for ResetAction {
             return Ok(());
         };
         while period.continues_after(again.duration()).await {
-            ctx.change_links(ctx.links, LinkChange::Reset).await?;
+            ctx.links().change(ctx.links, LinkChange::Reset).await?;
         }
         Ok(())
     }

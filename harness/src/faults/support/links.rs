@@ -86,7 +86,7 @@ impl<'a> LinkSelection<'a> {
             Some(_) => self.scope != Scope::Clients,
             None => self.links.iter().any(Link::is_between_nodes),
         };
-        Needs { victims, ..Needs::proxies(effect, has_peers) }
+        Needs { victims, ..Needs::of_links(effect, has_peers) }
     }
 
     pub(crate) fn describe(&self) -> String {

@@ -1,4 +1,4 @@
-//! The action of `delay`, `bandwidth` and `slow-close`: a link profile is applied to some links.
+//! The action of `delay` and `bandwidth`: a link profile is applied to some links.
 
 use std::time::{Duration, Instant};
 
@@ -53,8 +53,7 @@ struct SlowLinksAction {
 /// from each of a few connections before the fault started.
 const IN_FLIGHT_BYTES: f64 = 256.0 * 1024.0;
 
-/// Judges the delay statistics of a fault that lasted for the given time. At least one chunk or
-/// close was delayed.
+/// Judges the delay statistics of a fault that lasted for the given time. At least one chunk was delayed.
 pub(crate) type EvidenceFn = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 
 impl SlowLinksAction {
@@ -67,16 +66,10 @@ impl SlowLinksAction {
             {
                 return Err(format!("{} bytes passed on {link}, above the limit", since.passed));
             }
-            let was_hit = match self.profile.close.is_zero() {
-                true => since.slowed.chunks > 0,
-                // Clients keep their connections for a whole run, so there may be no close to
-                // delay.
-                false => since.slowed.ends > 0 || !link.is_between_nodes() && since.passed > 0,
-            };
-            if was_hit {
+            if since.slowed.chunks > 0 {
                 self.hit.push(link);
             }
-            all.add(since.slowed);
+            all += since.slowed;
             passed += since.passed;
         }
         Ok((all, passed))
@@ -86,7 +79,7 @@ impl SlowLinksAction {
 #[async_trait]
 impl Action for SlowLinksAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        ctx.change_links(ctx.links, LinkChange::AddProfile(self.profile)).await?;
+        ctx.links().change(ctx.links, LinkChange::AddProfile(self.profile)).await?;
         self.before = LinkCounters::read(ctx, ctx.links);
         self.began = Instant::now();
         Ok(())
@@ -95,15 +88,13 @@ impl Action for SlowLinksAction {
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.lasted = self.began.elapsed();
         self.stats = self.measure(ctx);
-        ctx.change_links(ctx.links, LinkChange::RemoveProfile(self.profile)).await
+        ctx.links().change(ctx.links, LinkChange::RemoveProfile(self.profile)).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         match self.stats.clone()? {
-            (DelayStats { chunks: 0, ends: 0, .. }, 0) => {
-                Err("no bytes were sent on the links".to_string())
-            }
-            (DelayStats { chunks: 0, ends: 0, .. }, passed) => {
+            (DelayStats { chunks: 0, .. }, 0) => Err("no bytes were sent on the links".to_string()),
+            (DelayStats { chunks: 0, .. }, passed) => {
                 Err(format!("{passed} bytes passed, and none were delayed"))
             }
             (slowed, _) => {

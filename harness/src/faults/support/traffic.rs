@@ -1,4 +1,4 @@
-//! Evidence for network faults: the change in the proxies' traffic counters during the fault.
+//! Evidence for network faults: the change in the traffic counters during the fault.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub(crate) struct LinkCounters(BTreeMap<Link, Option<LinkEvidence>>);
 impl LinkCounters {
     /// Reads the current counters of `links`.
     pub(crate) fn read(ctx: &FaultContext<'_>, links: &[Link]) -> LinkCounters {
-        LinkCounters(links.iter().map(|link| (*link, ctx.traffic(*link))).collect())
+        LinkCounters(links.iter().map(|link| (*link, ctx.links().traffic(*link))).collect())
     }
 
     /// Returns the growth of each link's counters since the snapshot.
@@ -24,7 +24,7 @@ impl LinkCounters {
         ctx: &FaultContext<'_>,
     ) -> Result<BTreeMap<Link, LinkEvidence>, String> {
         let since = self.0.iter().map(|(link, before)| {
-            let (now, before) = ctx.traffic(*link).zip(*before).ok_or(link)?;
+            let (now, before) = ctx.links().traffic(*link).zip(*before).ok_or(link)?;
             Ok((*link, now.since(before)))
         });
         let since: Result<_, &Link> = since.collect();
@@ -62,11 +62,11 @@ pub(crate) fn check_every_part(
     Ok(())
 }
 
-/// Returns whether `node` uses the proxies to reach a node on its own side of the fault. A follower
+/// Returns whether `node` uses a link to a node on its own side of the fault. A follower
 /// that is cut off together with its leader has no reason to contact the other side.
 fn uses_spared_link(ctx: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
     let own = (1..).map(|other| Link::peers(node, NodeId(other)));
-    let mut own = own.map_while(|link| Some((link, ctx.traffic(link)?)));
+    let mut own = own.map_while(|link| Some((link, ctx.links().traffic(link)?)));
     own.any(|(link, seen)| {
         let is_spared = !links.contains(&link) && !links.contains(&link.reverse());
         link.from != link.to && is_spared && (seen.passed > 0 || has_carried(ctx, link.reverse()))
@@ -75,7 +75,7 @@ fn uses_spared_link(ctx: &FaultContext<'_>, links: &[Link], node: NodeId) -> boo
 
 /// Returns whether `link` has ever carried a byte.
 pub(crate) fn has_carried(ctx: &FaultContext<'_>, link: Link) -> bool {
-    ctx.traffic(link).is_some_and(|seen| seen.passed > 0)
+    ctx.links().traffic(link).is_some_and(|seen| seen.passed > 0)
 }
 
 /// Sums a per-link count of connections. A connection counts on both of its links, but only once in

@@ -241,6 +241,7 @@ mod tests {
 
     fn passed(plan: &PlannedRun) -> RunRecord {
         let target = TargetRecord {
+            network: None,
             name: plan.target.kind.clone(),
             nodes: 3,
             settings: plan.target.settings.clone(),

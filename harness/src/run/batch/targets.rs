@@ -92,8 +92,8 @@ impl Targets {
 /// Refuses a run that may exceed the limit of open files. A client without a file descriptor would
 /// look as if the store had refused it.
 fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), SetupError> {
-    /// A listener and three sockets for each client proxy.
-    const PER_PROXY: u64 = 4;
+    /// Two for the listener and three sockets, for each client proxy.
+    const PER_PROXY: u64 = 5;
     /// A listener and a few sockets for each directed pair of nodes.
     const PER_PAIR: u64 = 8;
     /// Files, and sockets that are open briefly while a peer is identified.
@@ -160,6 +160,7 @@ fn target_record(
     Ok(TargetRecord {
         name: target.name().to_string(),
         nodes: spec.nodes,
+        network: None,
         defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
         settings,
         sidecars: target

@@ -66,10 +66,6 @@ pub(super) fn draw(kind: &Description, nodes: u16, rng: &mut Stream) -> Vec<Faul
         true => faults.truncate(1),
         false => faults.retain(|spec| !is_alone(spec)),
     }
-    // A late close has an effect only if a connection closes.
-    if !faults.iter().any(|spec| ["kill", "stop", "reset"].contains(&spec.fault.kind())) {
-        faults.retain(|spec| spec.fault.kind() != "slow-close");
-    }
     faults
 }
 

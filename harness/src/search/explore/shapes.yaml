@@ -68,7 +68,7 @@ shapes:
       workload: [{ siblings: { keys: 4 } }, $lasting, $registers, $special]
       cut:
         - { isolate: all, for: 1s..2s }
-        - { halves: random, dials: refuse, for: 2s..3s }
+        - { halves: random, action: reject, for: 2s..3s }
         - { links: random, for: 2s..3s }
         - { isolate: random, for: 2s..3s }
       reset: [null, { reset: { node: all, again: 100ms, at: 2s, for: 1500ms } }]
@@ -106,7 +106,7 @@ shapes:
     choose: { nodes: [3], workload: [$lasting] }
     duration: 8s
     faults:
-      - partition: { links: [n1->n2, n2->n3, n3->n1], dials: refuse, flap: { cut: 100ms, healed: 150ms }, for: 3s }
+      - partition: { links: [n1->n2, n2->n3, n3->n1], action: reject, flap: { cut: 100ms, healed: 150ms }, for: 3s }
       - reset: { node: all, again: 330ms, for: 3s }
 
   # The followers hear the leader but it does not hear them, or the reverse. Its clients keep waiting.
@@ -115,7 +115,7 @@ shapes:
     choose: { direction: [inbound, outbound], clients: [30], timeout: [4E], workload: [$lasting, $registers] }
     duration: 10E + 2s
     faults:
-      - partition: { isolate: leader, direction: $direction, for: 3E }
+      - partition: { isolate: leader, direction: $direction, action: stall, for: 3E }
 
   # The messages of the leader are slow, and then lost. So it hears from a successor that knows less.
   - name: successor-knows-less
@@ -125,7 +125,7 @@ shapes:
     duration: 10E + 2s
     faults:
       - delay: { node: all, by: 50ms + 0.05E, at: 300ms, until: { trigger: { event: became-leader, delay: 1E } } }
-      - partition: { isolate: leader, direction: outbound, scope: peers, at: 1200ms, until: { trigger: { event: became-leader, delay: 0.5E } } }
+      - partition: { isolate: leader, direction: outbound, action: stall, scope: peers, at: 1200ms, until: { trigger: { event: became-leader, delay: 0.5E } } }
 
   # After a change of leader all nodes restart, and the last leader comes late.
   - name: restart-all-one-late
@@ -293,6 +293,7 @@ shapes:
           isolate: all
           scope: clients
           direction: inbound
+          action: stall
           trigger: { event: became-leader, delay: $second }
           until: { trigger: { event: became-leader, nth: 2 } }
       - &cut-off-third
@@ -426,7 +427,7 @@ shapes:
     duration: 16E + 2s
     faults:
       - delay: { node: leader, direction: inbound, by: 4.5E, ramp: 4E, for: 11E }
-      - partition: { one-way: { node: leader, direction: outbound }, at: 6E + 600ms, for: 5E }
+      - partition: { one-way: { node: leader, direction: outbound }, action: stall, at: 6E + 600ms, for: 5E }
 
   # Requests wait at a paused leader until another node has acknowledged writes. When it continues, it
   # may still be cut off from the others.
@@ -598,7 +599,7 @@ shapes:
     choose:
       break:
         - reset: { node: all, again: 0.3E..1E, for: 5E }
-        - partition: { halves: redrawn, dials: refuse, flap: { cut: 0.5E..2E, healed: 0.3E..1E }, for: 8E }
+        - partition: { halves: redrawn, action: reject, flap: { cut: 0.5E..2E, healed: 0.3E..1E }, for: 8E }
     duration: 14E + 4s
     faults:
       - delay: { node: all, by: $latency, spread: 20ms, at: 300ms, for: 5E + 400ms }

@@ -99,7 +99,6 @@ impl PlannedRun {
         ClusterSpec {
             awaits_roles: self.faults.iter().any(PlannedFault::awaits_role),
             instruments: needed.chain(calls.map(Instrument::Calls)).collect(),
-            namespaces: Default::default(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
             hosts: self.hosts.clone(),
         }

@@ -27,7 +27,7 @@ runs:
       - partition: { leader-side: minority, at: 8s, for: 2s }
       - partition: { one-way: { node: leader, direction: outbound }, at: 10s, for: 2s }
       - partition: { isolate: all, at: 20s, for: 1s }
-      - partition: { isolate: n1, scope: clients, direction: inbound, dials: refuse, at: 21s, for: 1s }
+      - partition: { isolate: n1, scope: clients, direction: inbound, action: reject, at: 21s, for: 1s }
       - partition: { majorities-ring: random, at: 22s, for: 1s }
       - partition: { majorities-ring: redrawn, flap: { cut: 200ms, healed: 100ms }, at: 23s, for: 1s }
       - partition: { bridge: leader, at: 24s, for: 1s }
@@ -53,7 +53,7 @@ runs:
       - partition: { links: [n1->n2, client->n3], at: 27s, for: 1s }
       - upgrade: { node: n4, to: copy, back: false, down: 100ms, apart: 100ms, at: 27s, for: 1s }
       - half-open: { node: leader, scope: clients, follow: leader, at: 27s, for: 1s }
-      - slow-close: { node: follower, by: 200ms, keep: majority, at: 27s, for: 1s }
+      - delay: { node: follower, by: 200ms, keep: majority, at: 27s, for: 1s }
       - partition:
           isolate: leader
           at: 12s

@@ -1,7 +1,6 @@
 //! Assigns the addresses of a cluster: where each process listens, and where it connects to the others.
 //!
-//! Most stores are configured with an address for each peer, and get those of proxies. If nodes advertise
-//! their own addresses instead, each gets a network namespace in which proxies listen at the others' addresses.
+//! On a switch, nodes connect to each other's real addresses. Otherwise they are given those of proxies.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -14,35 +13,21 @@ use rand::TryRng as _;
 use rand::rngs::SysRng;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
+use tokio::task::spawn_blocking;
 
 use crate::results::directory::RunDirectory;
-use crate::store::description::Links;
 use crate::store::{Endpoints, Port, Target, Topology, template};
-use crate::testbed::host::local::address::RunAddress;
 use crate::testbed::host::local::namespace::Namespace;
-use crate::testbed::network::Network;
-
-/// Whether each node gets a network namespace.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Namespaces {
-    /// Only if the description asks for one.
-    #[default]
-    AsDescribed,
-    /// Yes, but connections come from 127.0.0.1, as they do without namespaces. Many stores admit no
-    /// other address by default.
-    Transparent,
-    /// Yes, and connections come from the address of their node.
-    Always,
-}
+use crate::testbed::network::Proxies;
+use crate::testbed::placement::{Kind, Placement};
 
 /// Allocates the ports of every process, and opens the proxies between them.
 pub(super) async fn assign(
     target: &Target,
-    network: &Network,
-    address: &RunAddress,
+    proxies: &Proxies,
     directory: &RunDirectory,
     token: String,
-    namespaces: Namespaces,
+    placement: &Placement,
 ) -> anyhow::Result<Topology> {
     let description = target.description();
     let (members, has_peer_port) = (target.nodes() + target.spares(), description.has_peer_port());
@@ -53,19 +38,22 @@ pub(super) async fn assign(
     let kinds = target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect();
     let mut topology =
         Topology { token, password, link_directory, sidecars, kinds, ..Topology::default() };
-    let is_isolated =
-        namespaces != Namespaces::AsDescribed || description.links == Links::Namespaces;
-    if namespaces == Namespaces::Transparent {
-        network.hide_callers();
+
+    if placement.0 == Kind::Namespaces {
+        let owners =
+            NodeId::first(target.processes()).filter(|node| topology.owner(*node) == *node);
+        let pending: Vec<_> = owners.map(|node| (node, spawn_blocking(Namespace::make))).collect();
+        for (node, namespace) in pending {
+            proxies.set_namespace(node, namespace.await??);
+        }
     }
+    let namespaces = proxies.namespaces();
+
     let mut nodes = BTreeMap::new();
     for node in NodeId::first(target.processes()) {
         let owner = topology.owner(node);
-        if is_isolated && owner == node {
-            network.set_namespace(node, Namespace::make()?);
-        }
-        let namespace = network.namespace(owner);
-        let address = namespace.as_ref().map_or(address, Namespace::address);
+        let namespace = namespaces.get(&owner);
+        let address = namespace.map_or(proxies.address(), Namespace::address);
         let client = match description.addresses.get(usize::from(node.0) - 1) {
             Some(given) => *given,
             None => address.port_at(description.host, format!("{node} client"))?,
@@ -78,7 +66,7 @@ pub(super) async fn assign(
         };
         // The links of a sidecar are those of its node.
         if owner == node {
-            network.add_node(node, peer, client);
+            proxies.add_node(node, peer, client);
         }
         nodes.insert(node, Endpoints::at(client, peer));
     }
@@ -88,28 +76,22 @@ pub(super) async fn assign(
         let owner = topology.owner(node);
         let callers = NodeId::first(target.processes()).map(|other| (other, topology.owner(other)));
         let callers: Vec<_> = callers.filter(|(_, of)| *of != owner).collect();
-        let peer = open_port(network, owner, endpoints.peer, &callers).await?;
+        let peer = open_port(proxies, owner, endpoints.peer, &callers)?;
         endpoints.advertised = Some(peer.advertised);
         dials.push((node, peer.dialled_by));
-        let namespace = network.namespace(owner);
+        let namespace = namespaces.get(&owner);
         if namespace.is_some() {
-            open_port(network, owner, endpoints.client, &callers).await?;
+            open_port(proxies, owner, endpoints.client, &callers)?;
         }
-        let address = namespace.as_ref().map_or(address, Namespace::address);
+        let address = namespace.map_or(proxies.address(), Namespace::address);
         for name in description.ports.iter().filter(|_| node.0 <= members) {
             let listen = address.port_at(description.host, format!("{node} {name}"))?;
-            endpoints
-                .ports
-                .insert(name.clone(), open_port(network, owner, listen, &callers).await?);
+            endpoints.ports.insert(name.clone(), open_port(proxies, owner, listen, &callers)?);
         }
     }
     for (node, endpoints) in &mut nodes {
         let own = dials.iter().filter_map(|(other, by)| Some((*other, *by.get(node)?)));
         endpoints.dial = own.collect();
-    }
-    // A description that asks for namespaces has declared its ports.
-    if is_isolated && description.links == Links::Auto {
-        network.discover_ports();
     }
     topology.nodes = nodes;
     Ok(topology)
@@ -117,26 +99,22 @@ pub(super) async fn assign(
 
 /// Opens the proxies in front of the port `listen` of the node `acceptor`. `callers` are the
 /// processes that may connect, each with the node that it belongs to.
-async fn open_port(
-    network: &Network,
+fn open_port(
+    proxies: &Proxies,
     acceptor: NodeId,
     listen: SocketAddr,
     callers: &[(NodeId, NodeId)],
 ) -> anyhow::Result<Port> {
     let mut port = Port { listen, advertised: listen, dialled_by: BTreeMap::new() };
-    let has_namespace = network.namespace(acceptor).is_some();
+    let has_namespace = proxies.namespaces().contains_key(&acceptor);
     if has_namespace {
-        network.open_bypass(acceptor, listen).await?;
+        proxies.open_admin_port(acceptor, listen)?;
     } else {
-        port.advertised = network.advertised_port_to(acceptor, listen).await?;
+        port.advertised = proxies.advertised_port_to(acceptor, listen)?;
     }
     for &(process, dialler) in callers {
-        let dial = if has_namespace {
-            network.open_inside(dialler, acceptor, listen).await?;
-            listen
-        } else {
-            network.port_to(dialler, acceptor, listen).await?
-        };
+        let dial =
+            if has_namespace { listen } else { proxies.port_to(dialler, acceptor, listen)? };
         port.dialled_by.insert(process, dial);
     }
     Ok(port)

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures_util::future::OptionFuture;
 use futures_util::future::join_all;
 use splitbrain_reports::record::Leaders;
-use splitbrain_reports::record::{Event, Link, TargetFailure};
+use splitbrain_reports::record::{Event, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
 use super::launch::append;
@@ -22,8 +22,8 @@ use crate::store::{MemberChange, Members, RequestError, Timeouts};
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
 use crate::testbed::host::{ExitStatus, ProcessInfo, Program, Signal, run_line, with_pid};
-use crate::testbed::interface::{LinkChange, NodeChange, Testbed};
-use crate::testbed::network::{HalfOpen, LinkEvidence};
+use crate::testbed::interface::{NodeChange, Testbed};
+use crate::testbed::network::Links;
 use crate::testbed::status::ClusterStatus;
 
 /// How long to wait for an exit that a fault has already set in motion.
@@ -87,18 +87,8 @@ impl Testbed for Cluster {
         Ok(())
     }
 
-    async fn change_links(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
-        if let Some(containers) = &self.containers {
-            let (peers, clients): (Vec<Link>, Vec<Link>) =
-                links.iter().partition(|link| link.is_between_nodes());
-            if !peers.is_empty() {
-                containers.change(&peers, change).await?;
-            }
-            return change.apply(&self.network, &clients).await;
-        }
-        change.apply(&self.network, links).await?;
-        let Some(hosts) = &self.hosts else { return Ok(()) };
-        hosts.change_links(links, change).await
+    fn links(&self) -> &dyn Links {
+        &self.links
     }
 
     fn expect_fencing(&self, victims: &[NodeId]) {
@@ -113,12 +103,6 @@ impl Testbed for Cluster {
         let mut fenced = victims.to_vec();
         fenced.retain(|node| self.exits.expected().reconnected(*node));
         join_all(fenced.into_iter().map(|node| self.restart(node))).await.into_iter().collect()
-    }
-
-    async fn half_open(&self, links: &[Link], forgetting: &[NodeId]) -> anyhow::Result<HalfOpen> {
-        let here = self.network.half_open(links, forgetting).await?;
-        let Some(hosts) = &self.hosts else { return Ok(here) };
-        Ok(HalfOpen::holding([here, hosts.half_open(links, forgetting).await?]))
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
@@ -220,7 +204,7 @@ impl Testbed for Cluster {
                 self.target.clock(&self.topology, node, self.timeouts().status).await
             {
                 // The error of the host's own clock is no evidence of a fault.
-                clock.wall -= self.hosts.as_ref().map_or(0, |hosts| hosts.clock_offset(node));
+                clock.wall -= self.host.clock_offset(node);
                 return Some(ClockReading::between(asked, clock));
             }
         }
@@ -275,14 +259,6 @@ impl Testbed for Cluster {
         Some(report.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default())
     }
 
-    fn traffic(&self, link: Link) -> Option<LinkEvidence> {
-        if let Some(counters) = self.containers.as_ref().and_then(|links| links.evidence(link)) {
-            return Some(counters);
-        }
-        let here = self.network.evidence(link).ok()?;
-        self.hosts.as_ref().map_or(Some(here), |hosts| hosts.traffic(link, here))
-    }
-
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
         self.host.files().new_log_lines(node, position).await
     }
@@ -333,7 +309,12 @@ impl Cluster {
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         drop(self.first_start.lock().await);
         let sent = self.with_sidecars(node).into_iter().map(|id| self.host.signal(id, signal));
-        join_all(sent).await.into_iter().collect()
+        join_all(sent).await.into_iter().collect::<anyhow::Result<()>>()?;
+
+        if let Signal::Kill | Signal::Terminate = signal {
+            self.proxies.refresh(self.owner(node)).await?;
+        }
+        Ok(())
     }
 
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {

@@ -102,7 +102,7 @@ impl Cluster {
         let tail = self.host.files().log_tail(node).await;
         let what = match self.target.description().services.nodes().get(usize::from(node.0) - 1) {
             Some(service) => format!("the service {service}"),
-            None if self.containers.is_some() => "a dependency".to_string(),
+            None if self.target.description().compose.is_some() => "a dependency".to_string(),
             None => program.display().to_string(),
         };
         tail.failure(

@@ -225,6 +225,8 @@ impl Cluster {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+
+        self.proxies.refresh(self.owner(node)).await?;
         Ok(true)
     }
 }

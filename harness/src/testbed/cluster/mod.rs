@@ -1,12 +1,12 @@
-//! The owner of one run's cluster. It joins a target, a host, the network of proxies and the status poller.
+//! The owner of one run's cluster. It joins a target, a host, the network and the status poller.
 
 mod addresses;
 mod control;
+mod create;
 mod exits;
 mod expected_exits;
 mod freeze;
 mod launch;
-mod monitor;
 mod preview;
 mod seed;
 
@@ -20,29 +20,22 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{RwLock, watch};
 
-pub use addresses::Namespaces;
 use exits::ExitLog;
 pub use freeze::Frozen;
 pub use preview::preview;
 
-use super::compose::{ComposeHost, ContainerLinks};
 use super::events::EventLog;
-use super::host::external::ExternalHost;
 use super::host::files::NodeFile;
-use super::host::local::command::Commands;
-use super::host::local::files::LocalFiles;
 use super::host::local::process::Processes;
-use super::host::local::{LocalHost, RunAddress};
 use super::host::log_tail::log_tail;
 use super::host::{Host, Instrument, Replacement, run_template};
 use super::interface::Testbed as _;
-use super::network::{self, ClientProxy, LinkProfile, Monitor, Network, UnknownPeer};
-use super::ssh::{Callbacks, HostName, Hosts, HostsSpec, SshHost};
+use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
+use super::ssh::HostName;
 use super::status::{ClusterStatus, StatusPoller};
 use crate::results::directory::RunDirectory;
 use crate::results::secret;
 use crate::store::clock::ClockControl;
-use crate::store::driver::Driver;
 use crate::store::{Target, Topology};
 
 /// The parts of a run's plan that decide how its cluster is set up.
@@ -56,8 +49,6 @@ pub struct ClusterSpec {
     pub distances: Vec<(Link, LinkProfile)>,
     /// The machines on which the nodes run; none for this one.
     pub hosts: Vec<HostName>,
-    /// Whether each node gets a network namespace.
-    pub namespaces: Namespaces,
 }
 
 /// A running cluster.
@@ -65,12 +56,10 @@ pub struct Cluster {
     target: Arc<Target>,
     topology: Arc<Topology>,
     host: Box<dyn Host>,
-    network: Network,
-    /// The agents with the proxies between nodes, if the nodes are on other machines.
-    hosts: Option<Arc<Hosts>>,
+    /// The proxies of this machine. They are also among `links`.
+    proxies: Proxies,
+    links: AllLinks,
     poller: StatusPoller,
-    /// Carries the links between nodes instead of `network`, if the nodes are containers.
-    containers: Option<Arc<ContainerLinks>>,
     directory: RunDirectory,
     events: Arc<EventLog>,
     exits: Arc<ExitLog>,
@@ -83,7 +72,6 @@ pub struct Cluster {
     activity: RwLock<()>,
     /// Held during the first start of a node and its sidecars, so that a kill does not overtake it.
     first_start: tokio::sync::Mutex<()>,
-    bypass_monitor: Mutex<Option<Monitor>>,
 }
 
 impl Cluster {
@@ -100,12 +88,9 @@ impl Cluster {
         let cluster = Cluster::create(target, spec, reaper, directory, events, token).await?;
         let interrupted = async { drop(interrupt.wait_for(|stop| *stop).await) };
         if let Err(error) = cluster.launch(interrupted).await {
-            let dropped = cluster.dropped_udp();
+            cluster.record_network_findings().ok();
             cluster.stop().await.ok();
-            return Err(match dropped.first() {
-                Some(dropped) => anyhow!("{error:#}\n  = note: {dropped}"),
-                None => error,
-            });
+            return Err(error);
         }
         cluster.start_polling().await;
         Ok(cluster)
@@ -132,122 +117,6 @@ impl Cluster {
         self.poller.start(&self.target, &self.topology, &self.events).await;
     }
 
-    /// Sets up the network, the driver and the host, without starting a node.
-    pub async fn create(
-        target: Arc<Target>,
-        ClusterSpec { instruments, awaits_roles, distances, hosts, namespaces }: ClusterSpec,
-        reaper: Arc<Processes>,
-        directory: RunDirectory,
-        events: Arc<EventLog>,
-        token: String,
-    ) -> anyhow::Result<Cluster> {
-        network::check_peer_identification()?;
-        let address = Arc::new(RunAddress::take()?);
-        let (network, mut unknown_peers) = Network::new(address.clone());
-        let log = events.clone();
-        tokio::spawn(async move {
-            while let Some(UnknownPeer { link, caller }) = unknown_peers.recv().await {
-                log.emit(Event::UnknownPeer { link, caller });
-            }
-        });
-        let mut topology =
-            addresses::assign(&target, &network, &address, &directory, token, namespaces).await?;
-        for &(link, distance) in &distances {
-            network.set_distance(link, distance)?;
-        }
-        let by_design = target.description().exits_by_design.clone();
-        let exits = Arc::new(ExitLog::new(events.clone(), by_design));
-        let hosts = if hosts.is_empty() {
-            None
-        } else {
-            let (instruments, secret) = (instruments.clone(), addresses::password()?);
-            let spec = HostsSpec { hosts, instruments, distances, secret };
-            let (forks, exits) = (exits.clone(), exits.clone());
-            let callbacks = Callbacks {
-                events: events.clone(),
-                on_fork: Arc::new(move |node, pid| forks.expected().started(node, pid)),
-                on_exit: Arc::new(move |exit| exits.record(exit)),
-            };
-            let started = Hosts::start(spec, &target, &topology, &network, &directory, callbacks);
-            let hosts = Arc::new(started.await?);
-            topology.remote = Some(hosts.clone());
-            Some(hosts)
-        };
-        let commands =
-            Commands::new(reaper.clone(), directory.path().into(), topology.environment());
-        network.set_commands(commands.clone());
-        topology.commands = Some(Arc::new(commands.clone()));
-        if let Some(line) = &target.description().driver {
-            let argv = target.argv(line, NodeId(1), &topology)?;
-            let driver = Driver::start(&commands, directory.path(), &argv).await?;
-            network.set_client(driver.pid());
-            topology.driver = Some(driver);
-        }
-        let topology = Arc::new(topology);
-        let mut containers = None;
-        let host: Box<dyn Host> = {
-            let (target, topology, files) =
-                (target.clone(), topology.clone(), LocalFiles(directory.clone()));
-            if let Some(hosts) = hosts.clone() {
-                Box::new(SshHost { hosts, topology, copies: files })
-            } else if target.description().has_own_processes() {
-                let (network, forks, exits) = (network.clone(), exits.clone(), exits.clone());
-                reaper.on_exit(move |exit| exits.record(exit));
-                let namespace = |node: &NodeId| Some((*node, network.namespace(*node)?));
-                Box::new(LocalHost {
-                    namespaces: topology.nodes.keys().filter_map(namespace).collect(),
-                    topology: topology.clone(),
-                    on_fork: Box::new(move |node, pid, roots| {
-                        // The proxies must recognize the node's very first connection.
-                        network.set_processes(topology.owner(node), roots);
-                        forks.expected().started(node, pid);
-                    }),
-                    events: events.clone(),
-                    instruments: instruments.clone(),
-                    state: Default::default(),
-                    target,
-                    files,
-                    commands,
-                    reaper,
-                })
-            } else if target.description().compose.is_some() {
-                let (starts, exits) = (exits.clone(), exits.clone());
-                let host = ComposeHost::create(
-                    (target, topology),
-                    (files, commands),
-                    events.clone(),
-                    move |node, pid| starts.expected().started(node, pid),
-                    move |exit| exits.record(exit),
-                );
-                let host = host.await?;
-                containers = Some(host.links());
-                Box::new(host)
-            } else {
-                let undo = commands.with_own_cleanups();
-                Box::new(ExternalHost { target, topology, files, commands, undo })
-            }
-        };
-        let poller = StatusPoller::new(awaits_roles, target.description().timeouts().status);
-        Ok(Cluster {
-            target,
-            topology,
-            host,
-            network,
-            hosts,
-            poller,
-            containers,
-            directory,
-            events,
-            exits,
-            instruments,
-            replacements: Mutex::default(),
-            clocks: Mutex::default(),
-            activity: RwLock::default(),
-            first_start: Default::default(),
-            bypass_monitor: Mutex::default(),
-        })
-    }
-
     /// Returns a receiver of the latest status, to read or to wait on.
     pub fn status(&self) -> watch::Receiver<ClusterStatus> {
         self.poller.watch()
@@ -259,24 +128,32 @@ impl Cluster {
     }
 
     /// Opens a proxy for one client of a node.
-    pub async fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
-        Ok(self.network.client_proxy(node).await?)
+    pub fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+        Ok(self.proxies.client_proxy(node)?)
     }
 
     /// Lets programs other than the harness and its driver connect to the client proxies.
     pub fn allow_unknown_clients(&self) {
-        self.network.allow_unknown_clients();
+        self.proxies.allow_unknown_clients();
     }
 
     /// Closes all client connections, so that no pending request reaches a node.
     pub async fn close_clients(&self) -> anyhow::Result<()> {
-        Ok(self.network.close_clients().await?)
+        Ok(self.proxies.close_clients().await?)
     }
 
-    /// Returns the mean delay that the proxies measured for the distance on these links, or `None` if the
+    /// Records where the network has differed from a real one. The nodes must still run.
+    pub fn record_network_findings(&self) -> anyhow::Result<()> {
+        for finding in self.links.findings()? {
+            self.events.emit(Event::Network(finding));
+        }
+        Ok(())
+    }
+
+    /// Returns the mean delay that was measured for the distance on these links, or `None` if the
     /// links carried nothing.
     pub fn measured_delay(&self, links: &[Link]) -> Option<Micros> {
-        let counters = links.iter().filter_map(|link| self.traffic(*link));
+        let counters = links.iter().filter_map(|link| self.links.traffic(*link));
         let (chunks, total) = counters
             .fold((0, 0), |(chunks, total), link| (chunks + link.far, total + link.far_took));
         total.checked_div(chunks).map(Micros)
@@ -294,10 +171,7 @@ impl Cluster {
 
     /// Waits until a machine with nodes is gone or unusable, and returns the error to report.
     pub async fn loses_host(&self) -> anyhow::Error {
-        match &self.hosts {
-            Some(hosts) => hosts.fails().await,
-            None => std::future::pending().await,
-        }
+        self.host.fails().await
     }
 
     /// Stops polling, kills all processes and closes the proxies. All exits are events when it returns.
@@ -315,14 +189,12 @@ impl Cluster {
             }
             driver.stop().await;
         }
-        self.network.shutdown().await;
-        if let Some(hosts) = &self.hosts {
-            hosts.end().await;
-        }
+        self.proxies.shutdown().await;
+        self.host.disconnect().await;
         if let Err(error) = self.directory.erase_secrets() {
             tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
         }
-        if let Some(why) = self.network.exhausted() {
+        if let Some(why) = self.proxies.exhausted() {
             result = result.and(Err(anyhow!("a connection was not carried: {why}")));
         }
         result

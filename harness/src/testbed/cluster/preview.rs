@@ -8,8 +8,9 @@ use super::addresses;
 use crate::results::directory::RunDirectory;
 use crate::results::secret;
 use crate::store::Target;
+use crate::testbed::Placement;
 use crate::testbed::host::local::RunAddress;
-use crate::testbed::network::Network;
+use crate::testbed::network::Proxies;
 
 /// Returns the commands, variables and files of each process, then the steps and the driver. The
 /// addresses are assigned as in a run, whose own will differ. Nothing is written to `directory`.
@@ -19,11 +20,17 @@ use crate::testbed::network::Network;
 /// If a template cannot be expanded, or the addresses cannot be assigned.
 pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Result<String> {
     let address = Arc::new(RunAddress::take()?);
-    let (network, _) = Network::new(address.clone());
+    let (proxies, _) = Proxies::new(address);
     let token = "splitbrain-preview".to_string();
-    let topology =
-        addresses::assign(target, &network, &address, directory, token, Default::default()).await;
-    network.shutdown().await;
+    let topology = addresses::assign(
+        target,
+        &proxies,
+        directory,
+        token,
+        &Placement::of(target.description(), &[]),
+    )
+    .await;
+    proxies.shutdown().await;
     let (topology, description) = (topology?, target.description());
     let joined =
         |words: Vec<String>| anyhow::Ok(shlex::try_join(words.iter().map(String::as_str))?);

@@ -18,10 +18,10 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::connection::Connection;
+use super::connection::{self, Connection};
 use super::engine::{self, Cleanup};
-use super::links::ContainerLinks;
-use super::message::{NodeProcesses, Request};
+use super::links::Agents;
+use super::message::{Call, NodeProcesses, ProcessCall};
 use super::project::{AgentService, Member, Project, RunProject};
 use crate::results::{directory, secret};
 use crate::store::{Launcher as _, Target, Topology};
@@ -32,6 +32,7 @@ use crate::testbed::host::local::files::LocalFiles;
 use crate::testbed::host::local::process::{Exit, Owner, exit_cause};
 use crate::testbed::host::local::stopping::StopRequest;
 use crate::testbed::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::testbed::network::Links;
 
 /// How long `docker compose up` may take. It may pull or build images.
 const UP_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -67,10 +68,9 @@ pub(crate) struct ComposeHost {
     /// Tell the cluster about the main processes of nodes.
     on_start: Box<dyn Fn(NodeId, u32) + Send + Sync>,
     on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
-    agents: Arc<ContainerLinks>,
-    /// The services that are neither nodes nor dependencies, and the agent that ends them.
+    agents: Arc<Agents>,
+    /// The services that are neither nodes nor dependencies. They end with the agent of the switch.
     others: Vec<String>,
-    _agent_of_others: Option<Connection>,
     /// Holds the derived Compose file, in which variables are replaced by possibly secret values.
     private: TempDir,
     is_up: OnceCell<()>,
@@ -158,13 +158,16 @@ impl ComposeHost {
         let prepare = async {
             let derived = spawn_blocking(derive).await??;
             std::fs::write(private.path().join("compose.json"), derived.model.to_string())?;
-            let mut started = start_agents(&compose(&private, &topology), &derived.agents).await?;
-            let of_others = started.split_off(topology.nodes.len()).pop();
-            let agents = ContainerLinks(topology.nodes.keys().copied().zip(started).collect());
+            let compose = compose(&private, &topology);
+            let started = start_agents(&compose, &derived.agents).await?;
+            // Last, so that it cannot take an address that the file gives to a node.
+            let switch = start_agents(&compose, &[derived.switch]).await?.remove(0);
+            let agents =
+                Agents { of_nodes: topology.nodes.keys().copied().zip(started).collect(), switch };
             agents.connect().await?;
-            anyhow::Ok((agents, of_others, derived.others))
+            anyhow::Ok((agents, derived.others))
         };
-        let (agents, _agent_of_others, others) = match prepare.await {
+        let (agents, others) = match prepare.await {
             Ok(prepared) => prepared,
             Err(error) => {
                 spawn_blocking(|| cleanup.finish()).await?;
@@ -181,7 +184,6 @@ impl ComposeHost {
             on_exit: Arc::new(on_exit),
             agents: Arc::new(agents),
             others,
-            _agent_of_others,
             private,
             is_up: OnceCell::new(),
             latest: Mutex::default(),
@@ -191,7 +193,7 @@ impl ComposeHost {
     }
 
     /// Returns the links between the containers.
-    pub(crate) fn links(&self) -> Arc<ContainerLinks> {
+    pub(crate) fn links(&self) -> Arc<dyn Links> {
         self.agents.clone()
     }
 
@@ -203,8 +205,8 @@ impl ComposeHost {
         lock(&self.latest).get(&node).cloned()
     }
 
-    async fn call(&self, node: NodeId, request: Request) -> anyhow::Result<NodeProcesses> {
-        let answer = self.agents.0[&node].call(request).await;
+    async fn call(&self, node: NodeId, request: ProcessCall) -> anyhow::Result<NodeProcesses> {
+        let answer = self.agents.of_nodes[&node].call(Call::Processes(request)).await;
         answer.inspect_err(|error| drop(self.lost.set(format!("{error:#}"))))
     }
 
@@ -263,7 +265,7 @@ impl ComposeHost {
         signal: UnixSignal,
         is_done: fn(&ProcessInfo) -> bool,
     ) -> anyhow::Result<bool> {
-        let request = Request::SignalAll(signal as i32);
+        let request = ProcessCall::SignalAll(signal as i32);
         let was_alive = self.call(node, request.clone()).await?.main.is_some();
         let deadline = Instant::now() + SIGNAL_TIMEOUT;
         let mut confirmed = 0;
@@ -314,7 +316,7 @@ impl Host for ComposeHost {
                 self.is_up.get_or_try_init(up).await?;
                 "0".to_string()
             }
-            Some(_) if self.call(node, Request::Observe).await?.main.is_some() => return Ok(()),
+            Some(_) if self.call(node, ProcessCall::Observe).await?.main.is_some() => return Ok(()),
             Some(previous) => {
                 let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
                 let finished =
@@ -324,7 +326,7 @@ impl Host for ComposeHost {
                 finished
             }
         };
-        let pid = self.call(node, Request::Adopt).await?.main.map_or(0, |main| main.pid);
+        let pid = self.call(node, ProcessCall::Adopt).await?.main.map_or(0, |main| main.pid);
         let process = Arc::new(MainProcess {
             node,
             pid,
@@ -358,7 +360,7 @@ impl Host for ComposeHost {
                 let (signal, exits) =
                     (self.stop_signal(node).await?, self.target.description().exits.clone());
                 process.stop.set((StopRequest { signal, exits, within }, Instant::now())).ok();
-                self.call(node, Request::SignalMain(signal)).await?;
+                self.call(node, ProcessCall::SignalMain(signal)).await?;
                 // A slow engine must not make it seem that the node ignored the signal.
                 if value_of(&process.exit, within).await.is_none()
                     && self.main_process(node).await.is_none()
@@ -388,15 +390,15 @@ impl Host for ComposeHost {
     }
 
     async fn forbid_writes(&self, node: NodeId, forbid: bool) -> anyhow::Result<()> {
-        self.call(node, Request::ForbidWrites(forbid)).await.map(drop)
+        self.call(node, ProcessCall::ForbidWrites(forbid)).await.map(drop)
     }
 
     async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
-        self.call(node, Request::Observe).await.ok()?.main
+        self.call(node, ProcessCall::Observe).await.ok()?.main
     }
 
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
-        self.call(node, Request::Observe).await.unwrap_or_default().all
+        self.call(node, ProcessCall::Observe).await.unwrap_or_default().all
     }
 
     async fn exit_status(&self, node: NodeId, within: Duration) -> Option<ExitStatus> {
@@ -475,7 +477,7 @@ async fn start_agents(
             let mut command = Command::new("docker");
             command.args(compose).args(["run", "--rm", "-T", "--service-ports", "--use-aliases"]);
             command.args(["--name", container, service]).env("COMPOSE_PROGRESS", "quiet");
-            starts.push(Connection::open(container, command));
+            starts.push(connection::open(container, command));
         }
         started.extend(try_join_all(starts).await?);
         networks.extend(first.networks.iter().cloned());

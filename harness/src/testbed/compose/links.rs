@@ -1,45 +1,59 @@
-//! The links between containers, which their agents relay.
+//! [`Links`] between containers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use splitbrain_reports::record::{Link, Party};
+use async_trait::async_trait;
+use splitbrain_reports::record::{Link, NetworkFinding};
 use splitbrain_workloads::operation::NodeId;
 
 use super::connection::Connection;
-use super::message::Request;
-use crate::testbed::LinkChange;
-use crate::testbed::network::LinkEvidence;
+use super::message::Call;
+use super::wiring::Interface;
+use crate::testbed::network::{LinkChange, LinkEvidence, Links};
 
-/// The agents of the nodes and dependencies.
-pub(crate) struct ContainerLinks(pub(super) BTreeMap<NodeId, Connection>);
+/// The agents of the nodes and dependencies, and that of the switch.
+pub(super) struct Agents {
+    pub(super) of_nodes: BTreeMap<NodeId, Connection>,
+    pub(super) switch: Connection,
+}
 
-impl ContainerLinks {
-    /// Tells each agent the addresses of the others. No node may have been started.
+impl Agents {
+    /// Connects all nodes to the switch. No node may have been started.
     pub(super) async fn connect(&self) -> anyhow::Result<()> {
-        let nodes =
-            || self.0.iter().map(|(node, agent)| (*node, agent.addresses.clone())).collect();
-        self.call_all(|own| Request::Connect { own, nodes: nodes() }).await
+        let mut stations = Vec::new();
+        for (&node, agent) in &self.of_nodes {
+            let interfaces: Vec<Interface> = agent.call(Call::Interfaces).await?;
+            stations.extend(interfaces.into_iter().map(|interface| (node, interface)));
+        }
+
+        let all: Vec<Interface> = stations.iter().map(|(_, interface)| interface.clone()).collect();
+        for agent in self.of_nodes.values() {
+            agent.call::<()>(Call::Divert(all.clone())).await?;
+        }
+        self.switch.call(Call::StartSwitch(stations)).await
+    }
+}
+
+#[async_trait]
+impl Links for Agents {
+    async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
+        self.switch.change(links, change).await
     }
 
-    /// Changes links between nodes. Afterwards the counters include all that passed before the change.
-    pub(crate) async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
-        self.call_all(|_| Request::Links(links.to_vec(), change)).await?;
-        self.call_all(|_| Request::Observe).await
+    fn traffic(&self, link: Link) -> Option<LinkEvidence> {
+        self.switch.traffic(link)
     }
 
-    /// Returns the counters of a link; `None` unless it joins two containers. `passed` is what the
-    /// receiver has seen, so it does not depend on the sender's agent being right.
-    pub(crate) fn evidence(&self, link: Link) -> Option<LinkEvidence> {
-        let (Party::Node(from), Party::Node(to)) = (link.from, link.to) else { return None };
-        let (sender, receiver) =
-            (self.0.get(&from)?.counters(to)?, self.0.get(&to)?.counters(from)?);
-        let connections_reset = sender.sent.connections_reset + receiver.sent.connections_reset;
-        Some(LinkEvidence { passed: receiver.received, connections_reset, ..sender.sent })
+    fn backoff(&self) -> anyhow::Result<Duration> {
+        let mut longest = Duration::ZERO;
+        for agent in self.of_nodes.values() {
+            longest = longest.max(agent.call_blocking(Call::Backoff)?);
+        }
+        Ok(longest)
     }
 
-    pub(super) async fn call_all(&self, request: impl Fn(NodeId) -> Request) -> anyhow::Result<()> {
-        let calls: Vec<_> = self.0.iter().map(|(node, agent)| agent.call(request(*node))).collect();
-        try_join_all(calls).await.map(drop)
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        self.switch.findings()
     }
 }

@@ -4,7 +4,7 @@
 //! the node's container joins, as in a Kubernetes pod. So addresses and cuts outlast a restart of the node,
 //! the agent sees its processes, and the kernel kills them when the agent ends. The harness talks to
 //! the agents through the standard input and output of `docker compose run`, and needs no privilege but
-//! access to the engine.
+//! access to the engine. One more agent, without a node, runs the packet switch.
 
 pub mod agent;
 mod connection;
@@ -13,6 +13,6 @@ mod host;
 mod links;
 mod message;
 pub mod project;
+mod wiring;
 
 pub(super) use host::ComposeHost;
-pub(super) use links::ContainerLinks;

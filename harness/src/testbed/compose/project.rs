@@ -24,8 +24,9 @@ const NETWORK_KEYS: [&str; 8] = [
     "mac_address",
 ];
 
-/// The name, in place of that of a node, for all services that faults do not hit.
-const OTHERS: &str = "others";
+/// The name, in place of that of a node, for the agent that runs the switch. The services that faults do
+/// not hit are in its PID namespace.
+const SWITCH: &str = "switch";
 
 /// A Compose file in canonical form.
 pub struct Project(Json);
@@ -55,8 +56,9 @@ pub(super) struct RunProject<'a> {
 pub(super) struct Derived {
     /// The Compose file.
     pub(super) model: Json,
-    /// The agents: first one for each member, then one for the other services if there are any.
+    /// The agents of the members.
     pub(super) agents: Vec<AgentService>,
+    pub(super) switch: AgentService,
     /// The services that are not members.
     pub(super) others: Vec<String>,
 }
@@ -154,36 +156,36 @@ impl Project {
             if let Some(member) = shared.and_then(member) {
                 service["network_mode"] = format!("container:{}", agent_of(&member.node)).into();
             }
-            let node = member(&name).map_or(OTHERS, |member| &member.node);
+            let node = member(&name).map_or(SWITCH, |member| &member.node);
             service["pid"] = format!("container:{}", agent_of(node)).into();
             service["labels"][engine::LABEL] = run.owner.into();
         }
         let mut others = self.services();
         others.retain(|service| member(service).is_none());
+
         let mut agents = Vec::new();
-        for member in run.members.iter().map(Some).chain((!others.is_empty()).then_some(None)) {
-            let node = member.map_or(OTHERS, |member| &member.node);
+        let mut switch = agent_service(run);
+        for member in run.members {
             let mut agent = agent_service(run);
-            match member {
-                Some(member) => {
-                    let service = &mut model["services"][&member.service];
-                    hand_over_network(service, &mut agent, &agent_of(node));
-                    service["container_name"] = format!("{}-{node}", run.name).into();
-                    if let Some(client) = member.client {
-                        agent["ports"] = json!([{
-                            "host_ip": client.ip(),
-                            "published": client.port().to_string(),
-                            "target": self.client_port(&member.service, run.client_port)?,
-                        }]);
-                    }
-                }
-                None => agent["network_mode"] = "none".into(),
+            let service = &mut model["services"][&member.service];
+            hand_over_network(service, &mut agent, &agent_of(&member.node));
+            service["container_name"] = format!("{}-{}", run.name, member.node).into();
+            if let Some(client) = member.client {
+                agent["ports"] = json!([{
+                    "host_ip": client.ip(),
+                    "published": client.port().to_string(),
+                    "target": self.client_port(&member.service, run.client_port)?,
+                }]);
             }
-            let (service, networks) = (format!("splitbrain-{node}"), keys(&agent["networks"]));
-            model["services"][&service] = agent;
-            agents.push(AgentService { service, container: agent_of(node), networks });
+
+            for network in keys(&agent["networks"]) {
+                switch["networks"][network] = json!({});
+            }
+            agents.push(add_agent(&mut model, &member.node, agent_of(&member.node), agent));
         }
-        Ok(Derived { model, agents, others })
+
+        let switch = add_agent(&mut model, SWITCH, agent_of(SWITCH), switch);
+        Ok(Derived { model, agents, switch, others })
     }
 
     /// Checks that each member is one container with a network of its own.
@@ -274,6 +276,13 @@ fn isolate_resources(model: &mut Json, owner: &str) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+fn add_agent(model: &mut Json, node: &str, container: String, agent: Json) -> AgentService {
+    let service = format!("splitbrain-{node}");
+    let networks = keys(&agent["networks"]);
+    model["services"][&service] = agent;
+    AgentService { service, container, networks }
 }
 
 fn agent_service(run: &RunProject<'_>) -> Json {
@@ -374,7 +383,7 @@ mod tests {
         );
         assert_eq!((&agent["hostname"], &node["restart"]), (&json!("kv1"), &json!("no")));
         assert!(node["ports"].is_null() && web["ports"].is_null());
-        assert_eq!(web["pid"], "container:run-others-agent");
+        assert_eq!(web["pid"], "container:run-switch-agent");
         assert_eq!(web["image"], "shop-web");
     }
 

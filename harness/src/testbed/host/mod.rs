@@ -94,6 +94,19 @@ pub trait Host: Send + Sync {
     ///
     /// If the host lost control of its nodes, so that the run says nothing about the store.
     async fn shutdown(&self) -> anyhow::Result<()>;
+
+    /// Releases the machines after [`Host::shutdown`], once no connection leads to them any more.
+    async fn disconnect(&self) {}
+
+    /// Waits until a machine with nodes is gone or unusable, and returns the error to report.
+    async fn fails(&self) -> anyhow::Error {
+        std::future::pending().await
+    }
+
+    /// Returns how many microseconds the wall clock of a node's machine is ahead of ours.
+    fn clock_offset(&self, _node: NodeId) -> i64 {
+        0
+    }
 }
 
 /// Expands the placeholders in a user's command line, including `{pid}`, and runs it. Secrets in the output

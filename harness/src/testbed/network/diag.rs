@@ -1,39 +1,29 @@
 //! Reads the kernel's socket tables through sock_diag(7), which needs no privileges.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, SocketAddrV4};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::time::Duration;
 
-use nix::sys::socket::sockopt::ReceiveTimeout;
-use nix::sys::socket::{MsgFlags, NetlinkAddr, recv, sendto, setsockopt};
-use nix::sys::time::{TimeVal, TimeValLike};
+use netlink_packet_core::NLM_F_DUMP;
+use netlink_packet_sock_diag::SockDiagMessage;
+use netlink_packet_sock_diag::constants::{AF_INET, AF_INET6, IPPROTO_TCP, IPPROTO_UDP};
+use netlink_packet_sock_diag::inet::nlas::Nla;
+use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, SocketId, StateFlags, Timer};
+use netlink_packet_sock_diag::unix::nlas::UnixDiagName;
+use netlink_packet_sock_diag::unix::{self, ShowFlags, UnixRequest};
 
-use crate::testbed::host::local::namespace::SocketKind;
+use crate::testbed::host::local::namespace::{Namespace, SocketKind};
+use crate::testbed::host::local::netlink::Netlink;
 
-// linux/netlink.h, linux/sock_diag.h, linux/inet_diag.h, linux/unix_diag.h
-const NLM_F_REQUEST: u16 = 1;
-const NLM_F_DUMP: u16 = 0x300;
-const NLMSG_ERROR: u16 = 2;
-const NLMSG_DONE: u16 = 3;
-const SOCK_DIAG_BY_FAMILY: u16 = 20;
-const AF_UNIX: u8 = 1;
-const AF_INET: u8 = 2;
-const AF_INET6: u8 = 10;
-const IPPROTO_TCP: u8 = 6;
-const IPPROTO_UDP: u8 = 17;
-const INET_DIAG_INFO: u16 = 2;
-const UDIAG_SHOW_NAME_AND_PEER: u32 = 1 | 4;
-const UNIX_DIAG_NAME: u16 = 0;
-const UNIX_DIAG_PEER: u16 = 2;
-/// The sizes of `struct nlmsghdr`, `struct inet_diag_msg` and `struct unix_diag_msg`.
-const HEADER: usize = 16;
-const INET_MESSAGE: usize = 72;
-const UNIX_MESSAGE: usize = 16;
+/// `INET_DIAG_NOCOOKIE`, which matches any socket.
+const ANY_COOKIE: [u8; 8] = [0xff; 8];
+
 /// The offsets of `tcpi_bytes_acked` and `tcpi_bytes_received` in `struct tcp_info`.
 const BYTE_COUNTERS: [usize; 2] = [120, 128];
 
 // Sets of states, one bit for each state of net/tcp_states.h.
 pub(super) const LISTENING: u32 = 1 << 10;
+const SYN_SENT: u32 = 1 << 2;
 pub(super) const TIME_WAIT: u32 = 1 << 6;
 /// ESTABLISHED, FIN_WAIT1, FIN_WAIT2 and CLOSE_WAIT: the handshake is complete, and bytes may flow.
 pub(super) const CONNECTED: u32 = 1 << 1 | 1 << 4 | 1 << 5 | 1 << 8;
@@ -51,6 +41,8 @@ pub(super) struct InetSocket {
     pub(super) state: u32,
     /// Bytes sent and received, if the kernel counts them.
     pub(super) bytes: Option<u64>,
+    /// The time until its next retransmission, if one has already been in vain.
+    backoff: Option<Duration>,
 }
 
 /// A Unix domain socket.
@@ -64,23 +56,17 @@ pub(super) struct UnixSocket {
 }
 
 /// A netlink socket that sees the sockets of one network namespace.
-pub(super) struct SockDiag {
-    netlink: OwnedFd,
-    buffer: Vec<u8>,
-}
+pub(super) struct SockDiag(Netlink);
 
 impl SockDiag {
     /// Opens the tables of our own network namespace.
     pub(super) fn open() -> io::Result<SockDiag> {
-        SockDiag::over(SocketKind::Diag.open()?)
+        Ok(SockDiag(Netlink::new(SocketKind::Diag.open()?)))
     }
 
-    /// Uses the tables of the namespace in which `netlink` was created.
-    pub(super) fn over(netlink: OwnedFd) -> io::Result<SockDiag> {
-        // The kernel answers synchronously; the timeout is only a safeguard.
-        setsockopt(&netlink, ReceiveTimeout, &TimeVal::seconds(1))?;
-        // The kernel fills at most 32 KiB at a time.
-        Ok(SockDiag { netlink, buffer: vec![0; 32 << 10] })
+    /// Opens the tables of a node's namespace.
+    pub(super) fn inside(namespace: &Namespace) -> io::Result<SockDiag> {
+        Ok(SockDiag(Netlink::new(namespace.socket(SocketKind::Diag)?)))
     }
 
     /// Returns the TCP socket from `local` to `remote`, if a process holds it.
@@ -89,14 +75,40 @@ impl SockDiag {
         local: SocketAddrV4,
         remote: SocketAddrV4,
     ) -> io::Result<Option<InetSocket>> {
-        let mut request = inet_request(AF_INET, IPPROTO_TCP, u32::MAX);
-        request[8..10].copy_from_slice(&local.port().to_be_bytes());
-        request[10..12].copy_from_slice(&remote.port().to_be_bytes());
-        request[12..16].copy_from_slice(&local.ip().octets());
-        request[28..32].copy_from_slice(&remote.ip().octets());
-        let found = self.query(&request, NLM_F_REQUEST, parse_inet)?.pop();
-        // Without an exact match, the kernel returns the listener.
+        let found = self.receiver(local, remote)?;
         Ok(found.filter(|socket| socket.inode.is_some() && socket.state != LISTENING))
+    }
+
+    /// Returns whether a TCP socket accepts connections to this address.
+    pub(super) fn listens(&mut self, address: SocketAddrV4) -> io::Result<bool> {
+        Ok(self.receiver(address, SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0))?.is_some())
+    }
+
+    /// Returns the socket that would get a segment from `remote` to `local`: a connection or a listener.
+    fn receiver(
+        &mut self,
+        local: SocketAddrV4,
+        remote: SocketAddrV4,
+    ) -> io::Result<Option<InetSocket>> {
+        let socket_id = SocketId {
+            source_address: (*local.ip()).into(),
+            source_port: local.port(),
+            destination_address: (*remote.ip()).into(),
+            destination_port: remote.port(),
+            interface_id: 0,
+            cookie: ANY_COOKIE,
+        };
+        Ok(self.query(inet_request(socket_id, IPPROTO_TCP, u32::MAX), 0, inet_socket)?.pop())
+    }
+
+    /// Returns the longest time until a retransmission, among the chosen sockets that a process holds.
+    pub(super) fn backoff(
+        &mut self,
+        is_chosen: impl Fn(&InetSocket) -> bool,
+    ) -> io::Result<Duration> {
+        let mut sockets = self.tcp(CONNECTED | SYN_SENT)?;
+        sockets.retain(|socket| socket.inode.is_some() && is_chosen(socket));
+        Ok(sockets.iter().filter_map(|socket| socket.backoff).max().unwrap_or_default())
     }
 
     /// Returns all TCP sockets in one of `states`.
@@ -111,121 +123,88 @@ impl SockDiag {
 
     /// Returns all Unix domain sockets, or none if the kernel lacks the module `unix_diag`.
     pub(super) fn unix(&mut self) -> io::Result<Vec<UnixSocket>> {
-        // `struct unix_diag_req`
-        let mut request = [0; 24];
-        request[0] = AF_UNIX;
-        request[4..8].copy_from_slice(&u32::MAX.to_ne_bytes());
-        request[12..16].copy_from_slice(&UDIAG_SHOW_NAME_AND_PEER.to_ne_bytes());
-        self.query(&request, NLM_F_REQUEST | NLM_F_DUMP, parse_unix)
+        let request = UnixRequest {
+            state_flags: unix::StateFlags::from_bits_retain(u32::MAX),
+            inode: 0,
+            show_flags: ShowFlags::NAME | ShowFlags::PEER,
+            cookie: ANY_COOKIE,
+        };
+        self.query(SockDiagMessage::UnixRequest(request), NLM_F_DUMP, unix_socket)
     }
 
     fn inet(&mut self, protocol: u8, states: u32) -> io::Result<Vec<InetSocket>> {
         let mut all = Vec::new();
-        for family in [AF_INET, AF_INET6] {
-            let request = inet_request(family, protocol, states);
-            all.extend(self.query(&request, NLM_F_REQUEST | NLM_F_DUMP, parse_inet)?);
+        for any in [SocketId::new_v4(), SocketId::new_v6()] {
+            all.extend(self.query(inet_request(any, protocol, states), NLM_F_DUMP, inet_socket)?);
         }
         Ok(all)
     }
 
     fn query<T>(
         &mut self,
-        request: &[u8],
+        request: SockDiagMessage,
         flags: u16,
-        parse: fn(&[u8]) -> Option<T>,
+        convert: fn(SockDiagMessage) -> Option<T>,
     ) -> io::Result<Vec<T>> {
-        let length = ((HEADER + request.len()) as u32).to_ne_bytes();
-        let (kind, sequence_and_port) = (SOCK_DIAG_BY_FAMILY.to_ne_bytes(), [0; 8]);
-        let message = [&length, &kind[..], &flags.to_ne_bytes(), &sequence_and_port, request];
-        let netlink = self.netlink.as_raw_fd();
-        sendto(netlink, &message.concat(), &NetlinkAddr::new(0, 0), MsgFlags::empty())?;
-        let malformed = || io::Error::other("sock_diag: a malformed reply");
-        let mut all = Vec::new();
-        loop {
-            let length = match recv(netlink, &mut self.buffer, MsgFlags::empty()) {
-                // With a timeout the call is not restarted after a signal.
-                Err(nix::errno::Errno::EINTR) => continue,
-                length => length?,
-            };
-            let mut rest = &self.buffer[..length];
-            while !rest.is_empty() {
-                let length = read_u32(rest, 0).ok_or_else(malformed)? as usize;
-                let body = rest.get(HEADER..length).ok_or_else(malformed)?;
-                if let Some(NLMSG_ERROR | NLMSG_DONE) = bytes(rest, 4).map(u16::from_ne_bytes) {
-                    let code = (read_u32(body, 0).ok_or_else(malformed)? as i32).saturating_neg();
-                    let error = io::Error::from_raw_os_error(code);
-                    let is_complete = code == 0 || error.kind() == io::ErrorKind::NotFound;
-                    return if is_complete { Ok(all) } else { Err(error) };
-                }
-                all.push(parse(body).ok_or_else(malformed)?);
-                rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
-            }
-            if flags & NLM_F_DUMP == 0 {
-                return Ok(all);
-            }
+        match self.0.request(request, flags) {
+            Ok(replies) => Ok(replies.into_iter().filter_map(convert).collect()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(error),
         }
     }
 }
 
-/// Builds a `struct inet_diag_req_v2` without addresses.
-fn inet_request(family: u8, protocol: u8, states: u32) -> [u8; 56] {
-    let mut request = [0; 56];
-    request[..3].copy_from_slice(&[family, protocol, 1 << (INET_DIAG_INFO - 1)]);
-    request[4..8].copy_from_slice(&states.to_ne_bytes());
-    request[48..].fill(0xff); // INET_DIAG_NOCOOKIE
-    request
+/// Returns the longest time until a retransmission in our own network namespace.
+pub(crate) fn own_backoff() -> io::Result<Duration> {
+    SockDiag::open()?.backoff(|_| true)
 }
 
-fn parse_inet(message: &[u8]) -> Option<InetSocket> {
-    let [family, state] = bytes(message, 0)?;
-    let address = |port_at, ip_at| {
-        let ip = match family {
-            AF_INET => IpAddr::from(bytes::<4>(message, ip_at)?),
-            _ => IpAddr::from(bytes::<16>(message, ip_at)?).to_canonical(),
-        };
-        Some(SocketAddr::new(ip, u16::from_be_bytes(bytes(message, port_at)?)))
-    };
-    let info = attribute(message.get(INET_MESSAGE..)?, INET_DIAG_INFO);
-    let counter = |at: &usize| Some(u64::from_ne_bytes(bytes(info?, *at)?));
+fn inet_request(socket_id: SocketId, protocol: u8, states: u32) -> SockDiagMessage {
+    SockDiagMessage::InetRequest(InetRequest {
+        family: if socket_id.source_address.is_ipv4() { AF_INET } else { AF_INET6 },
+        protocol,
+        extensions: ExtensionFlags::INFO,
+        states: StateFlags::from_bits_retain(states),
+        socket_id,
+    })
+}
+
+fn inet_socket(message: SockDiagMessage) -> Option<InetSocket> {
+    let SockDiagMessage::InetResponse(response) = message else { return None };
+    let header = &response.header;
+    let id = &header.socket_id;
+
     Some(InetSocket {
-        local: address(4, 8)?,
-        remote: address(6, 24)?,
-        inode: Some(read_u32(message, 68)?).filter(|inode| *inode != 0),
-        uid: read_u32(message, 64)?,
-        state: 1_u32.checked_shl(state.into())?,
-        bytes: BYTE_COUNTERS.iter().map(counter).sum(),
+        local: SocketAddr::new(id.source_address.to_canonical(), id.source_port),
+        remote: SocketAddr::new(id.destination_address.to_canonical(), id.destination_port),
+        inode: (header.inode != 0).then_some(header.inode),
+        uid: header.uid,
+        state: 1_u32.checked_shl(header.state.into())?,
+        bytes: response.nlas.iter().find_map(transferred_bytes),
+        backoff: match header.timer {
+            Some(Timer::Retransmit(expires, 1..)) => Some(expires),
+            _ => None,
+        },
     })
 }
 
-fn parse_unix(message: &[u8]) -> Option<UnixSocket> {
-    let attributes = message.get(UNIX_MESSAGE..)?;
-    let name = attribute(attributes, UNIX_DIAG_NAME).map(String::from_utf8_lossy);
-    let peer = attribute(attributes, UNIX_DIAG_PEER).and_then(|peer| read_u32(peer, 0));
+/// Reads `struct tcp_info` by offsets, because its length depends on the kernel.
+fn transferred_bytes(attribute: &Nla) -> Option<u64> {
+    let Nla::TcpInfo(info) = attribute else { return None };
+    BYTE_COUNTERS.iter().map(|at| Some(u64::from_ne_bytes(*info.get(*at..)?.first_chunk()?))).sum()
+}
+
+fn unix_socket(message: SockDiagMessage) -> Option<UnixSocket> {
+    let SockDiagMessage::UnixResponse(response) = message else { return None };
+    let name = response.name().map(|name| match name {
+        UnixDiagName::Pathname(path) => path.to_string_lossy().into_owned(),
+        UnixDiagName::Abstract(name) => format!("@{}", String::from_utf8_lossy(name)),
+    });
     Some(UnixSocket {
-        inode: read_u32(message, 4)?,
-        name: name.map(|name| name.trim_end_matches('\0').replace('\0', "@")),
-        peer: peer.filter(|inode| *inode != 0),
+        inode: response.header.inode,
+        name,
+        peer: response.peer().filter(|inode| *inode != 0),
     })
-}
-
-/// Returns the payload of the `struct rtattr` of type `wanted`.
-fn attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
-    loop {
-        let length = usize::from(u16::from_ne_bytes(bytes(attributes, 0)?));
-        let payload = attributes.get(4..length)?;
-        if u16::from_ne_bytes(bytes(attributes, 2)?) == wanted {
-            return Some(payload);
-        }
-        attributes = attributes.get(length.next_multiple_of(4)..)?;
-    }
-}
-
-fn bytes<const N: usize>(message: &[u8], at: usize) -> Option<[u8; N]> {
-    message.get(at..)?.first_chunk().copied()
-}
-
-fn read_u32(message: &[u8], at: usize) -> Option<u32> {
-    bytes(message, at).map(u32::from_ne_bytes)
 }
 
 #[cfg(test)]

@@ -22,9 +22,22 @@ pub struct LinkProfile {
     pub jitter: Duration,
     /// The bandwidth; `None` for unlimited.
     pub bytes_per_second: Option<u64>,
-    /// The additional delay of a connection's close.
-    pub close: Duration,
     /// The seed of the jitter.
+    pub seed: u64,
+}
+
+/// The probabilities with which a fault disturbs each packet, in hundredths of a percent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PacketProfile {
+    /// The packet is dropped.
+    pub loss: u16,
+    /// The packet is delivered twice.
+    pub duplicate: u16,
+    /// The packet is held back, so that later ones can overtake it.
+    pub reorder: u16,
+    /// How long such a packet is held back.
+    pub hold: Duration,
+    /// The seed of the random choices.
     pub seed: u64,
 }
 
@@ -80,7 +93,7 @@ impl Shaper {
         if let Some(index) = self.profiles.iter().position(|(known, ..)| *known == profile) {
             self.profiles.remove(index);
         }
-        !self.profiles.is_empty() || self.distance != LinkProfile::default()
+        self.is_slow()
     }
 
     /// Returns how many bytes to read at once.
@@ -114,11 +127,14 @@ impl Shaper {
         DueTime { at: self.free + delay, waited, distance, has_fault }
     }
 
-    /// Returns the due time of a close that was seen at `now`.
-    pub(super) fn end_due(&mut self, now: Instant) -> DueTime {
-        let close: Duration = self.profiles.iter().map(|(profile, ..)| profile.close).sum();
-        let due = self.due(0, now);
-        DueTime { at: due.at + close, ..due }
+    /// Forgets the queued transmissions, so that they can be scheduled again.
+    pub(super) fn clear_backlog(&mut self) {
+        self.free = Instant::now();
+    }
+
+    /// Returns whether the link has any profile.
+    pub(super) fn is_slow(&self) -> bool {
+        !self.profiles.is_empty() || self.distance != LinkProfile::default()
     }
 
     fn bandwidth(&self) -> Option<u64> {

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::fs::{File, Permissions};
 use std::io::{self, BufReader, Write as _};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -25,13 +25,13 @@ use tempfile::TempDir;
 use tokio::task::{block_in_place, spawn_blocking};
 
 use super::copy::Copier;
-use super::message::{Call, Inspection, PortableTarget, Prepared, Report, Request, Setup};
-use super::session::MARKER;
-use super::wire::{self, SILENCE, Sender, Timed};
+use super::message::{Call, Inspection, PortableTarget, Prepared, Report, SILENCE, Setup};
 use crate::results::directory::SuiteDirectory;
 use crate::results::hash::hash;
 use crate::results::space;
 use crate::store::{Topology, disk, template};
+use crate::testbed::channel::frame::{self, Heartbeat, MARKER, Sender, Timed};
+use crate::testbed::channel::{Message, Request};
 use crate::testbed::clock::Clock;
 use crate::testbed::events::{EventLog, Subscription};
 use crate::testbed::host::breakpoints::HeldCall;
@@ -41,7 +41,9 @@ use crate::testbed::host::local::files::LocalFiles;
 use crate::testbed::host::local::process::{Processes, Reaper};
 use crate::testbed::host::local::{LocalHost, RunAddress, intercept, limits};
 use crate::testbed::host::{Host as _, Instrument};
-use crate::testbed::network::{self, HalfOpen, Monitor, Network, UnknownPeer};
+use crate::testbed::network::proxies::{
+    Proxies, UnknownPeer, check_peer_identification, own_addresses,
+};
 
 /// The hidden subcommand.
 pub const COMMAND: &str = "__agent";
@@ -64,10 +66,10 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
     let reaper = Reaper::start()?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let reaper = Arc::new(runtime.block_on(async { reaper.into_async() })?);
+    let reaper = Arc::new(reaper.into_async()?);
     writeln!(output, "{MARKER}started")?;
     let agent = Arc::new(Agent {
-        sender: Sender::start(output)?,
+        sender: Sender::start(output, Heartbeat::On)?,
         reaper: reaper.clone(),
         files: Mutex::default(),
         events: Mutex::default(),
@@ -77,12 +79,11 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
     });
     let mut input = BufReader::new(Timed(input, SILENCE));
     let ended = loop {
-        match wire::receive::<Request>(&mut input) {
-            Ok((Request::Call(number, call), bytes)) => {
+        match frame::receive(&mut input) {
+            Ok((Request { number, call }, bytes)) => {
                 runtime.spawn(agent.clone().answer(number, call, bytes));
             }
-            Ok((Request::Release(number), _)) => drop(lock(&agent.held).remove(&number)),
-            Ok((Request::End, _)) => break Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break Ok(()),
             Err(error) => break Err(anyhow!("the harness is gone: {error}")),
         }
     };
@@ -104,54 +105,47 @@ struct Agent {
     /// The events of the local host that have not been sent yet.
     events: Mutex<Option<Subscription>>,
     run: OnceLock<Run>,
-    held: Mutex<HashMap<u64, Holding>>,
+    held: Mutex<HashMap<u64, HeldCall>>,
     next_held: AtomicU64,
-}
-
-/// Something that stays as it is until the harness releases it.
-enum Holding {
-    Call(HeldCall),
-    Connections { _guard: HalfOpen },
 }
 
 /// This host's part of the run.
 struct Run {
     host: LocalHost,
-    network: Network,
+    proxies: Proxies,
     own: Vec<NodeId>,
     secret: String,
     copier: Copier,
-    monitor: Mutex<Option<Monitor>>,
     /// The task that watches the disk and the other hosts.
     watcher: Mutex<Option<tokio::task::JoinHandle<()>>>,
 }
 
 impl Agent {
-    /// Sends a report, after all events that happened before it.
-    fn send(&self, report: &Report, bytes: &[u8]) -> anyhow::Result<()> {
+    /// Sends a message, after all events that happened before it.
+    fn send(&self, message: Message<Report>, bytes: &[u8]) -> io::Result<()> {
         let mut events = lock(&self.events);
         while let Some(record) = events.as_mut().and_then(|events| events.try_recv().ok()) {
-            self.sender.send(&Report::Event(record.event), &[])?;
+            self.sender.send(&Message::Report(Report::Event(record.event)), &[])?;
         }
-        self.sender.send(report, bytes)
+        self.sender.send(&message, bytes)
     }
 
     fn report(&self, report: Report) {
         // Only a path can fail to be encoded, and callers with one use `send`.
-        self.send(&report, &[]).ok();
+        self.send(Message::Report(report), &[]).ok();
     }
 
-    fn hold(&self, holding: Holding) -> u64 {
+    fn hold(&self, call: HeldCall) -> u64 {
         let number = self.next_held.fetch_add(1, Ordering::Relaxed);
-        lock(&self.held).insert(number, holding);
+        lock(&self.held).insert(number, call);
         number
     }
 
     fn held_call(&self, number: u64) -> anyhow::Result<HeldCall> {
-        match lock(&self.held).get(&number) {
-            Some(Holding::Call(call)) => Ok(call.clone()),
-            _ => Err(anyhow!("no system call has the number {number}")),
-        }
+        lock(&self.held)
+            .get(&number)
+            .cloned()
+            .with_context(|| format!("no system call has the number {number}"))
     }
 
     fn run(&self) -> anyhow::Result<&Run> {
@@ -164,15 +158,15 @@ impl Agent {
         let executed = tokio::spawn(async move { (agent.execute(call, &mut bytes).await, bytes) });
         let (result, bytes) =
             executed.await.unwrap_or_else(|panic| (Err(panic.into()), Vec::new()));
-        if let Err(error) = self.send(&Report::Answer(number, result.map_err(Into::into)), &bytes) {
-            self.report(Report::Answer(number, Err(error.into())));
+        if let Err(error) = self.send(Message::Answer(number, result.map_err(Into::into)), &bytes) {
+            self.send(Message::Answer(number, Err(anyhow!(error).into())), &[]).ok();
         }
     }
 
     /// Executes a call. `bytes` are those of its frame, and become those of the answer.
     async fn execute(self: &Arc<Self>, call: Call, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
-        let (host, network) =
-            (|| self.run().map(|run| &run.host), || self.run().map(|run| &run.network));
+        let (host, proxies) =
+            (|| self.run().map(|run| &run.host), || self.run().map(|run| &run.proxies));
         match call {
             Call::Inspect(target, programs) => {
                 json(spawn_blocking(move || inspect(target, &programs)).await??)
@@ -180,7 +174,7 @@ impl Agent {
             Call::Time => json(chrono::Utc::now().timestamp_micros()),
             Call::Prepare(setup) => json(self.prepare(*setup).await?),
             Call::Join(others) => {
-                network()?.join_hosts(self.run()?.secret.clone(), others).await?;
+                proxies()?.join_hosts(self.run()?.secret.clone(), others).await?;
                 *lock(&self.run()?.watcher) = Some(tokio::spawn(self.clone().watch()));
                 json(())
             }
@@ -190,7 +184,10 @@ impl Agent {
                 }
                 json(host()?.start(node, program.as_ref()).await?)
             }
-            Call::Signal(node, signal) => json(host()?.signal(node, signal).await?),
+            Call::Signal(node, signal) => {
+                host()?.signal(node, signal).await?;
+                json(proxies()?.refresh(host()?.topology.owner(node)).await?)
+            }
             Call::ForbidWrites(node, forbid) => json(host()?.forbid_writes(node, forbid).await?),
             Call::MainProcess(node) => json(host()?.main_process(node).await),
             Call::Processes(node) => json(host()?.processes(node).await),
@@ -238,26 +235,13 @@ impl Agent {
             Call::Fail(number, errno) => {
                 json(self.held_call(number)?.waiting.fail(Errno::from_raw(errno)))
             }
-            Call::ChangeLinks(links, change) => json(change.apply(network()?, &links).await?),
-            Call::HalfOpen(links, forgetting) => {
-                let guard = network()?.half_open(&links, &forgetting).await?;
-                json(self.hold(Holding::Connections { _guard: guard }))
-            }
-            Call::Traffic(link) => json(network()?.evidence(link)?),
-            Call::WatchTraffic => {
-                *lock(&self.run()?.monitor) = Some(network()?.monitor()?);
-                json(())
-            }
-            Call::Bypasses => {
-                let monitor = lock(&self.run()?.monitor).take().context("no monitor runs")?;
-                json(monitor.finish().await?)
-            }
-            Call::DroppedUdp => json(network()?.dropped_udp()),
+            Call::Release(number) => json(lock(&self.held).remove(&number).is_some()),
+            Call::Links(call) => call.execute(proxies()?).await,
             Call::Shutdown => json(self.shutdown().await?),
         }
     }
 
-    /// Creates the directory, the network and the local host, as the cluster does on one machine.
+    /// Creates the directory, the proxies and the local host, as the cluster does on one machine.
     async fn prepare(self: &Arc<Self>, setup: Setup) -> anyhow::Result<Prepared> {
         let Setup { target, own, instruments, secret, forwarded, .. } = setup;
         let target = spawn_blocking(|| target.open()).await??;
@@ -272,32 +256,29 @@ impl Agent {
             block_in_place(|| directory.copy_program(target.program()))?;
         }
 
-        network::check_peer_identification()?;
+        check_peer_identification()?;
         let address = RunAddress::at(*forwarded.ip()).map_err(|error| {
             anyhow!(
                 "{error}\n  = help: it must be another machine than this one and the other hosts"
             )
         })?;
-        let (network, mut unknown_peers) = Network::new(Arc::new(address));
+        let (proxies, mut unknown_peers) = Proxies::new(Arc::new(address));
         let mut topology: Topology = serde_json::from_value(setup.topology)?;
         for (node, endpoints) in &mut topology.nodes {
             endpoints.folder = directory.node(*node);
             if topology.sidecars.get(node).is_none_or(|sidecar| sidecar.of.is_none()) {
-                network.add_node(*node, endpoints.peer, endpoints.client);
+                proxies.add_node(*node, endpoints.peer, endpoints.client);
             }
         }
-        for (link, distance) in setup.distances {
-            network.set_distance(link, distance)?;
-        }
-        network.open_proxies(setup.proxies).await?;
-        let ports = own.iter().flat_map(|node| topology.ports_of(*node)).map(|(_, port)| port);
-        let ports: Vec<SocketAddr> = ports.collect();
-        network.accept_tunnels(forwarded.into(), &secret, &ports).await?;
-        let tunnel = network.accept_tunnels((public_address()?, 0).into(), &secret, &ports).await?;
+        proxies.open_proxies(setup.proxies)?;
+        let ports: Vec<_> = own.iter().flat_map(|node| topology.ports_of(*node)).collect();
+        proxies.follow_ports(&ports)?;
+        proxies.accept_tunnels(forwarded.into(), &secret, &ports).await?;
+        let tunnel = proxies.accept_tunnels((public_address()?, 0).into(), &secret, &ports).await?;
 
         let commands =
             Commands::new(self.reaper.clone(), directory.path().into(), topology.environment());
-        network.set_commands(commands.clone());
+        proxies.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
         let topology = Arc::new(topology);
         let events = Arc::new(EventLog::create(&directory.events(), Clock::start())?);
@@ -310,10 +291,10 @@ impl Agent {
                 agent.report(Report::Event(Event::UnknownPeer { link, caller }));
             }
         });
-        let (agent, proxies, owners) = (self.clone(), network.clone(), topology.clone());
+        let (agent, registry, owners) = (self.clone(), proxies.clone(), topology.clone());
         let host = LocalHost {
             on_fork: Box::new(move |node, pid, roots| {
-                proxies.set_processes(owners.owner(node), roots);
+                registry.set_processes(owners.owner(node), roots);
                 agent.report(Report::Forked(node, pid));
             }),
             namespaces: Default::default(),
@@ -329,10 +310,10 @@ impl Agent {
         self.forward_system_calls(&host);
         let has_file_layer = block_in_place(|| host.has_file_layer());
         let copier = Copier::new(directory, &own, self.sender.clone());
-        let (monitor, watcher) = Default::default();
-        let run = Run { host, network, own, secret, copier, monitor, watcher };
+        let watcher = Mutex::default();
+        let run = Run { host, proxies, own, secret, copier, watcher };
         ensure!(self.run.set(run).is_ok(), "the run has been prepared before");
-        Ok(Prepared { has_file_layer, tunnel, addresses: network::own_addresses()? })
+        Ok(Prepared { has_file_layer, tunnel, addresses: own_addresses()? })
     }
 
     /// Lets the harness decide about every intercepted call on a node's data. That costs a round trip for
@@ -347,8 +328,11 @@ impl Agent {
             tokio::spawn(async move {
                 while let Some(held) = calls.recv().await {
                     let (node, call, files) = (held.node, held.call, held.files.clone());
-                    let number = agent.hold(Holding::Call(held));
-                    if agent.send(&Report::Held { number, node, call, files }, &[]).is_err() {
+                    let number = agent.hold(held);
+                    if agent
+                        .send(Message::Report(Report::Held { number, node, call, files }), &[])
+                        .is_err()
+                    {
                         lock(&agent.held).remove(&number);
                     }
                 }
@@ -371,7 +355,7 @@ impl Agent {
         let error = tokio::select! {
             error = copying => error,
             error = space::runs_out(run.host.files.0.path()) => full_disk(error),
-            error = run.network.loses_host() => error,
+            error = run.proxies.loses_host() => error,
         };
         self.report(Report::Unusable(format!("{error:#}")));
     }
@@ -388,7 +372,7 @@ impl Agent {
             }
         }
         killed?;
-        run.network
+        run.proxies
             .exhausted()
             .map_or(Ok(()), |why| Err(anyhow!("a connection was not carried: {why}")))
     }

@@ -11,10 +11,11 @@ use std::sync::Mutex;
 use splitbrain_workloads::operation::NodeId;
 
 use super::message::Report;
-use super::wire::Sender;
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{Access, Dir};
 use crate::results::sparse;
+use crate::testbed::channel::Message;
+use crate::testbed::channel::frame::Sender;
 
 const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 
@@ -46,7 +47,7 @@ impl Copier {
             let mut added = Vec::new();
             file.seek(SeekFrom::Start(*offset))?;
             if file.read_to_end(&mut added)? > 0 {
-                self.sender.send(&Report::Log(node, log.into()), &added)?;
+                self.sender.send(&Message::Report(Report::Log(node, log.into())), &added)?;
                 *offset += added.len() as u64;
             }
         }
@@ -65,8 +66,7 @@ impl Copier {
         below: &Path,
         sent: &mut usize,
     ) -> io::Result<()> {
-        let send =
-            |report, bytes: &[u8]| self.sender.send(&report, bytes).map_err(io::Error::other);
+        let send = |report, bytes: &[u8]| self.sender.send(&Message::Report(report), bytes);
         for (name, kind) in root.dir(below)?.list()? {
             let name = below.join(name);
             if kind.is_dir() {

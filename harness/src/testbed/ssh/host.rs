@@ -98,6 +98,18 @@ impl Host for SshHost {
         self
     }
 
+    async fn disconnect(&self) {
+        self.hosts.end().await;
+    }
+
+    async fn fails(&self) -> anyhow::Error {
+        self.hosts.fails().await
+    }
+
+    fn clock_offset(&self, node: NodeId) -> i64 {
+        self.hosts.clock_offset(node)
+    }
+
     async fn shutdown(&self) -> anyhow::Result<()> {
         // In the same order as on one machine. This fails for a spare that was never started.
         for &node in self.topology.nodes.keys() {

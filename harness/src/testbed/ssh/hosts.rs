@@ -1,4 +1,4 @@
-//! The agents of one run: places the nodes, joins the hosts, and spreads changes of links over them.
+//! The agents of one run: places the nodes, and joins the hosts.
 //!
 //! A connection between nodes passes a proxy on the host of the node that opened it. Clients keep their
 //! proxies in the harness.
@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use futures_util::future::{join_all, select_all, try_join_all};
 use nix::errno::Errno;
 use serde::de::DeserializeOwned;
-use splitbrain_reports::record::{Bypass, DroppedUdp, Event, Link, Party};
+use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 
 use super::connection::{Connection, Connections, Held, OnReport};
@@ -26,8 +26,11 @@ use crate::testbed::events::EventLog;
 use crate::testbed::host::Instrument;
 use crate::testbed::host::breakpoints::{Breakpoints, HeldCall, Waiting};
 use crate::testbed::host::local::process::Exit;
-use crate::testbed::interface::LinkChange;
-use crate::testbed::network::{HalfOpen, LinkEvidence, LinkProfile, Network, OtherHost};
+use crate::testbed::network::proxies::OtherHost;
+use crate::testbed::network::{Links, Proxies};
+
+/// How long an agent may take to kill its processes and to remove its files.
+const END_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often a host is asked for its time. The fastest answer has the smallest error.
 const CLOCK_SAMPLES: usize = 8;
@@ -37,7 +40,6 @@ pub(crate) struct HostsSpec {
     /// The hosts, which get the nodes in turn. There is at least one.
     pub(crate) hosts: Vec<HostName>,
     pub(crate) instruments: BTreeSet<Instrument>,
-    pub(crate) distances: Vec<(Link, LinkProfile)>,
     /// The secret that admits to the tunnels.
     pub(crate) secret: String,
 }
@@ -68,7 +70,7 @@ impl Hosts {
         spec: HostsSpec,
         target: &Target,
         topology: &Topology,
-        network: &Network,
+        proxies: &Proxies,
         directory: &RunDirectory,
         callbacks: Callbacks,
     ) -> anyhow::Result<Hosts> {
@@ -82,7 +84,7 @@ impl Hosts {
         let breakpoints = Arc::new(Breakpoints::default());
         let (mut forwards, mut sessions) = (Vec::new(), Vec::new());
         for name in names {
-            let forward = network.address().port(format!("the tunnel to {name}"))?;
+            let forward = proxies.address().port(format!("the tunnel to {name}"))?;
             let on_report = on_report(callbacks.clone(), breakpoints.clone(), directory.clone());
             sessions.push((name.clone(), Some(forward), on_report));
             forwards.push(forward);
@@ -97,8 +99,8 @@ impl Hosts {
                 topology: serde_json::to_value(topology)?,
                 own: own(index),
                 instruments: spec.instruments.clone(),
-                distances: spec.distances.clone(),
-                proxies: network.proxy_routes(),
+
+                proxies: proxies.proxy_routes(),
                 copies_program: directory.copy_of_program().exists(),
                 secret: spec.secret.clone(),
                 forwarded,
@@ -113,7 +115,7 @@ impl Hosts {
             ports: own(index).into_iter().flat_map(|node| topology.ports_of(node)).collect(),
         };
         let through_ssh = names.iter().enumerate().map(|(at, name)| other(at, forwards[at], name));
-        network.join_hosts(spec.secret.clone(), through_ssh.collect()).await.map_err(|error| {
+        proxies.join_hosts(spec.secret.clone(), through_ssh.collect()).await.map_err(|error| {
             anyhow!("{error:#}\n  = help: its sshd must allow port forwarding (AllowTcpForwarding)")
         })?;
         let joins = agents.0.iter().enumerate().map(|(index, agent)| {
@@ -131,7 +133,7 @@ impl Hosts {
         for (index, agent) in agents.0.iter().enumerate() {
             let (round_trip, clock_offset_us) = measure_clock(agent).await?;
             let (name, nodes, round_trip) =
-                (agent.name.to_string(), own(index), micros(round_trip));
+                (names[index].to_string(), own(index), micros(round_trip));
             callbacks.events.emit(Event::Host { name, nodes, clock_offset_us, round_trip });
             clock_offsets.push(clock_offset_us);
         }
@@ -158,54 +160,9 @@ impl Hosts {
         self.clock_offsets[self.places[&node]]
     }
 
-    /// Changes links at the proxies of all hosts.
-    pub(crate) async fn change_links(
-        &self,
-        links: &[Link],
-        change: LinkChange,
-    ) -> anyhow::Result<()> {
-        self.call_all::<()>(|| Call::ChangeLinks(links.to_vec(), change)).await.map(drop)
-    }
-
-    /// Leaves connections half open at the proxies of all hosts.
-    pub(crate) async fn half_open(
-        &self,
-        links: &[Link],
-        forgetting: &[NodeId],
-    ) -> anyhow::Result<HalfOpen> {
-        let numbers = self.call_all(|| Call::HalfOpen(links.to_vec(), forgetting.to_vec())).await?;
-        let held =
-            self.agents.0.iter().zip(numbers).map(|(agent, number)| Held(agent.clone(), number));
-        Ok(HalfOpen::holding(held.collect::<Vec<_>>()))
-    }
-
-    /// Adds the counters of a link on the hosts of its ends to `ours`; `None` if a host is gone. It takes
-    /// a round trip to each: evidence needs counters that are no older than the call.
-    pub(crate) fn traffic(&self, link: Link, ours: LinkEvidence) -> Option<LinkEvidence> {
-        let (Party::Node(from), Party::Node(to)) = (link.from, link.to) else { return Some(ours) };
-        let mut ends = vec![*self.places.get(&from)?, *self.places.get(&to)?];
-        ends.dedup();
-        ends.into_iter().try_fold(ours, |sum, host| {
-            Some(sum.plus(self.agents.0[host].call_blocking(Call::Traffic(link)).ok()?))
-        })
-    }
-
-    /// Starts to monitor all hosts for traffic that bypasses the proxies.
-    pub(crate) fn watch_traffic(&self) -> anyhow::Result<()> {
-        self.agents.0.iter().try_for_each(|agent| agent.call_blocking(Call::WatchTraffic))
-    }
-
-    /// Stops the monitors, and returns their findings.
-    pub(crate) async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
-        Ok(self.call_all::<Vec<Bypass>>(|| Call::Bypasses).await?.concat())
-    }
-
-    /// Returns the UDP datagrams that were lost at the proxies of the hosts that still answer.
-    pub(crate) fn dropped_udp(&self) -> Vec<DroppedUdp> {
-        let dropped = |agent: &Arc<Connection>| -> Vec<DroppedUdp> {
-            agent.call_blocking(Call::DroppedUdp).unwrap_or_default()
-        };
-        self.agents.0.iter().flat_map(dropped).collect()
+    /// Returns the proxies of each host.
+    pub(crate) fn links(&self) -> impl Iterator<Item = Arc<dyn Links>> {
+        self.agents.0.iter().map(|agent| agent.clone() as Arc<dyn Links>)
     }
 
     /// Waits until a host is gone or unusable, and returns the error to report.
@@ -227,7 +184,7 @@ impl Hosts {
     pub(crate) async fn end(&self) {
         self.agents.0.iter().for_each(|agent| agent.end());
         for agent in &self.agents.0 {
-            agent.ended().await;
+            tokio::time::timeout(END_TIMEOUT, agent.ended()).await.ok();
         }
     }
 }

@@ -8,14 +8,18 @@ use super::message::{Call, Inspection, PortableTarget};
 use crate::store::Target;
 
 /// Agents that run no node. All methods block.
-pub struct Inspector(Connections);
+pub struct Inspector {
+    hosts: Vec<HostName>,
+    agents: Connections,
+}
 
 impl Inspector {
     /// Logs in to the hosts, and copies this program to them.
     pub fn open(hosts: &[HostName]) -> anyhow::Result<Inspector> {
         let ignoring =
             |host: &HostName| (host.clone(), None, Box::new(|_: &_, _, _| Ok(())) as OnReport);
-        Connections::open(hosts.iter().map(ignoring).collect()).map(Inspector)
+        let agents = Connections::open(hosts.iter().map(ignoring).collect())?;
+        Ok(Inspector { hosts: hosts.to_vec(), agents })
     }
 
     /// Returns what each host offers for a target.
@@ -29,9 +33,9 @@ impl Inspector {
         programs: &[PathBuf],
     ) -> anyhow::Result<Vec<(HostName, Inspection)>> {
         let mut all = Vec::new();
-        for agent in &self.0.0 {
+        for (host, agent) in self.hosts.iter().zip(&self.agents.0) {
             let call = Call::Inspect(PortableTarget::of(target), programs.to_vec());
-            all.push((agent.name.clone(), agent.call_blocking(call)?));
+            all.push((host.clone(), agent.call_blocking(call)?));
         }
         Ok(all)
     }

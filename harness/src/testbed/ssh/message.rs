@@ -1,6 +1,4 @@
-//! The messages between the harness and an agent.
-//!
-//! Both sides are the same build of the same program, as its hash proves, so the format has no version.
+//! The calls and reports on the channel between the harness and an agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
@@ -10,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use splitbrain_reports::record::{Event, Link, TargetFailure};
+use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 
 use crate::config::from_json;
@@ -21,21 +19,14 @@ use crate::testbed::host::breakpoints::FileCall;
 use crate::testbed::host::files::{DataChange, DataDir};
 use crate::testbed::host::local::process::Exit;
 use crate::testbed::host::{Instrument, Replacement, Signal};
-use crate::testbed::interface::LinkChange;
-use crate::testbed::network::{LinkProfile, OtherHost, ProxyRoute};
+use crate::testbed::network::proxies::{OtherHost, ProxyRoute};
+use crate::testbed::network::remote::LinksCall;
 
-/// A message to an agent.
-#[derive(Serialize, Deserialize)]
-pub(super) enum Request {
-    /// Answered by [`Report::Answer`] with the same number.
-    Call(u64, Call),
-    /// Drop the held system call or the half-open connections with this number.
-    Release(u64),
-    /// Kill everything, remove the files, and exit.
-    End,
-}
+/// The silence after which the other side counts as gone. An agent has ended its nodes a moment later,
+/// within five seconds of a cut.
+pub(super) const SILENCE: Duration = Duration::from_secs(3);
 
-/// A call to an agent. Most are methods of `Host`, `NodeFiles` or `Network`, and return the same.
+/// A call to an agent. Most are methods of `Host` or `NodeFiles`, and return the same.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Call {
     /// Returns an [`Inspection`] for a target, and checks that these other programs exist.
@@ -79,21 +70,22 @@ pub(super) enum Call {
     IsWaiting(u64),
     /// Makes a held system call fail with this `errno`.
     Fail(u64, i32),
-    ChangeLinks(Vec<Link>, LinkChange),
-    /// Returns the number that releases the connections.
-    HalfOpen(Vec<Link>, Vec<NodeId>),
-    Traffic(Link),
-    WatchTraffic,
-    Bypasses,
-    DroppedUdp,
+    /// Lets the held system call with this number continue.
+    Release(u64),
+    Links(LinksCall),
     /// Kills the nodes, and sends their files.
     Shutdown,
 }
 
-/// A message from an agent. Paths are relative to the directory of the node.
+impl From<LinksCall> for Call {
+    fn from(call: LinksCall) -> Call {
+        Call::Links(call)
+    }
+}
+
+/// A report of an agent. Paths are relative to the directory of the node.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Report {
-    Answer(u64, Result<Json, Failure>),
     Event(Event),
     /// A node is about to execute its program as this process.
     Forked(NodeId, u32),
@@ -118,19 +110,6 @@ pub(super) enum Report {
     Block(NodeId, PathBuf, u64),
     /// The host cannot continue the run, for this reason.
     Unusable(String),
-}
-
-/// The error of a call. A finding about the store keeps its type.
-#[derive(Serialize, Deserialize)]
-pub(super) enum Failure {
-    Target(TargetFailure),
-    Other(String),
-}
-
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Failure {
-        error.downcast().map_or_else(|other| Failure::Other(format!("{other:#}")), Failure::Target)
-    }
 }
 
 /// A target in a form that another machine can open.
@@ -178,7 +157,6 @@ pub(super) struct Setup {
     /// The processes that run on this host.
     pub(super) own: Vec<NodeId>,
     pub(super) instruments: BTreeSet<Instrument>,
-    pub(super) distances: Vec<(Link, LinkProfile)>,
     pub(super) proxies: Vec<ProxyRoute>,
     /// Whether a node will be upgraded to a copy of its program.
     pub(super) copies_program: bool,

@@ -4,7 +4,7 @@
 //! harness: clients, client proxies, status --ssh--> agent: LocalHost, proxies --tunnel--> other agents
 //! ```
 //!
-//! For each run, this program runs on each host as an [`agent`]. The agent has a `LocalHost` and a `Network`
+//! For each run, this program runs on each host as an [`agent`]. The agent has a `LocalHost` and `Proxies`
 //! of its own, and executes the harness's calls on them. Every machine uses the same loopback addresses: that
 //! of a node elsewhere leads through a tunnel to its host. So descriptions need no change, and no store listens
 //! on a public address.
@@ -17,7 +17,6 @@ mod hosts;
 mod inspect;
 mod message;
 mod session;
-mod wire;
 
 use std::fmt;
 use std::str::FromStr;

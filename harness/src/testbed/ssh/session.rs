@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt as _;
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 
-use super::wire::Timed;
 use super::{HostName, agent};
 use crate::results::hash::hash;
+use crate::testbed::channel::frame::{self, MARKER, Timed};
 
 /// The environment variable with a command to use instead of `ssh`, such as `ssh -F FILE`.
 const SSH_VARIABLE: &str = "SPLITBRAIN_SSH";
@@ -44,9 +44,6 @@ const EXIT_GRACE: Duration = Duration::from_millis(500);
 
 /// The running program, even if its file has been replaced.
 const PROGRAM: &str = "/proc/self/exe";
-
-/// The start of our lines in the output of the host, where a login script may also print.
-pub(super) const MARKER: &str = "splitbrain-host: ";
 
 /// A running `ssh`, which is killed when this is dropped.
 pub(super) struct Session {
@@ -129,19 +126,8 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the rest of the next line with the marker. It reads no further, because frames follow.
     fn next_line(&self) -> io::Result<String> {
-        let (mut input, mut line, mut byte) = (Timed(&self.stream, STEP_TIMEOUT), Vec::new(), [0]);
-        loop {
-            input.read_exact(&mut byte)?;
-            if byte != [b'\n'] {
-                line.push(byte[0]);
-            } else if let Some((_, rest)) =
-                String::from_utf8_lossy(&std::mem::take(&mut line)).split_once(MARKER)
-            {
-                return Ok(rest.to_string());
-            }
-        }
+        frame::next_marked_line(Timed(&self.stream, STEP_TIMEOUT))
     }
 
     fn failed(&mut self, what: &str, error: io::Error, help: &str) -> anyhow::Error {

@@ -10,4 +10,4 @@ runs:
     stop: on-violation
     faults:
       - delay: { node: leader, direction: inbound, by: 5s, ramp: 4s, at: 1s, every: 15s, for: 11s }
-      - partition: { one-way: { node: leader, direction: outbound }, at: 7500ms, every: 15s, for: 5s }
+      - partition: { one-way: { node: leader, direction: outbound }, action: stall, at: 7500ms, every: 15s, for: 5s }

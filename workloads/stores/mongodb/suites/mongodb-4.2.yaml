@@ -7,7 +7,7 @@ runs:
   - name: canary-two-primaries-write
     workload: { set: { lists: 0 } }
     faults:
-      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
+      - partition: { isolate: n1, action: reject, at: 1500ms, for: 6s }
       - reset: { node: n2, at: 1700ms, for: 700ms }
       - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }

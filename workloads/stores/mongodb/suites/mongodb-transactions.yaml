@@ -10,7 +10,7 @@ runs:
     workload: { append: { steps: 3, reads: 55, elements: 2000 } }
     consistency: snapshot-isolation
     faults:
-      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
+      - partition: { isolate: n1, action: reject, at: 1500ms, for: 6s }
       - reset: { node: n2, at: 1700ms, for: 700ms }
       - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }

@@ -41,7 +41,7 @@ runs:
     rate: 80
     duration: 9s
     faults:
-      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 6s }
+      - partition: { isolate: n1, action: reject, at: 1500ms, for: 6s }
       - reset: { node: n2, at: 1700ms, for: 700ms }
       - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }
@@ -54,7 +54,7 @@ runs:
     workload: { set: { lists: 0 } }
     duration: 7s
     faults:
-      - partition: { isolate: n1, dials: refuse, at: 1500ms, for: 4s }
+      - partition: { isolate: n1, action: reject, at: 1500ms, for: 4s }
       - reset: { node: n2, at: 1700ms, for: 700ms }
       - reset: { node: n3, at: 1700ms, for: 700ms }
       - promote: { node: follower, at: 2500ms, for: 2s }

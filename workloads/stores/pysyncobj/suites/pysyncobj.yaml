@@ -4,13 +4,13 @@ target: pysyncobj
 defaults: { clients: 9, rate: 60, duration: 12s, timeout: 2s }
 runs:
   # The followers have not heard of the last commits. The new leader sends its lower commit index to the
-  # old one.
+  # old one. About every second cut meets such commits.
   - name: successor-knows-less
     workload: set
-    duration: 8s
+    duration: 34s
     faults:
-      - delay: { node: all, by: 100ms, at: 500ms, for: 6s }
-      - partition: { isolate: leader, direction: outbound, scope: peers, at: 2s, for: 4s }
+      - delay: { node: all, by: 100ms, at: 500ms, for: 32s }
+      - partition: { isolate: leader, direction: outbound, action: stall, scope: peers, at: 2s, every: 6s, for: 3s }
 
   # The first kill raises the term. After the second all nodes have forgotten it, and n3 comes back late
   # with entries of a higher term than those that the others have committed since.

@@ -11,7 +11,7 @@ use super::Flap;
 use crate::faults::support::traffic::{LinkCounters, check_every_part, has_carried};
 use crate::faults::{Action, ActivePeriod, Evidence, FaultContext};
 use crate::testbed::LinkChange;
-use crate::testbed::network::{DialPolicy, LinkEvidence};
+use crate::testbed::network::{CutAction, LinkEvidence};
 
 /// Chooses the links of the next cut at random.
 pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
@@ -19,7 +19,7 @@ pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
 pub(super) struct PartitionAction {
     /// The links of the current or most recent cut.
     cut: Vec<Link>,
-    dials: DialPolicy,
+    action: CutAction,
     flap: Option<Flap>,
     redraw: Option<Redraw>,
     /// The counters at the start of the current cut. `None` while the links are healed.
@@ -31,10 +31,7 @@ pub(super) struct PartitionAction {
 #[derive(Debug, Default)]
 struct CutStats {
     cuts: u32,
-    offered: u64,
-    dials: u64,
-    turned_away: u64,
-    datagrams: u64,
+    total: LinkEvidence,
     /// Bytes that passed a cut link, by link. Any entry disproves the fault.
     passed: BTreeMap<Link, u64>,
     /// The reason why the counters could not be read.
@@ -48,18 +45,18 @@ impl PartitionAction {
     /// Creates an action that cuts `cut`, or the links that `redraw` returns for each cut.
     pub(super) fn new(
         cut: Vec<Link>,
-        dials: DialPolicy,
+        action: CutAction,
         flap: Option<Flap>,
         redraw: Option<Redraw>,
     ) -> PartitionAction {
-        PartitionAction { cut, dials, flap, redraw, counters: None, stats: CutStats::default() }
+        PartitionAction { cut, action, flap, redraw, counters: None, stats: CutStats::default() }
     }
 
     async fn cut_links(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         if let Some(redraw) = &mut self.redraw {
             self.cut = redraw();
         }
-        ctx.change_links(&self.cut, LinkChange::Cut(self.dials)).await?;
+        ctx.links().change(&self.cut, LinkChange::Cut(self.action)).await?;
         self.counters = Some(LinkCounters::read(ctx, &self.cut));
         Ok(())
     }
@@ -72,7 +69,7 @@ impl PartitionAction {
             Ok(links) => links.into_iter().for_each(|(link, stats)| self.stats.add(link, stats)),
             Err(why) => self.stats.unknown = Some(why),
         }
-        ctx.change_links(&self.cut, LinkChange::Heal(self.dials)).await
+        ctx.links().change(&self.cut, LinkChange::Heal(self.action)).await
     }
 }
 
@@ -83,14 +80,10 @@ impl CutStats {
         if stats.passed > 0 {
             *self.passed.entry(link).or_default() += stats.passed;
         }
-        let dials = stats.dials_held + stats.dials_turned_away;
-        if stats.offered_while_cut + dials + stats.datagrams_dropped > 0 {
+        if stats.held + stats.dropped + stats.refused + stats.ports_closed > 0 {
             self.used.insert(link);
         }
-        self.offered += stats.offered_while_cut;
-        self.dials += stats.dials_held;
-        self.turned_away += stats.dials_turned_away;
-        self.datagrams += stats.datagrams_dropped;
+        self.total += stats;
     }
 
     /// Requires that bytes were sent on every part of the cut, and that none passed.
@@ -117,18 +110,16 @@ impl CutStats {
         if flap.is_some() {
             text.push_str(&format!("cut {} times, ", self.cuts));
         }
-        text.push_str(&format!("held {}", units::counted(self.offered, "byte")));
-        if self.dials > 0 {
-            text.push_str(&format!(" and {}", units::counted(self.dials, "new connection")));
+        let effects = [
+            ("dropped", self.total.dropped, "packet"),
+            ("held", self.total.held, "byte"),
+            ("refused", self.total.refused, "new connection"),
+            ("closed", self.total.ports_closed, "used port"),
+        ];
+        for (verb, count, noun) in effects.into_iter().filter(|(_, count, _)| *count > 0) {
+            text.push_str(&format!("{verb} {}, ", units::counted(count, noun)));
         }
-        if self.turned_away > 0 {
-            let turned_away = units::counted(self.turned_away, "new connection");
-            text.push_str(&format!(", refused {turned_away}"));
-        }
-        if self.datagrams > 0 {
-            text.push_str(&format!(", dropped {}", units::counted(self.datagrams, "datagram")));
-        }
-        text.push_str(", nothing passed");
+        text.push_str("nothing passed");
         let idle: Vec<String> = self.cut.difference(&self.used).map(Link::to_string).collect();
         if !idle.is_empty() {
             text.push_str(&format!("; nothing was sent on {}", idle.join(", ")));

@@ -7,7 +7,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::{Direction, Flap, ListOrRandom, OneWay, Partition, PartitionForm, Scope, Side};
 use crate::faults::Selector;
-use crate::testbed::network::DialPolicy;
+use crate::testbed::network::CutAction;
 
 /// Cuts links between nodes, or between nodes and clients.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -33,8 +33,9 @@ pub(super) struct PartitionKeys {
     direction: Option<Direction>,
     /// The links to cut: between nodes, to clients, or both.
     scope: Scope,
-    /// The treatment of a new connection over a cut link.
-    dials: DialPolicy,
+    /// What the cut does to the traffic.
+    #[serde(alias = "dials")]
+    action: CutAction,
     /// Cuts and heals the links in turns.
     flap: Option<Flap>,
 }
@@ -43,7 +44,7 @@ impl TryFrom<PartitionKeys> for Partition {
     type Error = String;
 
     fn try_from(keys: PartitionKeys) -> Result<Self, String> {
-        let PartitionKeys { direction, scope, dials, flap, .. } = keys;
+        let PartitionKeys { direction, scope, action, flap, .. } = keys;
         let forms = [
             keys.isolate.map(PartitionForm::Isolate),
             keys.halves.map(PartitionForm::Halves),
@@ -56,7 +57,7 @@ impl TryFrom<PartitionKeys> for Partition {
         ];
         let mut given = forms.into_iter().flatten();
         match (given.next(), given.next()) {
-            (Some(form), None) => Ok(Partition { form, direction, scope, dials, flap }),
+            (Some(form), None) => Ok(Partition { form, direction, scope, action, flap }),
             (first, _) => {
                 let (count, help) = match first {
                     Some(_) => ("several forms", "keep one; the others need a fault of their own"),

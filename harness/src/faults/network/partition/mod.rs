@@ -1,7 +1,7 @@
-//! The `partition` fault: some links stop delivering bytes.
+//! The `partition` fault: some links stop delivering.
 //!
-//! Every form of partition resolves to a list of directed links. Their bytes are held, never
-//! dropped, because a TCP stream with a gap would be corrupt.
+//! Every form of partition resolves to a list of directed links. Its action says what happens to
+//! their traffic.
 
 mod action;
 mod keys;
@@ -30,7 +30,7 @@ use crate::faults::{
     ClusterView, Fault, Feature, HasSelector, Needs, Problem, ResolvedFault, Selector, Skip,
     VictimKinds,
 };
-use crate::testbed::network::DialPolicy;
+use crate::testbed::network::CutAction;
 
 use self::members::ListOrRandom;
 
@@ -47,9 +47,9 @@ pub struct Partition {
     pub direction: Option<Direction>,
     /// The links to cut.
     pub scope: Scope,
-    /// The treatment of new connections over a cut link.
+    /// What the cut does to the traffic.
     #[serde(skip_serializing_if = "is_default")]
-    pub dials: DialPolicy,
+    pub action: CutAction,
     /// Cuts and heals the links repeatedly.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flap: Option<Flap>,
@@ -125,8 +125,8 @@ impl HasSelector for Partition {
 
 impl Fault for Partition {
     fn examples() -> Vec<Self> {
-        let (scope, dials) = (Scope::Peers, DialPolicy::Hold);
-        let plain = |form| Partition { form, direction: None, scope, dials, flap: None };
+        let (scope, action) = (Scope::Peers, CutAction::Drop);
+        let plain = |form| Partition { form, direction: None, scope, action, flap: None };
         let flap = Some(Flap { cut: Time::from_millis(300), healed: Time::from_millis(100) });
         let mut examples = vec![
             plain(PartitionForm::LeaderSide(Side::Minority)),
@@ -143,8 +143,8 @@ impl Fault for Partition {
                 isolate.clone(),
                 Partition { scope: Scope::PeersAndClients, ..isolate },
                 plain(PartitionForm::Bridge(node.clone())),
-                plain(one_way(Direction::Outbound)),
-                plain(one_way(Direction::Inbound)),
+                Partition { action: CutAction::Stall, ..plain(one_way(Direction::Outbound)) },
+                Partition { action: CutAction::Stall, ..plain(one_way(Direction::Inbound)) },
             ]);
         }
         examples
@@ -165,15 +165,11 @@ impl Fault for Partition {
             _ => is_list || self.scope != Scope::Clients,
         };
         let effect = if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut };
-        let of_links = match self.dials {
-            DialPolicy::Hold => Needs::proxies(effect, has_peers).or_containers(),
-            DialPolicy::Refuse => Needs::proxies(effect, has_peers),
-        };
         Needs {
             features,
             blocks_clients: self.scope.has_clients(),
             victims: if is_list { VictimKinds::LinkEnds } else { VictimKinds::Nodes },
-            ..of_links
+            ..Needs::of_links(effect, has_peers)
         }
     }
 
@@ -198,9 +194,11 @@ impl Fault for Partition {
             text.push_str(&format!(", {direction}"));
         }
         text.push_str(self.scope.suffix());
-        if self.dials == DialPolicy::Refuse {
-            text.push_str(", dials refused");
-        }
+        text.push_str(match self.action {
+            CutAction::Drop => "",
+            CutAction::Reject => ", rejecting",
+            CutAction::Stall => ", stalling",
+        });
         if let Some(Flap { cut, healed }) = self.flap {
             text.push_str(&format!(", cut {cut} of {}", cut.plus(healed)));
         }
@@ -250,7 +248,7 @@ impl Fault for Partition {
             let (victims, links) = self.choose_cut(view, rng)?;
             (victims, links, None)
         };
-        let action = PartitionAction::new(links.clone(), self.dials, self.flap, redraw);
+        let action = PartitionAction::new(links.clone(), self.action, self.flap, redraw);
         Ok(ResolvedFault { links, ..ResolvedFault::new(victims, action) })
     }
 }

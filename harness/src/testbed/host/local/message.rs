@@ -1,6 +1,4 @@
-//! The protocol between the harness and the reaper: one JSON object per line, over a Unix socket.
-//!
-//! Both sides are the same build of the same program, so the format has no version.
+//! The calls and reports on the channel between the harness and the reaper.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,36 +11,26 @@ use super::process_table::Root;
 use super::stopping::StopRequest;
 use crate::testbed::host::ExitStatus;
 
-/// The longest line that either side accepts, in bytes. It fits any command line and environment,
-/// and bounds the memory that a broken peer can consume.
-pub(crate) const LINE_LIMIT: usize = 1 << 20;
-
-/// A message from the harness to the reaper.
+/// A call to the reaper. Each returns `Result<u32, String>`: the process ID, or why it was refused.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Request {
-    /// Fork a process that waits for [`Request::Run`]. Answered by `Done` or `Failed`.
-    Prepare { call: u64, spec: ProcessSpec },
-    /// Let a prepared process exec its program. Answered by `Done` or `Failed`.
-    Run { call: u64, pid: u32 },
-    /// Run a prepared process when the reaper ends. Answered by `Done` or `Failed`.
-    Defer { call: u64, pid: u32 },
-    /// Send a signal to a child and its whole family. Answered by `Done` or `Failed`.
-    Signal { call: u64, pid: u32, signal: i32 },
-    /// Ask the process group of a child to shut down. Answered by `Done` or `Failed`.
-    Stop { call: u64, pid: u32, stop: StopRequest },
-    /// Kill all processes and exit. Answered by `Empty`.
-    Shutdown,
+pub(crate) enum Call {
+    /// Fork a process that waits for [`Call::Run`].
+    Prepare(ProcessSpec),
+    /// Let a prepared process exec its program.
+    Run { pid: u32 },
+    /// Run a prepared process when the reaper ends.
+    Defer { pid: u32 },
+    /// Send a signal to a child and its whole family.
+    Signal { pid: u32, signal: i32 },
+    /// Ask the process group of a child to shut down.
+    Stop { pid: u32, stop: StopRequest },
 }
 
-/// A message from the reaper to the harness.
+/// A report of the reaper.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
 pub(crate) enum Report {
-    /// A request for the process `pid` succeeded.
-    Done { call: u64, pid: u32 },
-    /// A request failed.
-    Failed { call: u64, error: String },
+    /// The process was forked. This precedes the answer and all other reports about it.
+    Forked { pid: u32, owner: Owner },
     /// The kernel reported the process stopped.
     Stopped { pid: u32 },
     /// The kernel reported the process continued.

@@ -1,5 +1,8 @@
-//! One network namespace per node (network_namespaces(7)). Inside a node's namespace, the proxies
-//! listen at the addresses of the other nodes, so no connection can bypass them.
+//! One network namespace per node (network_namespaces(7)). Its only way out is a veth(4) pair, whose
+//! other end is a port of the switch.
+//!
+//! A node's address is in 127.0.0.0/8, so that an unprivileged harness can offer its ports on the machine
+//! at the same address. Within the namespace, only 127.0.0.0/16 is local.
 //!
 //! A helper process stays in the namespace and creates sockets there. It passes them to the harness
 //! over a Unix socket, and the proxies use them like any other. The helper exits when the harness
@@ -9,8 +12,8 @@ use std::convert::Infallible;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -18,16 +21,13 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::sched::{CloneFlags, setns, unshare};
-use nix::sys::socket::sockopt::ReuseAddr;
-use nix::sys::socket::{
-    AddressFamily, Backlog, SockFlag, SockProtocol, SockType, SockaddrIn, bind, listen, setsockopt,
-    socket,
-};
+use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use nix::unistd::{getegid, geteuid};
-use nix::{libc, setsockopt_impl, sockopt_impl};
 
 use super::address::RunAddress;
-use super::{descriptor, loopback};
+use super::interfaces::{Interface, Mac};
+use super::{descriptor, packet_socket};
+use crate::store::ipv6_of;
 
 /// The hidden subcommand of the helper.
 pub(crate) const COMMAND: &str = "__namespace";
@@ -40,17 +40,11 @@ pub(crate) const HELP: &str = "run as root, or let users make namespaces, for ex
      kernel.unprivileged_userns_clone=1` or `sysctl kernel.apparmor_restrict_unprivileged_userns=0`; \
      `user.max_net_namespaces` must not be 0";
 
-/// The time to live of packets that [`Namespace::divert`] keeps from the proxies.
-pub(crate) const DIVERTED_TTL: u8 = 1;
+const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
 
-sockopt_impl!(
-    /// The lowest time to live with which a TCP socket accepts packets.
-    MinimumTtl,
-    SetOnly,
-    libc::IPPROTO_IP,
-    libc::IP_MINTTL,
-    usize
-);
+/// The two ends of the veth pair. With equal indices, the kernel would take a second to activate them.
+const NODE_END: Interface = Interface { name: "eth0", index: 100 };
+const SWITCH_END: Interface = Interface { name: "port", index: 101 };
 
 /// Returns why the kernel does not let this user create a namespace, if so. It is tried only once.
 pub(crate) fn refusal_of_kernel() -> Option<&'static str> {
@@ -62,46 +56,28 @@ pub(crate) fn refusal_of_kernel() -> Option<&'static str> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SocketKind {
     Tcp,
-    Udp,
-    /// For `sock_diag`.
+    /// For sock_diag(7).
     Diag,
-    /// For rtnetlink(7).
-    Route,
-    /// Receives copies of TCP packets (raw(7)).
-    RawTcp,
-    /// Sends whole IP packets.
-    RawIp,
+    /// A packet socket on the loopback interface.
+    Loopback,
 }
 
 impl SocketKind {
-    const ALL: [SocketKind; 6] = [
-        SocketKind::Tcp,
-        SocketKind::Udp,
-        SocketKind::Diag,
-        SocketKind::Route,
-        SocketKind::RawTcp,
-        SocketKind::RawIp,
-    ];
+    const ALL: [SocketKind; 3] = [SocketKind::Tcp, SocketKind::Diag, SocketKind::Loopback];
 
     /// Creates such a socket in the namespace of the calling process.
     pub(crate) fn open(self) -> io::Result<OwnedFd> {
-        let (family, kind, protocol) = match self {
-            SocketKind::Tcp => (AddressFamily::Inet, SockType::Stream, None),
-            SocketKind::Udp => (AddressFamily::Inet, SockType::Datagram, None),
-            SocketKind::Diag => {
-                (AddressFamily::Netlink, SockType::Datagram, Some(SockProtocol::NetlinkSockDiag))
-            }
-            SocketKind::Route => {
-                (AddressFamily::Netlink, SockType::Datagram, Some(SockProtocol::NetlinkRoute))
-            }
-            SocketKind::RawTcp => (AddressFamily::Inet, SockType::Raw, Some(SockProtocol::Tcp)),
-            SocketKind::RawIp => (AddressFamily::Inet, SockType::Raw, Some(SockProtocol::Raw)),
-        };
-        let socket = socket(family, kind, SockFlag::SOCK_CLOEXEC, protocol)?;
-        if self == SocketKind::Tcp {
-            setsockopt(&socket, MinimumTtl, &(usize::from(DIVERTED_TTL) + 1))?;
-        }
-        Ok(socket)
+        let flags = SockFlag::SOCK_CLOEXEC;
+        Ok(match self {
+            SocketKind::Tcp => socket(AddressFamily::Inet, SockType::Stream, flags, None)?,
+            SocketKind::Diag => socket(
+                AddressFamily::Netlink,
+                SockType::Datagram,
+                flags,
+                SockProtocol::NetlinkSockDiag,
+            )?,
+            SocketKind::Loopback => packet_socket::open(LOOPBACK.name)?,
+        })
     }
 }
 
@@ -109,6 +85,8 @@ impl SocketKind {
 #[derive(Clone, Debug)]
 pub struct Namespace {
     helper: Arc<Helper>,
+    /// A packet socket on the far end of the veth pair.
+    port: Arc<OwnedFd>,
 }
 
 #[derive(Debug)]
@@ -132,6 +110,14 @@ struct SocketSource {
 }
 
 impl SocketSource {
+    /// Waits until the helper has created the namespace, and returns its port.
+    fn await_port(&self) -> Result<OwnedFd> {
+        let mut reply = String::new();
+        BufReader::with_capacity(1, &self.stream).read_line(&mut reply)?;
+        ensure!(reply == "ready\n", "{}", reply.trim_end());
+        Ok(descriptor::receive(&self.stream)?)
+    }
+
     fn take(&mut self, kind: SocketKind) -> io::Result<OwnedFd> {
         if kind == SocketKind::Tcp {
             self.stream.write_all(&vec![kind as u8; PREFETCHED + 1 - self.requested])?;
@@ -179,13 +165,8 @@ impl Namespace {
             process,
             sockets: Mutex::new(SocketSource { stream: sockets, requested: 0 }),
         };
-        let mut reply = String::new();
-        {
-            let sockets = helper.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-            BufReader::with_capacity(1, &sockets.stream).read_line(&mut reply)?;
-        }
-        ensure!(reply == "ready\n", "{}", reply.trim_end());
-        Ok(Namespace { helper: Arc::new(helper) })
+        let port = helper.sockets.lock().unwrap_or_else(PoisonError::into_inner).await_port()?;
+        Ok(Namespace { helper: Arc::new(helper), port: Arc::new(port) })
     }
 
     /// Returns the address of the namespace's node.
@@ -200,28 +181,19 @@ impl Namespace {
         Ok(enter.into_iter().chain(argv).collect())
     }
 
-    /// Listens in the namespace at an IPv4 loopback address.
-    pub fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
-        let SocketAddr::V4(address) = address else {
-            return Err(io::Error::other(format!("{address} is no IPv4 address")));
-        };
-        let socket = self.socket(SocketKind::Tcp)?;
-        setsockopt(&socket, ReuseAddr, &true)?;
-        bind(socket.as_raw_fd(), &SockaddrIn::from(address))?;
-        listen(&socket, Backlog::MAXCONN)?;
-        Ok(TcpListener::from(socket))
+    /// Returns the Ethernet address of the namespace's node.
+    pub(crate) fn mac(&self) -> Mac {
+        mac_of(self.address().ip())
+    }
+
+    /// Returns a packet socket that has all frames from and to the node.
+    pub(crate) fn port(&self) -> io::Result<OwnedFd> {
+        self.port.try_clone()
     }
 
     /// Creates an unconnected TCP socket in the namespace. Takes some tens of microseconds.
     pub fn unconnected(&self) -> io::Result<TcpStream> {
         self.socket(SocketKind::Tcp).map(TcpStream::from)
-    }
-
-    /// Makes the proxies discard the TCP packets that the node sends to `peer`, or accept them again.
-    pub(crate) fn divert(&self, peer: Ipv4Addr, is_diverted: bool) -> io::Result<()> {
-        let ttl = is_diverted.then_some(DIVERTED_TTL);
-        loopback::route(&self.socket(SocketKind::Route)?, (peer, 32), self.address().ip(), ttl)
-            .map_err(io::Error::other)
     }
 
     /// Creates a socket in the namespace.
@@ -236,17 +208,13 @@ impl Namespace {
 pub(crate) fn main() -> ExitCode {
     let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
     let mut harness = UnixStream::from(harness);
-    let created = make(&mut harness);
-    let reply = match &created {
-        Ok(()) => "ready\n".to_string(),
-        Err(error) => format!("{error:#}\n"),
+    let Err(error) = make(&mut harness).and_then(|port| Ok(serve(&mut harness, port)?)) else {
+        return ExitCode::SUCCESS;
     };
+
     // The harness may already be gone.
-    let served = harness.write_all(reply.as_bytes()).and_then(|()| serve(&mut harness));
-    match (created, served) {
-        (Ok(()), Ok(())) => ExitCode::SUCCESS,
-        _ => ExitCode::FAILURE,
-    }
+    writeln!(harness, "{error:#}").ok();
+    ExitCode::FAILURE
 }
 
 /// Lets an unprivileged process create namespaces and mounts, by moving it into a new user namespace
@@ -262,16 +230,57 @@ pub(crate) fn gain_namespace_privileges() -> Result<()> {
     Ok(())
 }
 
-fn make(harness: &mut UnixStream) -> Result<()> {
-    let mut address = [0; 4];
-    harness.read_exact(&mut address)?;
+/// Moves this process into a new namespace, and returns its port.
+fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
+    let mut octets = [0; 4];
+    harness.read_exact(&mut octets)?;
+    let address = Ipv4Addr::from(octets);
+
     gain_namespace_privileges()?;
     unshare(CloneFlags::CLONE_NEWNET).context("cannot make a network namespace")?;
-    loopback::configure(&SocketKind::Route.open()?, Ipv4Addr::from(address))
-        .context("cannot configure a network namespace")
+    let of_node = File::open("/proc/self/ns/net")?;
+
+    // The node must not see the far end. That gets a second namespace, which its socket keeps alive.
+    unshare(CloneFlags::CLONE_NEWNET).context("cannot make a network namespace")?;
+    SWITCH_END
+        .add_veth(NODE_END, mac_of(address), of_node.as_fd())
+        .context("cannot make a veth pair")?;
+    SWITCH_END.set_up()?;
+    let port = packet_socket::open(SWITCH_END.name).context("cannot open a packet socket")?;
+
+    setns(of_node, CloneFlags::CLONE_NEWNET)?;
+    configure(address).context("cannot configure a network namespace")?;
+    Ok(port)
 }
 
-fn serve(harness: &mut UnixStream) -> io::Result<()> {
+fn configure(address: Ipv4Addr) -> io::Result<()> {
+    LOOPBACK.set_up()?;
+    LOOPBACK.delete_address(Ipv4Addr::LOCALHOST.into(), 8)?;
+    LOOPBACK.add_address(Ipv4Addr::LOCALHOST.into(), 16)?;
+
+    // Otherwise the kernel confines 127.0.0.0/8 to the loopback interface.
+    fs::write("/proc/sys/net/ipv4/conf/all/route_localnet", "1")?;
+    NODE_END.set_up()?;
+    NODE_END.add_address(address.into(), 8)?;
+    let multicast = Ipv4Addr::new(224, 0, 0, 0);
+    NODE_END.add_route(multicast, 4, address)?;
+
+    // A machine without IPv6 can still test every store that does not ask for it.
+    NODE_END.add_address(ipv6_of(address).into(), 64).ok();
+    Ok(())
+}
+
+/// Returns a locally administered Ethernet address that ends in the IP address.
+fn mac_of(address: Ipv4Addr) -> Mac {
+    let [a, b, c, d] = address.octets();
+    [2, 0, a, b, c, d]
+}
+
+fn serve(harness: &mut UnixStream, port: OwnedFd) -> io::Result<()> {
+    harness.write_all(b"ready\n")?;
+    descriptor::send(harness, port.as_fd())?;
+    drop(port);
+
     let mut byte = [0];
     while harness.read(&mut byte)? > 0 {
         let socket = SocketKind::ALL[usize::from(byte[0])].open()?;

@@ -1,37 +1,71 @@
-//! Requests that change the network configuration of the kernel, by netlink(7).
+//! Requests to the kernel over netlink(7).
 
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::io;
+use std::os::fd::OwnedFd;
 
-use nix::errno::Errno;
-use nix::libc::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST};
-use nix::sys::socket::{MsgFlags, NetlinkAddr, recv, sendto};
+use netlink_packet_core::{
+    NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage,
+    NetlinkPayload, NetlinkSerializable,
+};
+use rustix::io::retry_on_intr;
 
-/// The flags of a request that creates an entry or replaces it.
-pub(crate) const REPLACE: i32 = NLM_F_CREATE | NLM_F_REPLACE;
+/// The most that the kernel returns in one read.
+const REPLY_MAX: usize = 32 << 10;
 
-/// The size of `struct nlmsghdr`.
-const HEADER: usize = 16;
-
-/// Encodes a `struct rtattr` with its padding.
-pub(crate) fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = (4 + value.len() as u16).to_ne_bytes();
-    let mut bytes = [&length[..], &kind.to_ne_bytes(), value].concat();
-    bytes.resize(bytes.len().next_multiple_of(4), 0);
-    bytes
+/// A netlink socket. It concerns the network namespace in which it was created.
+pub(crate) struct Netlink {
+    socket: OwnedFd,
+    buffer: Vec<u8>,
 }
 
-/// Sends one request, and waits for its acknowledgement.
-pub(crate) fn request(netlink: &OwnedFd, kind: u16, flags: i32, body: &[u8]) -> nix::Result<()> {
-    let length = ((HEADER + body.len()) as u32).to_ne_bytes();
-    let flags = ((flags | NLM_F_REQUEST | NLM_F_ACK) as u16).to_ne_bytes();
-    let message = [&length[..], &kind.to_ne_bytes(), &flags, &[0; 8], body].concat();
-    sendto(netlink.as_raw_fd(), &message, &NetlinkAddr::new(0, 0), MsgFlags::empty())?;
-    // The reply is a `struct nlmsgerr`, which begins with the negated error number.
-    let mut reply = [0; HEADER + 4];
-    recv(netlink.as_raw_fd(), &mut reply, MsgFlags::empty())?;
-    let [.., a, b, c, d] = reply;
-    match i32::from_ne_bytes([a, b, c, d]) {
-        0 => Ok(()),
-        code => Err(Errno::from_raw(-code)),
+impl Netlink {
+    pub(crate) fn new(socket: OwnedFd) -> Netlink {
+        Netlink { socket, buffer: vec![0; REPLY_MAX] }
+    }
+
+    /// Sends a request, and returns the messages of its reply. A change needs `NLM_F_ACK` to get one.
+    pub(crate) fn request<M>(&mut self, message: M, flags: u16) -> io::Result<Vec<M>>
+    where
+        M: NetlinkSerializable + NetlinkDeserializable,
+    {
+        self.send(message, flags)?;
+
+        let mut messages = Vec::new();
+        loop {
+            let length = retry_on_intr(|| rustix::io::read(&self.socket, &mut self.buffer[..]))?;
+            let mut rest = &self.buffer[..length];
+            while !rest.is_empty() {
+                let reply = NetlinkMessage::<M>::deserialize(rest).map_err(io::Error::other)?;
+                rest = rest
+                    .get(reply.header.length.next_multiple_of(4) as usize..)
+                    .unwrap_or_default();
+                match reply.payload {
+                    NetlinkPayload::InnerMessage(message) => messages.push(message),
+                    NetlinkPayload::Error(error) if error.code.is_some() => {
+                        return Err(error.to_io());
+                    }
+                    NetlinkPayload::Done(done) if done.code != 0 => {
+                        return Err(io::Error::from_raw_os_error(-done.code));
+                    }
+                    _ => return Ok(messages),
+                }
+            }
+
+            if flags & NLM_F_DUMP != NLM_F_DUMP {
+                return Ok(messages);
+            }
+        }
+    }
+
+    fn send(&self, message: impl NetlinkSerializable, flags: u16) -> io::Result<()> {
+        let mut header = NetlinkHeader::default();
+        header.flags = flags | NLM_F_REQUEST;
+        let mut request = NetlinkMessage::new(header, NetlinkPayload::InnerMessage(message));
+        request.finalize();
+
+        let mut bytes = vec![0; request.buffer_len()];
+        request.serialize(&mut bytes);
+        rustix::io::write(&self.socket, &bytes)?;
+        Ok(())
     }
 }

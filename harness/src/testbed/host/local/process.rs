@@ -5,7 +5,7 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream as StdUnixStream;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -14,15 +14,14 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::ExitCause;
-use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::message::Request;
+use super::message::Call;
 pub use super::message::{Owner, ProcessSpec};
 use super::process_table::{ProcessStat, ProcessTable, Root};
 use super::reaper;
-use super::reaper_client::{Connection, Disconnect, State, lock};
+use super::reaper_client::{Connection, State, lock};
 use super::stopping::StopRequest;
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
@@ -73,11 +72,11 @@ pub enum ProcessError {
     NotEmpty,
 }
 
-/// A running reaper that is not yet connected to the async runtime.
+/// A running reaper that is not yet connected.
 #[derive(Debug)]
 pub struct Reaper {
     child: Child,
-    socket: StdUnixStream,
+    socket: UnixStream,
 }
 
 impl Reaper {
@@ -91,7 +90,7 @@ impl Reaper {
     /// `splitbrain`.
     pub fn start_program(program: &Path) -> Result<Reaper, ProcessError> {
         // Both ends are close-on-exec, so only the reaper inherits one, as its standard input.
-        let (socket, theirs) = StdUnixStream::pair().map_err(ProcessError::NoReaper)?;
+        let (socket, theirs) = UnixStream::pair().map_err(ProcessError::NoReaper)?;
         let child = Command::new(program)
             .arg(reaper::COMMAND)
             .stdin(Stdio::from(OwnedFd::from(theirs)))
@@ -101,14 +100,10 @@ impl Reaper {
         Ok(Reaper { child, socket })
     }
 
-    /// Connects to the reaper. Must be called inside an async runtime.
+    /// Connects to the reaper. This starts threads.
     pub fn into_async(self) -> Result<Processes, ProcessError> {
-        let socket = self
-            .socket
-            .set_nonblocking(true)
-            .and_then(|()| UnixStream::from_std(self.socket))
-            .map_err(ProcessError::NoReaper)?;
-        let connection = Connection::open(self.child.id(), socket);
+        let connection =
+            Connection::open(self.child.id(), self.socket).map_err(ProcessError::NoReaper)?;
         Ok(Processes { connection, reaper: Arc::new(Mutex::new(self.child)) })
     }
 }
@@ -138,19 +133,20 @@ impl Processes {
     ///
     /// [`ProcessError::Refused`] if the working directory or a log file cannot be opened.
     pub async fn prepare(&self, spec: ProcessSpec) -> Result<PreparedProcess, ProcessError> {
-        let (owner, copy) = (spec.owner, spec.clone());
-        let state = watch::Sender::new(State::default());
-        let watched = state.subscribe();
-        let pid = self
-            .connection
-            .call(owner, "start", Some(state), |call| Request::Prepare { call, spec })
-            .await?;
-        let line = format!("{} {}", copy.program.display(), copy.args.join(" "));
+        let owner = spec.owner;
+        let pid = self.connection.call(owner, "start", Call::Prepare(spec.clone())).await?;
+        let watched = self.connection.watch(pid).ok_or_else(|| ProcessError::Refused {
+            owner,
+            operation: "start",
+            reason: format!("process {pid} is gone"),
+        })?;
+
+        let line = format!("{} {}", spec.program.display(), spec.args.join(" "));
         tracing::info!("{owner}: start process {pid}: {}", crate::results::secret::masked(&line));
         Ok(PreparedProcess {
             process: Process {
                 owner,
-                root: copy.root(pid, self.connection.pid),
+                root: spec.root(pid, self.connection.pid),
                 connection: Arc::clone(&self.connection),
                 state: watched,
             },
@@ -165,7 +161,7 @@ impl Processes {
     /// Replaces the exit callback. It runs before any waiter is woken, so when [`Process::kill`]
     /// returns, the callback has seen the exit.
     pub fn on_exit(&self, listener: impl FnMut(Exit) + Send + 'static) {
-        *lock(&self.connection.on_exit) = Box::new(listener);
+        *self.connection.on_exit() = Box::new(listener);
     }
 
     /// Kills all remaining processes and ends the reaper. After `Ok`, no process of the run exists.
@@ -175,20 +171,11 @@ impl Processes {
     /// [`ProcessError::NotEmpty`] on a timeout, [`ProcessError::ReaperLost`] if the reaper had
     /// exited before.
     pub async fn shutdown(&self) -> Result<(), ProcessError> {
-        let mut ended = self.connection.ended.subscribe();
-        // If sending fails, the reaper has already exited, and `ended` tells how.
-        let _ = self.connection.send(&Request::Shutdown).await;
-        let last = timeout(TIMEOUT, ended.wait_for(Option::is_some))
-            .await
-            .map_err(|_| ProcessError::NotEmpty)?
-            .map_err(|_| ProcessError::ReaperLost)
-            .map(|last| *last)?;
+        let is_empty =
+            timeout(TIMEOUT, self.connection.end()).await.map_err(|_| ProcessError::NotEmpty)?;
         // Closing the socket is the reaper's last action, so this blocks only briefly.
         let _ = lock(&self.reaper).wait();
-        match last {
-            Some(Disconnect::Empty) => Ok(()),
-            _ => Err(ProcessError::ReaperLost),
-        }
+        if is_empty { Ok(()) } else { Err(ProcessError::ReaperLost) }
     }
 }
 
@@ -216,7 +203,7 @@ impl PreparedProcess {
     pub async fn run(self) -> Result<Process, ProcessError> {
         let Process { owner, ref root, ref connection, .. } = self.process;
         let pid = root.pid;
-        connection.call(owner, "start", None, |call| Request::Run { call, pid }).await?;
+        connection.call(owner, "start", Call::Run { pid }).await?;
         Ok(self.process)
     }
 
@@ -224,7 +211,7 @@ impl PreparedProcess {
     /// Killing the returned process cancels that.
     pub async fn defer(self) -> Result<Process, ProcessError> {
         let (Process { owner, connection, .. }, pid) = (&self.process, self.pid());
-        connection.call(*owner, "defer", None, |call| Request::Defer { call, pid }).await?;
+        connection.call(*owner, "defer", Call::Defer { pid }).await?;
         Ok(self.process)
     }
 }
@@ -260,7 +247,7 @@ impl Process {
 
     /// Passes the exit of one of its descendants to the exit callback.
     pub(super) fn report_worker(&self, exit: Exit) {
-        lock(&self.connection.on_exit)(exit);
+        self.connection.on_exit()(exit);
     }
 
     /// Returns the exit status, or `None` while the process runs.
@@ -330,11 +317,7 @@ impl Process {
             let (owner, pid, operation) = (self.owner, self.root.pid, "terminate");
             tracing::info!("{owner}: {operation} process {pid}: {signal}");
             let stop = StopRequest { signal: signal as i32, exits: exits.to_vec(), within };
-            let sent = self.connection.call(owner, operation, None, |call| Request::Stop {
-                call,
-                pid,
-                stop,
-            });
+            let sent = self.connection.call(owner, operation, Call::Stop { pid, stop });
             // The process may have exited on its own in the meantime.
             sent.await.map(drop).or_else(|error| self.exit_status().map(drop).ok_or(error))?;
         }
@@ -366,10 +349,7 @@ impl Process {
         let (owner, pid) = (self.owner, self.root.pid);
         tracing::info!("{owner}: {operation} process {pid}: {signal}");
         let signal = signal as i32;
-        let sent = self
-            .connection
-            .call(owner, operation, None, |call| Request::Signal { call, pid, signal })
-            .await;
+        let sent = self.connection.call(owner, operation, Call::Signal { pid, signal }).await;
         match (sent, self.exit_status()) {
             (Err(ProcessError::Refused { .. }), Some(status))
                 if signal != Signal::SIGKILL as i32 =>

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -29,11 +29,12 @@ use nix::unistd::{Pid, setsid};
 use super::intercept;
 use super::ipc_cleanup;
 use super::launch;
-use super::message::{LINE_LIMIT, ProcessSpec, Report, Request};
+use super::message::{Call, ProcessSpec, Report};
 use super::namespace;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use super::stopping::StopRequest;
 use crate::results::nofollow::{self, Access};
+use crate::testbed::channel::{Message, Request, frame};
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
 
@@ -96,7 +97,7 @@ fn reap(socket: UnixStream) -> io::Result<()> {
     let reports = socket.try_clone()?;
     let mut supervisor =
         Supervisor { reports, children: BTreeMap::new(), since: SystemTime::now() };
-    supervisor.serve(&mut BufReader::new(socket), &signals);
+    supervisor.serve(&socket, &signals).ok();
     supervisor.run_deferred();
     supervisor.kill_all();
     // The harness may already be gone.
@@ -151,58 +152,36 @@ impl Child {
 }
 
 impl Supervisor {
-    /// Serves requests until the harness disconnects or asks for a shutdown.
-    fn serve(&mut self, requests: &mut BufReader<UnixStream>, signals: &SignalFd) {
+    /// Serves calls, and returns the error that ends the connection.
+    fn serve(&mut self, socket: &UnixStream, signals: &SignalFd) -> io::Result<()> {
         loop {
-            // A line that is already buffered would not wake poll(2) again.
-            while !requests.buffer().contains(&b'\n') {
-                let mut ready = [
-                    PollFd::new(requests.get_ref().as_fd(), PollFlags::POLLIN),
-                    PollFd::new(signals.as_fd(), PollFlags::POLLIN),
-                ];
-                match poll(&mut ready, PollTimeout::NONE) {
-                    Ok(_) | Err(Errno::EINTR) => {}
-                    Err(_) => return,
-                }
-                let request = ready[0].revents().is_none_or(|flags| !flags.is_empty());
-                while let Ok(Some(_)) = signals.read_signal() {}
-                if self.collect().is_err() {
-                    return;
-                }
-                if request {
-                    break;
-                }
-            }
-            let mut line = Vec::new();
-            match requests.by_ref().take(LINE_LIMIT as u64).read_until(b'\n', &mut line) {
-                Ok(_) if line.ends_with(b"\n") => {}
-                // The harness is gone, possibly in the middle of a line.
-                _ => return,
-            }
-            match serde_json::from_slice(&line) {
-                Ok(Request::Shutdown) | Err(_) => return,
-                Ok(request) => {
-                    if self.answer(request).is_err() {
-                        return;
-                    }
-                }
+            let mut ready = [socket.as_fd(), signals.as_fd()]
+                .map(|source| PollFd::new(source, PollFlags::POLLIN));
+            match poll(&mut ready, PollTimeout::NONE) {
+                Err(Errno::EINTR) => continue,
+                result => result?,
+            };
+
+            while let Ok(Some(_)) = signals.read_signal() {}
+            self.collect()?;
+
+            // Without a buffer, whose contents would not wake poll(2).
+            if ready[0].any() != Some(false) {
+                let (request, _) = frame::receive(&mut &*socket)?;
+                self.answer(request)?;
             }
         }
     }
 
-    fn answer(&mut self, request: Request) -> io::Result<()> {
-        let (call, result) = match request {
-            Request::Prepare { call, spec } => (call, self.prepare(&spec)),
-            Request::Run { call, pid } => (call, self.run(pid)),
-            Request::Defer { call, pid } => (call, self.defer(pid)),
-            Request::Signal { call, pid, signal } => (call, self.signal(pid, signal)),
-            Request::Stop { call, pid, stop } => (call, self.stop(pid, stop)),
-            Request::Shutdown => return Ok(()),
+    fn answer(&mut self, Request { number, call }: Request<Call>) -> io::Result<()> {
+        let result = match call {
+            Call::Prepare(spec) => self.prepare(&spec),
+            Call::Run { pid } => self.run(pid),
+            Call::Defer { pid } => self.defer(pid),
+            Call::Signal { pid, signal } => self.signal(pid, signal),
+            Call::Stop { pid, stop } => self.stop(pid, stop),
         };
-        match result {
-            Ok(pid) => self.report(&Report::Done { call, pid }),
-            Err(error) => self.report(&Report::Failed { call, error }),
-        }
+        self.send(Message::Answer(number, Ok(serde_json::to_value(result)?)))
     }
 
     fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
@@ -238,6 +217,8 @@ impl Supervisor {
             exit: None,
         };
         self.children.insert(pid, child);
+        self.report(&Report::Forked { pid, owner: spec.owner })
+            .map_err(|error| error.to_string())?;
         Ok(pid)
     }
 
@@ -373,9 +354,11 @@ impl Supervisor {
     }
 
     fn report(&mut self, report: &Report) -> io::Result<()> {
-        let mut line = serde_json::to_vec(report)?;
-        line.push(b'\n');
-        self.reports.write_all(&line)
+        self.send(Message::Report(report))
+    }
+
+    fn send(&mut self, message: Message<&Report>) -> io::Result<()> {
+        self.reports.write_all(&frame::encode(&message, &[])?)
     }
 
     /// Kills and reaps until no child is left. It kills only direct children, whose IDs cannot be

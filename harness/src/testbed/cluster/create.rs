@@ -1,0 +1,238 @@
+//! Sets up the network and the host that a placement asks for. This is the only code that knows all kinds.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use anyhow::Context as _;
+use splitbrain_reports::record::Event;
+use splitbrain_workloads::operation::NodeId;
+use tokio::sync::RwLock;
+
+use super::exits::ExitLog;
+use super::{Cluster, ClusterSpec, addresses};
+use crate::results::directory::RunDirectory;
+use crate::store::driver::Driver;
+use crate::store::{Target, Topology};
+use crate::testbed::compose::ComposeHost;
+use crate::testbed::events::EventLog;
+use crate::testbed::host::external::ExternalHost;
+use crate::testbed::host::local::command::Commands;
+use crate::testbed::host::local::files::LocalFiles;
+use crate::testbed::host::local::process::Processes;
+use crate::testbed::host::local::{LocalHost, RunAddress};
+use crate::testbed::host::{Host, Instrument};
+use crate::testbed::network::proxies::check_peer_identification;
+use crate::testbed::network::switch::NamespaceSwitch;
+use crate::testbed::network::{AllLinks, LinkChange, Links as _, Proxies, UnknownPeer};
+use crate::testbed::placement::{Kind, Placement};
+use crate::testbed::ssh::{Callbacks, HostName, Hosts, HostsSpec, SshHost};
+use crate::testbed::status::StatusPoller;
+
+/// What every kind of host is built from. Each adds its carriers of traffic to `links`.
+struct Parts {
+    target: Arc<Target>,
+    directory: RunDirectory,
+    events: Arc<EventLog>,
+    exits: Arc<ExitLog>,
+    instruments: BTreeSet<Instrument>,
+    commands: Commands,
+    proxies: Proxies,
+    links: AllLinks,
+}
+
+type Placed = (Box<dyn Host>, Arc<Topology>);
+
+impl Cluster {
+    /// Sets up the network, the driver and the host, without starting a node.
+    pub async fn create(
+        target: Arc<Target>,
+        spec: ClusterSpec,
+        reaper: Arc<Processes>,
+        directory: RunDirectory,
+        events: Arc<EventLog>,
+        token: String,
+    ) -> anyhow::Result<Cluster> {
+        let placement = Placement::of(target.description(), &spec.hosts);
+        let proxies = open_proxies(events.clone())?;
+        let mut topology =
+            addresses::assign(&target, &proxies, &directory, token, &placement).await?;
+
+        let commands =
+            Commands::new(reaper.clone(), directory.path().into(), topology.environment());
+        proxies.set_commands(commands.clone());
+        topology.commands = Some(Arc::new(commands.clone()));
+
+        let exits =
+            Arc::new(ExitLog::new(events.clone(), target.description().exits_by_design.clone()));
+        let links = AllLinks(vec![Arc::new(proxies.clone())]);
+        let mut parts = Parts {
+            target,
+            directory,
+            events,
+            exits,
+            instruments: spec.instruments,
+            commands,
+            proxies,
+            links,
+        };
+        let (host, topology) = match placement.0 {
+            Kind::Namespaces | Kind::Loopback(_) => parts.local(topology, reaper).await?,
+            Kind::Hosts(hosts) => parts.on_hosts(topology, hosts).await?,
+            Kind::Containers => parts.in_containers(topology).await?,
+            Kind::External => parts.external(topology).await?,
+        };
+
+        let Parts { target, directory, events, exits, instruments, proxies, links, .. } = parts;
+        for (link, distance) in spec.distances {
+            links.change(&[link], LinkChange::SetDistance(distance)).await?;
+        }
+
+        Ok(Cluster {
+            poller: StatusPoller::new(spec.awaits_roles, target.description().timeouts().status),
+            target,
+            topology,
+            host,
+            proxies,
+            links,
+            directory,
+            events,
+            exits,
+            instruments,
+            replacements: Mutex::default(),
+            clocks: Mutex::default(),
+            activity: RwLock::default(),
+            first_start: Default::default(),
+        })
+    }
+}
+
+fn open_proxies(events: Arc<EventLog>) -> anyhow::Result<Proxies> {
+    check_peer_identification()?;
+    let (proxies, mut unknown_peers) = Proxies::new(Arc::new(RunAddress::take()?));
+
+    tokio::spawn(async move {
+        while let Some(UnknownPeer { link, caller }) = unknown_peers.recv().await {
+            events.emit(Event::UnknownPeer { link, caller });
+        }
+    });
+    Ok(proxies)
+}
+
+impl Parts {
+    fn files(&self) -> LocalFiles {
+        LocalFiles(self.directory.clone())
+    }
+
+    /// Starts the driver if the description has one, which completes the topology.
+    async fn with_driver(&self, mut topology: Topology) -> anyhow::Result<Arc<Topology>> {
+        if let Some(line) = &self.target.description().driver {
+            let argv = self.target.argv(line, NodeId(1), &topology)?;
+            let driver = Driver::start(&self.commands, self.directory.path(), &argv).await?;
+            self.proxies.set_client(driver.pid());
+            topology.driver = Some(driver);
+        }
+        Ok(Arc::new(topology))
+    }
+
+    async fn local(
+        &mut self,
+        topology: Topology,
+        reaper: Arc<Processes>,
+    ) -> anyhow::Result<Placed> {
+        let namespaces = self.proxies.namespaces();
+        if !namespaces.is_empty() {
+            let switch =
+                NamespaceSwitch::start(&namespaces).context("cannot start the packet switch")?;
+            self.links.0.push(Arc::new(switch));
+        }
+
+        let topology = self.with_driver(topology).await?;
+        let ports: Vec<_> =
+            topology.nodes.keys().flat_map(|node| topology.ports_of(*node)).collect();
+        self.proxies.follow_ports(&ports)?;
+
+        let exits = self.exits.clone();
+        reaper.on_exit(move |exit| exits.record(exit));
+
+        let exits = self.exits.clone();
+        let proxies = self.proxies.clone();
+        let owners = topology.clone();
+        let host = LocalHost {
+            on_fork: Box::new(move |node, pid, roots| {
+                // The proxies must recognize the node's very first connection.
+                proxies.set_processes(owners.owner(node), roots);
+                exits.expected().started(node, pid);
+            }),
+            target: self.target.clone(),
+            topology: topology.clone(),
+            files: self.files(),
+            commands: self.commands.clone(),
+            events: self.events.clone(),
+            instruments: self.instruments.clone(),
+            state: Default::default(),
+            namespaces,
+            reaper,
+        };
+        Ok((Box::new(host), topology))
+    }
+
+    async fn on_hosts(
+        &mut self,
+        mut topology: Topology,
+        hosts: Vec<HostName>,
+    ) -> anyhow::Result<Placed> {
+        let starts = self.exits.clone();
+        let exits = self.exits.clone();
+        let callbacks = Callbacks {
+            events: self.events.clone(),
+            on_fork: Arc::new(move |node, pid| starts.expected().started(node, pid)),
+            on_exit: Arc::new(move |exit| exits.record(exit)),
+        };
+
+        let spec = HostsSpec {
+            hosts,
+            instruments: self.instruments.clone(),
+            secret: addresses::password()?,
+        };
+        let hosts =
+            Hosts::start(spec, &self.target, &topology, &self.proxies, &self.directory, callbacks);
+        let hosts = Arc::new(hosts.await?);
+        self.links.0.extend(hosts.links());
+        topology.remote = Some(hosts.clone());
+
+        let topology = self.with_driver(topology).await?;
+        Ok((
+            Box::new(SshHost { hosts, topology: topology.clone(), copies: self.files() }),
+            topology,
+        ))
+    }
+
+    async fn in_containers(&mut self, topology: Topology) -> anyhow::Result<Placed> {
+        let topology = self.with_driver(topology).await?;
+        let starts = self.exits.clone();
+        let exits = self.exits.clone();
+        let host = ComposeHost::create(
+            (self.target.clone(), topology.clone()),
+            (self.files(), self.commands.clone()),
+            self.events.clone(),
+            move |node, pid| starts.expected().started(node, pid),
+            move |exit| exits.record(exit),
+        );
+
+        let host = host.await?;
+        self.links.0.push(host.links());
+        Ok((Box::new(host), topology))
+    }
+
+    async fn external(&self, topology: Topology) -> anyhow::Result<Placed> {
+        let topology = self.with_driver(topology).await?;
+        let host = ExternalHost {
+            target: self.target.clone(),
+            topology: topology.clone(),
+            files: self.files(),
+            commands: self.commands.clone(),
+            undo: self.commands.with_own_cleanups(),
+        };
+        Ok((Box::new(host), topology))
+    }
+}

@@ -1,0 +1,105 @@
+//! The counters of a link. They measure the store's own traffic, and are the evidence of network faults.
+
+use std::time::Instant;
+
+use derive_more::{Add, AddAssign, Sub};
+use serde::{Deserialize, Serialize};
+
+use super::link_profile::DueTime;
+
+/// The counters of one directed link. They only grow, so the evidence for a period is the
+/// difference between two snapshots.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Add, AddAssign, Sub, Serialize, Deserialize,
+)]
+pub struct LinkEvidence {
+    /// Bytes of payload that were forwarded to the receiver.
+    pub passed: u64,
+    /// Bytes that were held until a heal.
+    pub held: u64,
+    /// Packets that were dropped because the link was cut or their connection was half open.
+    pub dropped: u64,
+    /// Connection attempts that a cut has refused.
+    pub refused: u64,
+    /// Ports of proxies that were in use until a cut closed them. The kernel refuses the connection
+    /// attempts there without counting them.
+    pub ports_closed: u64,
+    /// Connections that a fault has reset, whichever end opened them.
+    pub connections_reset: u64,
+    /// Connections that a fault has left half open, whichever end opened them.
+    pub connections_half_open: u64,
+    /// Statistics of the traffic that a fault delayed.
+    pub slowed: DelayStats,
+    /// The TCP packets that were sent under a packet fault.
+    pub tcp_packets: PacketStats,
+    /// The UDP datagrams that were sent under a packet fault.
+    pub udp_packets: PacketStats,
+    /// Chunks that passed a link between regions.
+    pub far: u64,
+    /// The total latency of those chunks in microseconds, without the delays of faults.
+    pub far_took: u64,
+}
+
+/// Statistics of the chunks that a fault delayed. A chunk is the payload of a frame, or one read of a
+/// proxy. A delay is measured from its read to its write, minus the permanent latency of the link.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Add, AddAssign, Sub, Serialize, Deserialize,
+)]
+pub struct DelayStats {
+    /// The number of chunks.
+    pub chunks: u64,
+    /// Their total size.
+    pub bytes: u64,
+    /// Their total measured delay, in microseconds.
+    pub late: u64,
+    /// Their total planned delay, in microseconds.
+    pub asked: u64,
+    /// The chunks that waited for a bandwidth limit.
+    pub waited: u64,
+    /// The chunks that were forwarded before their due time. Anything but zero is a bug.
+    pub early: u64,
+}
+
+/// The packets of one protocol that were sent on a link under a packet fault.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Add, AddAssign, Sub, Serialize, Deserialize,
+)]
+pub struct PacketStats {
+    /// All packets.
+    pub sent: u64,
+    /// Those that were dropped.
+    pub dropped: u64,
+    /// Those that were delivered more than once.
+    pub duplicated: u64,
+    /// Those that were delivered after a later packet of the link.
+    pub reordered: u64,
+}
+
+impl LinkEvidence {
+    /// Returns the difference to an earlier snapshot of the same link.
+    pub fn since(self, earlier: LinkEvidence) -> LinkEvidence {
+        self - earlier
+    }
+
+    /// Counts a chunk that was just forwarded over a slow link.
+    pub(super) fn count_slowed(&mut self, bytes: usize, read: Instant, due: DueTime) {
+        let now = Instant::now();
+        if due.has_fault {
+            let without_fault = read + due.distance;
+            self.slowed += DelayStats {
+                chunks: 1,
+                bytes: bytes as u64,
+                late: now.saturating_duration_since(without_fault).as_micros() as u64,
+                asked: due.at.saturating_duration_since(without_fault).as_micros() as u64,
+                waited: u64::from(due.waited),
+                early: u64::from(now < due.at),
+            };
+        }
+
+        if !due.distance.is_zero() {
+            let took = due.distance + now.saturating_duration_since(due.at);
+            self.far += 1;
+            self.far_took += took.as_micros() as u64;
+        }
+    }
+}

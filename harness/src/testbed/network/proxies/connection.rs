@@ -1,0 +1,233 @@
+//! One connection through a proxy: dials the node, runs a pump in each direction, and ends both sockets.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::pin;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use splitbrain_reports::record::{Link, Party};
+use splitbrain_workloads::operation::NodeId;
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
+
+use super::SharedState;
+use super::link_state::{Disconnect, LinkState};
+use super::pump::{FailedEnd, Pump};
+use super::socket_filter::Filtered;
+use crate::testbed::network::CutAction;
+
+/// How long the acceptor's kernel may take to accept a connection. On loopback that is immediate,
+/// unless the acceptor is paused and its backlog is full.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The two links of a connection.
+pub(super) struct LinkPair {
+    /// From the dialler to the acceptor.
+    pub(super) outbound: Arc<LinkState>,
+    /// From the acceptor to the dialler.
+    pub(super) inbound: Arc<LinkState>,
+}
+
+impl LinkPair {
+    /// Returns links that no fault knows.
+    pub(super) fn exempt(acceptor: NodeId) -> LinkPair {
+        LinkPair {
+            outbound: Arc::new(LinkState::new(Link::to_node(acceptor))),
+            inbound: Arc::new(LinkState::new(Link::to_clients(acceptor))),
+        }
+    }
+
+    fn both(&self) -> [&Arc<LinkState>; 2] {
+        [&self.outbound, &self.inbound]
+    }
+
+    /// Returns the first link on which a handshake would be lost.
+    pub(super) fn dropping(&self) -> Option<&Arc<LinkState>> {
+        self.both().into_iter().find(|link| link.drops_packets())
+    }
+
+    pub(super) fn rejects(&self) -> bool {
+        self.outbound.action() == Some(CutAction::Reject)
+    }
+
+    async fn await_handshake_possible(&self) {
+        while let Some(link) = self.dropping() {
+            link.watch()
+                .wait_for(|action| matches!(action, None | Some(CutAction::Stall)))
+                .await
+                .ok();
+        }
+    }
+}
+
+/// The destination of a connection.
+pub(super) struct Upstream {
+    pub(super) shared: Arc<SharedState>,
+    /// `None` if no fault affects the connection.
+    pub(super) dialler: Option<Party>,
+    pub(super) acceptor: NodeId,
+    /// The real address of the acceptor.
+    pub(super) address: SocketAddr,
+}
+
+impl Upstream {
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let Some(namespace) = self.shared.namespace(self.acceptor) else {
+            return self.shared.dial(self.dialler, self.address).await;
+        };
+
+        let socket = tokio::task::spawn_blocking(move || namespace.unconnected()).await??;
+        socket.set_nonblocking(true)?;
+        let socket = TcpSocket::from_std_stream(socket);
+        // Otherwise a client would seem to connect from the acceptor's own address.
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        socket.connect(self.address).await
+    }
+}
+
+/// The socket that leads to one party of a connection.
+struct End {
+    stream: Arc<TcpStream>,
+    filtered: Filtered,
+}
+
+impl End {
+    /// `link` is the one on which that party sends.
+    fn new(stream: TcpStream, link: &LinkState) -> End {
+        let stream = Arc::new(stream);
+        End { filtered: link.filter.add(stream.clone()), stream }
+    }
+}
+
+/// Forwards one accepted connection until it ends or a fault ends it. Canceling the future resets both
+/// ends, and discards all pending bytes.
+///
+/// # Errors
+///
+/// If dialling the acceptor failed for a reason other than a refusal.
+pub(super) async fn forward(
+    dialler: TcpStream,
+    upstream: &Upstream,
+    links: LinkPair,
+    forwarded: &AtomicU64,
+) -> io::Result<()> {
+    let mut outbound = links.outbound.disconnects();
+    let mut inbound = links.inbound.disconnects();
+    let dialler = End::new(dialler, &links.outbound);
+    let acceptor = OnceLock::new();
+    let disconnect = tokio::select! {
+        biased;
+        ended = forward_until_closed(&dialler.stream, &acceptor, upstream, &links, forwarded) => return ended,
+        _ = outbound.changed() => outbound.borrow().clone(),
+        _ = inbound.changed() => inbound.borrow().clone(),
+    };
+
+    // From here on, dropping either end resets it.
+    let mut ends = [Some(dialler), acceptor.into_inner()];
+    for end in ends.iter().flatten() {
+        end.stream.set_zero_linger().ok();
+    }
+
+    // The fault returns once the two receivers are dropped, so all else must be done before that.
+    let Some(Disconnect::HalfOpen { by, mut healed }) = disconnect else {
+        links.both().iter().for_each(|link| link.counters().connections_reset += 1);
+        return Ok(());
+    };
+    let forgetting = if links.outbound.link().from == by { 0 } else { 1 };
+    ends[forgetting] = None;
+    ends.iter().flatten().for_each(|survivor| survivor.filtered.drop_always());
+    links.both().iter().for_each(|link| link.counters().connections_half_open += 1);
+    drop((outbound, inbound));
+
+    healed.changed().await.ok();
+    Ok(())
+}
+
+async fn forward_until_closed(
+    dialler: &TcpStream,
+    acceptor: &OnceLock<End>,
+    upstream: &Upstream,
+    links: &LinkPair,
+    forwarded: &AtomicU64,
+) -> io::Result<()> {
+    let Some(connected) = dial(upstream, links).await? else { return dialler.set_zero_linger() };
+    let acceptor = &*acceptor.get_or_init(|| End::new(connected, &links.inbound)).stream;
+    let mut ends = ResetOnDrop { dialler, acceptor, graceful: false };
+    acceptor.set_nodelay(true)?;
+
+    let outbound = pin!(Pump::new(dialler, acceptor, &links.outbound, Some(forwarded)).run());
+    let inbound = pin!(Pump::new(acceptor, dialler, &links.inbound, None).run());
+    let (Either::Left((ended, other)) | Either::Right((ended, other))) =
+        select(outbound, inbound).await;
+    ends.graceful = both_close_gracefully(ended, other).await;
+    Ok(())
+}
+
+/// Connects to the acceptor as soon as the links allow it. Returns `None` for a refusal.
+async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStream>> {
+    // A listener that other nodes need too accepts connections across a cut.
+    if links.rejects() {
+        links.outbound.counters().refused += 1;
+        return Ok(None);
+    }
+    links.await_handshake_possible().await;
+
+    // The kernel has already completed the dialler's handshake, without the round trip between regions.
+    let handshake: Duration = links.both().iter().map(|link| link.shaper().distance()).sum();
+    if !handshake.is_zero() {
+        tokio::time::sleep(handshake).await;
+    }
+
+    match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
+        Ok(Ok(connected)) if !is_self_connected(&connected) => Ok(Some(connected)),
+        Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
+        Ok(_) | Err(_) => upstream.shared.upstreams.refresh().map(|()| None),
+    }
+}
+
+/// Returns whether both directions closed gracefully. Does not wait for the other direction if this
+/// one's source failed, because that source is the other's sink.
+async fn both_close_gracefully(
+    ended: Result<(), FailedEnd>,
+    other: impl Future<Output = Result<(), FailedEnd>>,
+) -> bool {
+    match ended {
+        Ok(()) => other.await.is_ok(),
+        Err(FailedEnd::Source) => false,
+        Err(FailedEnd::Sink) => {
+            // The other direction reads from the failed socket, so it ends by itself.
+            let _ = other.await;
+            false
+        }
+    }
+}
+
+/// Detects a TCP self-connection: if nothing listens on a local port and the kernel picks that port
+/// as the source port, the socket connects to itself.
+fn is_self_connected(stream: &TcpStream) -> bool {
+    match (stream.local_addr(), stream.peer_addr()) {
+        (Ok(local), Ok(peer)) => local == peer,
+        _ => true,
+    }
+}
+
+/// Both sockets of a connection. Unless both directions closed gracefully, dropping this makes them
+/// reset, so that the kernel delivers no buffered bytes later.
+struct ResetOnDrop<'a> {
+    dialler: &'a TcpStream,
+    acceptor: &'a TcpStream,
+    graceful: bool,
+}
+
+impl Drop for ResetOnDrop<'_> {
+    fn drop(&mut self) {
+        if !self.graceful {
+            // This fails only if the socket is already dead.
+            let _ = self.dialler.set_zero_linger();
+            let _ = self.acceptor.set_zero_linger();
+        }
+    }
+}

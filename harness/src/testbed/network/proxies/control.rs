@@ -1,0 +1,132 @@
+//! [`Links`] for the proxies.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use async_trait::async_trait;
+use splitbrain_reports::record::{Bypass, Link, NetworkFinding, Party};
+
+use super::link_state::{Disconnect, LinkState};
+use super::monitor::Monitor;
+use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
+use crate::testbed::host::local::process_table;
+use crate::testbed::network::diag::{LISTENING, SockDiag};
+use crate::testbed::network::{LinkChange, LinkEvidence, Links};
+
+#[async_trait]
+impl Links for Proxies {
+    async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
+        let states = self.link_states(links)?;
+
+        let mut disconnects = Vec::new();
+        for state in &states {
+            match change {
+                LinkChange::Cut(action) => state.change_cuts(|cuts| cuts.add(action)),
+                LinkChange::Heal(action) => state.change_cuts(|cuts| cuts.remove(action)),
+                LinkChange::SetDistance(profile) => state.shaper().set_distance(profile),
+                LinkChange::AddProfile(profile) => state.shaper().add(profile),
+                LinkChange::RemoveProfile(profile) => _ = state.shaper().remove(profile),
+                LinkChange::AddPacketProfile(_) | LinkChange::RemovePacketProfile(_) => {}
+                LinkChange::Reset => disconnects.push((state.link(), state.end(Disconnect::Reset))),
+                LinkChange::HalfOpen => {
+                    let healed = state.half_open_ends.subscribe();
+                    let half_open = Disconnect::HalfOpen { by: state.link().from, healed };
+                    disconnects.push((state.link(), state.end(half_open)));
+                }
+                LinkChange::EndHalfOpen => state.half_open_ends.send_replace(()),
+            }
+        }
+        self.note_differences(&states, change);
+
+        for (link, connections) in disconnects {
+            let ended = tokio::time::timeout(CHANGE_TIMEOUT, connections.closed()).await;
+            ended.map_err(|_| NetworkError::ResetTimeout { link })?;
+        }
+        if let LinkChange::Cut(_) | LinkChange::Heal(_) = change {
+            let ends: Vec<Party> = links.iter().flat_map(|link| [link.from, link.to]).collect();
+            self.update_listeners(&ends).await?;
+        }
+        Ok(())
+    }
+
+    fn traffic(&self, link: Link) -> Option<LinkEvidence> {
+        Some(self.shared.link_state(link)?.evidence())
+    }
+
+    fn backoff(&self) -> anyhow::Result<Duration> {
+        let mut ours = self.shared.upstreams.addresses();
+        ours.extend(self.shared.routes().proxies().map(|proxy| proxy.address));
+
+        Ok(SockDiag::open()?
+            .backoff(|socket| ours.contains(&socket.local) || ours.contains(&socket.remote))?)
+    }
+
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        let mut findings: Vec<_> = self.shared.findings.lock().iter().copied().collect();
+        if let Some(address) = self.undeclared_port()? {
+            if self.shared.tunnels.get().is_some_and(|tunnels| !tunnels.hosts.is_empty()) {
+                findings.push(NetworkFinding::UnreachablePort { address });
+            } else if self.shared.routes().monitor.is_some() {
+                findings.push(NetworkFinding::UnproxiedPort);
+            }
+        }
+
+        let routes = self.shared.routes();
+        let hit = routes.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
+        findings.extend(hit.map(|(dropped, _)| *dropped));
+        Ok(findings)
+    }
+
+    fn watch_bypasses(&self) -> anyhow::Result<()> {
+        let monitor = Monitor::start(self.shared.clone())?;
+        self.shared.routes().monitor = Some(monitor);
+        Ok(())
+    }
+
+    async fn bypasses(&self) -> anyhow::Result<Vec<Bypass>> {
+        let Some(monitor) = self.shared.routes().monitor.take() else { return Ok(Vec::new()) };
+        monitor.finish().await.context("cannot watch the connections of nodes")
+    }
+}
+
+impl Proxies {
+    /// Returns a port at the run's address that a node has opened, and to which no proxy leads.
+    fn undeclared_port(&self) -> io::Result<Option<SocketAddr>> {
+        if self.shared.peers.nodes().is_empty() {
+            return Ok(None);
+        }
+
+        let own: Vec<u32> = process_table::sockets(std::process::id()).collect();
+        let mut listeners = SockDiag::open()?.tcp(LISTENING)?;
+        listeners.retain(|socket| socket.inode.is_some_and(|inode| !own.contains(&inode)));
+
+        let declared = self.shared.upstreams.addresses();
+        let mut addresses = listeners.iter().map(|socket| socket.local);
+        Ok(addresses
+            .find(|address| address.ip() == self.address().ip() && !declared.contains(address)))
+    }
+
+    /// Records where a change falls short of a real network, on the links that pass these proxies.
+    fn note_differences(&self, changed: &[Arc<LinkState>], change: LinkChange) {
+        for state in changed {
+            let Some(reverse) = self.shared.link_state(state.link().reverse()) else { continue };
+            if state.evidence().passed + reverse.evidence().passed == 0 {
+                continue;
+            }
+
+            let finding = match change {
+                LinkChange::Cut(_) if state.drops_packets() && !reverse.drops_packets() => {
+                    NetworkFinding::OneWayCut
+                }
+                LinkChange::HalfOpen if self.shared.tunnels.get().is_some() => {
+                    NetworkFinding::HalfOpenTunnel
+                }
+                _ => continue,
+            };
+            self.shared.findings.lock().insert(finding);
+        }
+    }
+}

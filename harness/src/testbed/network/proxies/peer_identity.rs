@@ -1,0 +1,280 @@
+//! Identifies the process that opened a TCP connection.
+//!
+//! An exact sock_diag(7) lookup yields the inode of the source socket, and the links in
+//! `/proc/<pid>/fd` yield the process that holds it. This needs no privileges for processes of the
+//! same user. It blocks for some hundred microseconds per connection, so it runs outside the async
+//! threads. A source that is none of the known processes is reported, never guessed.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
+use std::os::fd::RawFd;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
+use splitbrain_reports::record::Party;
+
+use crate::testbed::host::local::command::Commands;
+use crate::testbed::host::local::process_table::{ProcessStat, ProcessTable, Root, holds};
+use crate::testbed::network::diag::SockDiag;
+
+/// The source of a connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PeerIdentity {
+    /// A process of this party.
+    Known(Party),
+    /// The source has closed its socket or exited.
+    Gone,
+    /// A command of the run that has not exited, or a process that it has started.
+    Command,
+    /// Any other process, such as a daemon that a command has left behind.
+    Unknown(UnknownProcess),
+}
+
+/// A process that belongs to no node, client or running command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnknownProcess {
+    /// Its ID and name. `None` if it hides its descriptors: it is another user's, or is exiting.
+    pub(super) found: Option<(u32, String)>,
+    pub(super) uid: u32,
+}
+
+impl fmt::Display for UnknownProcess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.found {
+            Some((pid, name)) => write!(f, "process {pid} ({name}) of user {}", self.uid),
+            None => write!(f, "a process of user {} that cannot be inspected", self.uid),
+        }
+    }
+}
+
+/// Maps connections to the nodes or clients whose processes opened them.
+#[derive(Default)]
+pub(crate) struct PeerIdentifier {
+    pub(super) commands: OnceLock<Commands>,
+    roots: Mutex<BTreeMap<Party, Vec<Root>>>,
+    /// Whether unknown processes count as clients.
+    open: AtomicBool,
+}
+
+impl PeerIdentifier {
+    /// Registers the root processes of a party. Their descendants are looked up when needed.
+    pub(crate) fn set(&self, party: Party, roots: &[Root]) {
+        let mut roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        roots_by_party.insert(party, roots.to_vec());
+    }
+
+    /// Treats unknown processes as clients from now on.
+    pub(crate) fn open(&self) {
+        self.open.store(true, Ordering::Relaxed);
+    }
+
+    /// Finds the owner of the socket from `local` to `remote`, as the source sees them. `likely` is
+    /// checked first. Blocks for some hundred microseconds, or milliseconds for an unknown process.
+    pub(crate) fn identify(
+        &self,
+        local: SocketAddrV4,
+        remote: SocketAddrV4,
+        likely: Option<Party>,
+    ) -> io::Result<PeerIdentity> {
+        let Some(socket) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
+        let mut known = self.known();
+        known.sort_by_key(|(party, _)| Some(*party) != likely);
+        for (party, root) in &known {
+            if holds(root.pid, socket.inode) {
+                return Ok(PeerIdentity::Known(*party));
+            }
+        }
+        // It is not a root process, so check their descendants.
+        let processes = ProcessTable::read();
+        let started: Vec<u32> = known.iter().map(|(_, root)| root.pid).collect();
+        for (party, root) in known.iter().filter(|(_, root)| root.pid != std::process::id()) {
+            for member in processes.node(root, &started) {
+                if member.pid != root.pid && holds(member.pid, socket.inode) {
+                    return Ok(PeerIdentity::Known(*party));
+                }
+            }
+        }
+        let is_open = self.open.load(Ordering::Relaxed);
+        let commands = self.commands.get().into_iter().flat_map(|all| all.processes().commands());
+        let mut of_commands = commands.flat_map(|command| processes.family(command));
+        if !is_open && of_commands.any(|member| holds(member.pid, socket.inode)) {
+            return Ok(PeerIdentity::Command);
+        }
+        // The process may have exited during the search.
+        if look_up(local, remote)? != Some(socket) {
+            return Ok(PeerIdentity::Gone);
+        }
+        if is_open {
+            return Ok(PeerIdentity::Known(Party::Clients));
+        }
+        let name = |pid| fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+        let found = holder(socket).map(|pid| (pid, name(pid).trim_end().to_string()));
+        std::thread::sleep(EXIT_GRACE);
+        if look_up(local, remote)? != Some(socket) {
+            return Ok(PeerIdentity::Gone);
+        }
+        Ok(PeerIdentity::Unknown(UnknownProcess { found, uid: socket.uid }))
+    }
+
+    /// Returns true if a running command or a descendant holds the socket from `local` to `remote`. This
+    /// fast path does not read the process table. It misses the children of threads, and all children if
+    /// the kernel lacks `CONFIG_PROC_CHILDREN`.
+    pub(super) fn is_command(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+        let (Some(commands), Ok(Some(socket))) = (self.commands.get(), look_up(local, remote))
+        else {
+            return false;
+        };
+        let mut pids = commands.processes().commands();
+        while let Some(pid) = pids.pop() {
+            if holds(pid, socket.inode) {
+                return true;
+            }
+            let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
+            let children = children.unwrap_or_default();
+            pids.extend(children.split_whitespace().filter_map(|child| child.parse::<u32>().ok()));
+        }
+        false
+    }
+
+    /// Returns the nodes that have been started on this machine.
+    pub(super) fn nodes(&self) -> Vec<Party> {
+        let roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        roots_by_party.keys().copied().filter(|party| *party != Party::Clients).collect()
+    }
+
+    /// Returns all root processes. The harness itself counts as a client.
+    pub(super) fn known(&self) -> Vec<(Party, Root)> {
+        let roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = Vec::new();
+        for (party, roots) in roots_by_party.iter() {
+            known.extend(roots.iter().map(|root| (*party, root.clone())));
+        }
+        // Last, because it has the most descriptors to search.
+        known.push((Party::Clients, Root::alone(std::process::id())));
+        known
+    }
+}
+
+/// Verifies that the kernel can look up TCP sockets. Without the module `tcp_diag` every lookup
+/// finds nothing, and the proxies would drop all connections between nodes.
+pub(crate) fn check() -> io::Result<()> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let ours = TcpStream::connect(listener.local_addr()?)?;
+    let socket = match (ours.local_addr()?, ours.peer_addr()?) {
+        (SocketAddr::V4(local), SocketAddr::V4(remote)) => look_up(local, remote)?,
+        _ => None,
+    };
+    socket.map(drop).ok_or_else(|| {
+        io::Error::other(
+            "the kernel does not say which process holds a TCP connection\n  = help: load its module: \
+             modprobe tcp_diag",
+        )
+    })
+}
+
+/// How long a killed process may take to close its sockets. Meanwhile it may outlive its command, or hide
+/// its descriptors.
+const EXIT_GRACE: Duration = Duration::from_millis(20);
+
+/// The number of consecutive unused descriptors that is taken as the end of the table. The kernel
+/// allocates the lowest free descriptor, so gaps are short.
+const MAX_GAP: RawFd = 128;
+
+/// Returns true if this process holds the socket from `local` to `remote`, which makes it a
+/// client's. This fast path takes tens of microseconds, but may miss a descriptor behind a gap.
+pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+    let mut closed = 0;
+    for descriptor in 0.. {
+        match getsockname::<SockaddrIn>(descriptor) {
+            Err(Errno::EBADF) => {
+                closed += 1;
+                if closed == MAX_GAP {
+                    break;
+                }
+            }
+            Ok(end) if SocketAddrV4::from(end) == local => {
+                let other = getpeername::<SockaddrIn>(descriptor);
+                if other.is_ok_and(|end| SocketAddrV4::from(end) == remote) {
+                    return true;
+                }
+                closed = 0;
+            }
+            Ok(_) | Err(_) => closed = 0,
+        }
+    }
+    false
+}
+
+/// Returns whether the socket from `local` to `remote` belongs to our user, to root, or to a
+/// descendant of this process. Under root, commands may switch to the user of their store.
+pub(crate) async fn is_own_user(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<bool> {
+    let Some(socket) = look_up(local, remote)? else { return Ok(false) };
+    let user = nix::unistd::geteuid();
+    let is_own = [0, user.as_raw()].contains(&socket.uid);
+    if is_own || !user.is_root() {
+        return Ok(is_own);
+    }
+    let parent = |pid: &u32| Some(ProcessStat::read(*pid)?.parent).filter(|parent| *parent != 0);
+    let is_descendant =
+        move || std::iter::successors(holder(socket), parent).any(|pid| pid == std::process::id());
+    Ok(tokio::task::spawn_blocking(is_descendant).await?)
+}
+
+/// The inode and the owner of a socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SocketOwner {
+    inode: u32,
+    uid: u32,
+}
+
+/// Searches all visible processes for the one that holds `socket`.
+fn holder(socket: SocketOwner) -> Option<u32> {
+    fs::read_dir("/proc")
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok())
+        .find(|pid| holds(*pid, socket.inode))
+}
+
+/// Looks up the socket from `local` to `remote`. Returns `None` if no process holds one.
+fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<SocketOwner>> {
+    let socket = SockDiag::open()?.look_up(local, remote)?;
+    Ok(socket.and_then(|socket| Some(SocketOwner { inode: socket.inode?, uid: socket.uid })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn v4(address: SocketAddr) -> SocketAddrV4 {
+        match address {
+            SocketAddr::V4(address) => address,
+            SocketAddr::V6(address) => panic!("{address} on a v4 socket"),
+        }
+    }
+
+    #[test]
+    fn our_own_connection_is_recognized_as_a_client_and_then_as_gone() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let ours = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (_accepted, _) = listener.accept().unwrap();
+        let (local, remote) = (v4(ours.local_addr().unwrap()), v4(ours.peer_addr().unwrap()));
+        check().unwrap();
+        let peers = PeerIdentifier::default();
+        let caller = peers.identify(local, remote, None).unwrap();
+        assert_eq!(caller, PeerIdentity::Known(Party::Clients));
+        assert!(is_own_socket(local, remote));
+        assert!(!is_own_socket(remote, remote), "both ends count");
+        drop(ours);
+        assert!(!is_own_socket(local, remote));
+        // A process forked by another test holds a copy of the socket until it calls exec.
+        while peers.identify(local, remote, None).unwrap() != PeerIdentity::Gone {}
+    }
+}

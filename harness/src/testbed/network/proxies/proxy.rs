@@ -1,0 +1,379 @@
+//! A listener in front of a node: accepts connections, identifies their source, and forwards them.
+//!
+//! One task per listener owns all its connections, so that it can end them reliably. A connection
+//! from an unexpected source is dropped and reported. The listener answers a connection attempt as the
+//! network would: not at all across a cut, and with a refusal while its node does not listen.
+
+use std::io;
+use std::net::{SocketAddr, SocketAddrV4};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use splitbrain_reports::record::{Link, NetworkFinding, Party};
+use splitbrain_workloads::operation::NodeId;
+use tokio::net::TcpStream;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+
+use super::connection::{self, LinkPair, Upstream};
+use super::listen_socket::ListenSocket;
+use super::peer_identity::{PeerIdentity, is_own_socket, is_own_user};
+use super::{SharedState, UnknownPeer};
+
+/// The limit on open connections per listener. A node needs a few; far more indicates a leak in the
+/// target, which would otherwise exhaust the harness's file descriptors.
+const MAX_CONNECTIONS: usize = 1024;
+
+/// The source and the destination of a listener.
+#[derive(Clone, Debug)]
+pub(crate) struct ListenerConfig {
+    /// The only allowed source, or `None` if any node may connect.
+    pub(crate) dialler: Option<Party>,
+    /// The node behind the listener.
+    pub(crate) acceptor: NodeId,
+    /// The real address of that node.
+    pub(crate) upstream: SocketAddr,
+    pub(crate) kind: ListenerKind,
+}
+
+/// The location of a listener, which determines who can connect to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ListenerKind {
+    /// On the host, where any process can connect, so the source must be identified.
+    Host,
+    /// On the host, in front of a node with its own namespace, for status requests and commands.
+    /// Faults do not affect it, and other users of the machine are not admitted.
+    Admin,
+    /// At the real address of a node on another machine. Faults affect the connections of nodes, but not
+    /// those of status requests and commands. Other users of the machine are not admitted.
+    Remote,
+}
+
+impl ListenerKind {
+    /// Binds a non-blocking UDP socket to the address of a listener that nodes dial.
+    pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
+        let (ListenerKind::Host | ListenerKind::Remote) = self else { return None };
+        let socket = std::net::UdpSocket::bind(address).ok()?;
+        socket.set_nonblocking(true).ok()?;
+        Some(socket)
+    }
+}
+
+impl ListenerConfig {
+    /// Returns the name of the listener's link, with `*` for an unknown source.
+    pub(crate) fn name(&self) -> String {
+        match self.dialler {
+            Some(dialler) => Link { from: dialler, to: Party::Node(self.acceptor) }.to_string(),
+            None => format!("*->{}", self.acceptor),
+        }
+    }
+}
+
+/// A handle to a running listener. Its task ends when the last handle is dropped.
+#[derive(Clone, Debug)]
+pub(crate) struct Proxy {
+    pub(crate) address: SocketAddr,
+    pub(crate) acceptor: NodeId,
+    commands: mpsc::Sender<Command>,
+}
+
+#[derive(Debug)]
+enum Command {
+    /// Accept, refuse or ignore connections, as the links and the node now require.
+    Update(oneshot::Sender<io::Result<()>>),
+    /// Reset all connections, including those not yet accepted, and listen again.
+    Abandon(oneshot::Sender<io::Result<()>>),
+    /// Reset all connections, close the listener, and end the task.
+    Close,
+}
+
+impl Proxy {
+    /// Starts a listener at `address`.
+    pub(crate) fn open(
+        shared: Arc<SharedState>,
+        config: ListenerConfig,
+        forwarded: Arc<AtomicU64>,
+        address: SocketAddr,
+    ) -> io::Result<Proxy> {
+        let (commands, inbox) = mpsc::channel(4);
+        let proxy = Proxy { address, acceptor: config.acceptor, commands };
+
+        let mut listener = Listener {
+            socket: ListenSocket::bind(address)?,
+            node_listens: shared.upstreams.watch(config.upstream),
+            connections: JoinSet::new(),
+            was_used: false,
+            handler: Arc::new(Handler {
+                shared,
+                config,
+                forwarded,
+                is_used_by_acceptor: AtomicBool::new(false),
+            }),
+        };
+        listener.update()?;
+        tokio::spawn(listener.serve(inbox));
+        Ok(proxy)
+    }
+
+    /// Waits until the listener has adapted to the state of its links and of its node.
+    pub(crate) async fn update(&self) -> io::Result<()> {
+        self.ask(Command::Update).await
+    }
+
+    /// Resets all connections, including those not yet accepted. Afterwards none of their bytes
+    /// reaches the node. New connections are served as before.
+    pub(crate) async fn abandon(&self) -> io::Result<()> {
+        self.ask(Command::Abandon).await
+    }
+
+    async fn ask(&self, command: fn(oneshot::Sender<io::Result<()>>) -> Command) -> io::Result<()> {
+        let closed = || io::Error::new(io::ErrorKind::NotConnected, "the proxy is closed");
+        let (done, answer) = oneshot::channel();
+        self.commands.send(command(done)).await.map_err(|_| closed())?;
+        answer.await.map_err(|_| closed())?
+    }
+
+    /// Resets all connections and stops listening.
+    pub(crate) async fn close(&self) {
+        // The proxy may already be closed.
+        let _ = self.commands.send(Command::Close).await;
+        self.commands.closed().await;
+    }
+}
+
+/// The source of an admitted connection.
+enum Source {
+    /// The connection obeys the links between this party and the acceptor.
+    Party(Party),
+    /// No fault affects the connection.
+    Exempt,
+}
+
+/// The state of a listener's task.
+struct Listener {
+    socket: ListenSocket,
+    node_listens: watch::Receiver<bool>,
+    connections: JoinSet<()>,
+    /// Whether it has ever accepted a connection.
+    was_used: bool,
+    handler: Arc<Handler>,
+}
+
+impl Listener {
+    async fn serve(mut self, mut inbox: mpsc::Receiver<Command>) {
+        loop {
+            tokio::select! {
+                // The sender of a command may have stopped waiting for its result.
+                command = inbox.recv() => match command {
+                    Some(Command::Update(done)) => _ = done.send(self.update()),
+                    Some(Command::Abandon(done)) => _ = done.send(self.abandon().await),
+                    Some(Command::Close) | None => break,
+                },
+                Ok(()) = self.node_listens.changed() => self.follow_node(),
+                accepted = self.socket.accept() => self.start(accepted).await,
+                Some(_) = self.connections.join_next() => {}
+            }
+        }
+
+        // This cannot fail for a listening socket.
+        self.socket.refuse().ok();
+        self.connections.shutdown().await;
+    }
+
+    /// A listener treats all its callers alike, so a cut applies to it only if it applies to all of them.
+    fn update(&mut self) -> io::Result<()> {
+        let callers = self.handler.callers();
+        let may_cut = self.handler.config.kind == ListenerKind::Host && !callers.is_empty();
+
+        if may_cut && callers.iter().all(LinkPair::rejects) {
+            if self.socket.refuse()? && self.was_used {
+                callers[0].outbound.counters().ports_closed += 1;
+            }
+            return Ok(());
+        }
+
+        let dropping: Option<Vec<_>> = callers.iter().map(LinkPair::dropping).collect();
+        match dropping {
+            Some(links) if may_cut => self.socket.drop_packets(&links[0].filter),
+            _ if *self.node_listens.borrow() => self.socket.open(),
+            _ => self.socket.refuse().map(drop),
+        }
+    }
+
+    fn follow_node(&mut self) {
+        if let Err(error) = self.update() {
+            let name = self.handler.config.name();
+            self.handler
+                .shared
+                .exhausted
+                .get_or_init(|| format!("the proxy of {name} cannot listen: {error}"));
+        }
+    }
+
+    /// Canceled connections have ended when `shutdown` returns, because their writes never block.
+    async fn abandon(&mut self) -> io::Result<()> {
+        self.socket.refuse()?;
+        self.connections.shutdown().await;
+        self.update()
+    }
+
+    async fn start(&mut self, accepted: io::Result<TcpStream>) {
+        match accepted {
+            Ok(stream) if self.connections.len() < MAX_CONNECTIONS => {
+                self.was_used = true;
+                self.connections.spawn(self.handler.clone().forward(stream));
+            }
+            Ok(stream) => {
+                self.handler.report(format!("a connection beyond the limit of {MAX_CONNECTIONS}"));
+                stream.set_zero_linger().ok();
+            }
+            Err(error) => {
+                self.handler.shared.note_failure(&self.handler.config.name(), &error);
+                // Probably out of file descriptors. The connections stay in the backlog.
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+    }
+}
+
+/// Admits and forwards the connections of one listener.
+struct Handler {
+    shared: Arc<SharedState>,
+    config: ListenerConfig,
+    /// The bytes forwarded from diallers to the acceptor.
+    forwarded: Arc<AtomicU64>,
+    /// Whether the acceptor connects to itself here, which no cut may prevent.
+    is_used_by_acceptor: AtomicBool,
+}
+
+impl Handler {
+    /// Returns the links of all parties that can use the listener.
+    fn callers(&self) -> Vec<LinkPair> {
+        let ListenerConfig { dialler, acceptor, kind, .. } = self.config;
+        let mut parties = Vec::from_iter(dialler);
+        if dialler.is_none() && kind != ListenerKind::Admin {
+            parties.extend(self.shared.peers.nodes());
+            if !self.is_used_by_acceptor.load(Ordering::Relaxed) {
+                parties.retain(|party| *party != Party::Node(acceptor));
+            }
+        }
+        parties.into_iter().filter_map(|party| self.shared.link_pair(party, acceptor)).collect()
+    }
+
+    /// Records it if a shared listener has accepted a connection that one of these links should have lost.
+    fn note_handshake(&self, suspects: &[LinkPair]) {
+        if self.config.dialler.is_none() && suspects.iter().any(|links| links.dropping().is_some())
+        {
+            self.shared.findings.lock().insert(NetworkFinding::SharedListener);
+        }
+    }
+
+    async fn forward(self: Arc<Self>, stream: TcpStream) {
+        let acceptor = self.config.acceptor;
+        let dialler = match self.admit(&stream).await {
+            Some(Source::Party(dialler)) => Some(dialler),
+            Some(Source::Exempt) => None,
+            None => {
+                // A TCP health check closes its connection before it can be identified.
+                self.note_handshake(&self.callers());
+                stream.set_zero_linger().ok();
+                return;
+            }
+        };
+
+        let links = match dialler {
+            Some(dialler) => self.shared.link_pair(dialler, acceptor),
+            None => Some(LinkPair::exempt(acceptor)),
+        };
+        self.note_handshake(links.as_slice());
+        let Some(links) = links else { return self.report("a node that has no such link".into()) };
+        self.is_used_by_acceptor
+            .fetch_or(dialler == Some(Party::Node(acceptor)), Ordering::Relaxed);
+
+        stream.set_nodelay(true).ok();
+        let upstream = Upstream {
+            shared: self.shared.clone(),
+            dialler,
+            acceptor,
+            address: self.config.upstream,
+        };
+        if let Err(error) = connection::forward(stream, &upstream, links, &self.forwarded).await {
+            self.shared.note_failure(&self.config.name(), &error);
+        }
+    }
+
+    /// Returns the source of a connection if it may use this listener, and reports it otherwise.
+    async fn admit(&self, stream: &TcpStream) -> Option<Source> {
+        let ListenerConfig { dialler, acceptor, kind, .. } = self.config;
+        let (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) =
+            (stream.peer_addr(), stream.local_addr())
+        else {
+            return None;
+        };
+        let identity = match self.identify(caller, here).await {
+            Ok(identity) => identity?,
+            Err(error) => {
+                self.shared.note_failure(&self.config.name(), &error);
+                self.report(format!("a caller that could not be identified: {error}"));
+                return None;
+            }
+        };
+        let refused = match (identity, kind) {
+            (PeerIdentity::Gone, _) => return None,
+            (PeerIdentity::Known(party), ListenerKind::Host) => match dialler {
+                Some(expected) if expected != party => {
+                    format!("{party}, which has an address of its own to dial")
+                }
+                None if party == Party::Clients => "the harness itself".into(),
+                _ => return Some(Source::Party(party)),
+            },
+            (PeerIdentity::Command, ListenerKind::Host) => "a command of the run".into(),
+            (PeerIdentity::Unknown(process), ListenerKind::Host) => process.to_string(),
+            (PeerIdentity::Known(Party::Clients) | PeerIdentity::Command, _) => {
+                return Some(Source::Exempt);
+            }
+            (PeerIdentity::Known(node), _) => return Some(Source::Party(node)),
+            // Refusing it could break the store, which would then be blamed.
+            (PeerIdentity::Unknown(process), _) if process.found.is_some() => {
+                self.shared.unknown_callers().insert(acceptor, process.to_string());
+                return Some(Source::Exempt);
+            }
+            // This may be a command under `sudo`. The monitor reports it if it stays connected.
+            (PeerIdentity::Unknown(_), ListenerKind::Admin) => return Some(Source::Exempt),
+            (PeerIdentity::Unknown(process), _) => process.to_string(),
+        };
+        self.report(refused);
+        None
+    }
+
+    /// Identifies the process of a connection. Returns `None` for other users at the address of a node.
+    async fn identify(
+        &self,
+        caller: SocketAddrV4,
+        here: SocketAddrV4,
+    ) -> io::Result<Option<PeerIdentity>> {
+        let (likely, is_at_node) =
+            (self.config.dialler, !matches!(self.config.kind, ListenerKind::Host));
+        if is_at_node && !is_own_user(caller, here).await? {
+            return Ok(None);
+        }
+        if (is_at_node || likely == Some(Party::Clients)) && is_own_socket(caller, here) {
+            return Ok(Some(PeerIdentity::Known(Party::Clients)));
+        }
+        let shared = Arc::clone(&self.shared);
+        // No node can connect there, so its daemons cannot be taken for the command that starts them.
+        let is_admin = matches!(self.config.kind, ListenerKind::Admin);
+        let identify = move || {
+            if is_admin && shared.peers.is_command(caller, here) {
+                return Ok(PeerIdentity::Command);
+            }
+            shared.peers.identify(caller, here, likely)
+        };
+        tokio::task::spawn_blocking(identify).await.map_err(io::Error::other)?.map(Some)
+    }
+
+    fn report(&self, caller: String) {
+        self.shared.report(UnknownPeer { link: self.config.name(), caller });
+    }
+}

@@ -1,0 +1,290 @@
+//! One TCP connection as the switch sees it, without I/O.
+//!
+//! Dropping and delaying frames needs no such state. To reset or stall a connection, the switch sends
+//! segments in the name of its ends, and must know their sequence numbers.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use super::held::{HELD_MAX, Held};
+use super::packet::{Control, Segment, is_before};
+use super::ports::Route;
+
+/// The payload of a segment that fits every network (RFC 8200, section 5).
+const PAYLOAD_MAX: usize = 1220;
+
+/// The frames that the switch must send.
+pub(super) type Outbox = Vec<(Route, Vec<u8>)>;
+
+/// What becomes of a segment.
+pub(super) enum Outcome {
+    Forward,
+    /// It is not forwarded, and this many of its bytes wait for the heal.
+    Held(usize),
+    /// It is lost in a half-open connection.
+    Dropped,
+    /// Its sender was told that the connection is gone.
+    Reset,
+}
+
+pub(super) struct Connection {
+    /// The end that opened the connection, and the one that accepted it.
+    ends: [End; 2],
+    /// The sequence number of the first segment, which tells a repetition from a new connection.
+    pub(super) initial_sequence: u32,
+    pub(super) last_used: Instant,
+}
+
+struct End {
+    address: SocketAddr,
+    /// The route of what it sends.
+    route: Route,
+    state: State,
+    /// The sequence number that follows all that it has sent and the switch has forwarded without a gap.
+    next: u32,
+    /// Its highest acknowledgement; `None` until it has got the other end's SYN.
+    ack: Option<u32>,
+    /// The number of bytes that it accepts after `ack`.
+    window: u32,
+    window_scale: u8,
+    /// What it has sent into a stall.
+    held: Option<Held>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Open,
+    /// It sends no more bytes.
+    Closed,
+    /// A fault has reset it.
+    Reset,
+    /// A fault has reset only the other end.
+    HalfOpen,
+}
+
+/// A connection, seen in one direction.
+pub(super) struct Direction<'a> {
+    sender: &'a mut End,
+    receiver: &'a mut End,
+}
+
+impl Connection {
+    /// Begins to track the connection that a SYN opens.
+    pub(super) fn new(route: Route, syn: &Segment<'_>) -> Connection {
+        let ends = [End::new(syn.source, route), End::new(syn.destination, route.reverse())];
+        Connection { ends, initial_sequence: syn.sequence, last_used: Instant::now() }
+    }
+
+    pub(super) fn routes(&self) -> [Route; 2] {
+        [self.ends[0].route, self.ends[1].route]
+    }
+
+    pub(super) fn along(&mut self, route: Route) -> Direction<'_> {
+        let [first, second] = &mut self.ends;
+        if first.route == route {
+            Direction { sender: first, receiver: second }
+        } else {
+            Direction { sender: second, receiver: first }
+        }
+    }
+
+    pub(super) fn is_established(&self) -> bool {
+        self.ends
+            .iter()
+            .all(|end| end.ack.is_some() && matches!(end.state, State::Open | State::Closed))
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.ends.iter().all(|end| end.state == State::Closed && end.held.is_none())
+    }
+
+    /// Returns whether a heal has work to do on this connection.
+    pub(super) fn awaits_heal(&self) -> bool {
+        self.ends.iter().any(|end| end.held.is_some() || end.state == State::HalfOpen)
+    }
+}
+
+impl End {
+    fn new(address: SocketAddr, route: Route) -> End {
+        End {
+            address,
+            route,
+            state: State::Open,
+            next: 0,
+            ack: None,
+            window: 0,
+            window_scale: 0,
+            held: None,
+        }
+    }
+
+    /// Returns a segment that repeats this end's latest acknowledgement.
+    fn acknowledgement(&self, to: &End) -> Segment<'static> {
+        Segment {
+            source: self.address,
+            destination: to.address,
+            control: None,
+            sequence: self.next,
+            ack: self.ack,
+            window: (self.window >> self.window_scale) as u16,
+            payload: &[],
+        }
+    }
+
+    /// Acknowledges this end's held bytes in the name of their receiver. The window never reaches beyond
+    /// the receiver's own, so all of them can be delivered at once.
+    fn acknowledge_held(&self, receiver: &End, outbox: &mut Outbox) {
+        // An acknowledgement also covers all earlier bytes, which the switch could not send again.
+        let Some(held) = self.held.as_ref().filter(|held| receiver.ack == Some(held.start)) else {
+            return;
+        };
+
+        let room = (receiver.window as usize).min(HELD_MAX).saturating_sub(held.bytes.len());
+        let window = (room >> receiver.window_scale) as u16;
+        let segment = Segment { ack: Some(held.end()), window, ..receiver.acknowledgement(self) };
+        outbox.push((receiver.route, segment.frame()));
+    }
+
+    fn reset(&mut self, by: &End, outbox: &mut Outbox) {
+        self.state = State::Reset;
+        self.held = None;
+        let segment = Segment { control: Some(Control::Rst), ..by.acknowledgement(self) };
+        outbox.push((by.route, segment.frame()));
+    }
+}
+
+impl Direction<'_> {
+    /// Decides about a segment of the sender.
+    pub(super) fn receive(
+        &mut self,
+        segment: &Segment<'_>,
+        is_stalled: bool,
+        outbox: &mut Outbox,
+    ) -> Outcome {
+        match self.sender.state {
+            State::HalfOpen => return Outcome::Dropped,
+            State::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
+            // A reset with an inexact sequence number only provokes an acknowledgement (RFC 5961).
+            State::Reset => {
+                outbox.push((self.receiver.route, segment.reset().frame()));
+                return Outcome::Reset;
+            }
+            State::Open | State::Closed => {}
+        }
+
+        let is_refusal = self.sender.ack.is_none() && segment.control == Some(Control::Rst);
+        self.note_acknowledgement(segment, outbox);
+        if is_stalled && segment.has_content() && !is_refusal {
+            return self.hold(segment, outbox);
+        }
+
+        // Keepalives and window probes repeat an old sequence number, and expect an answer.
+        if self.sender.held.as_ref().is_some_and(|held| is_before(segment.sequence, held.end())) {
+            self.sender.acknowledge_held(self.receiver, outbox);
+        }
+
+        self.note_forwarded(segment);
+        Outcome::Forward
+    }
+
+    fn note_acknowledgement(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) {
+        let previous = self.sender.ack;
+        if let Some(Control::Syn { window_scale }) = segment.control {
+            if previous.is_none() {
+                self.sender.next = segment.end();
+                self.sender.ack = segment.ack;
+                self.sender.window = segment.window.into();
+                self.sender.window_scale = window_scale;
+            }
+            return;
+        }
+
+        let Some(ack) = segment.ack else { return };
+        if previous.is_some_and(|previous| is_before(ack, previous)) {
+            return;
+        }
+        self.sender.ack = Some(ack);
+        self.sender.window = u32::from(segment.window) << self.sender.window_scale;
+        if is_before(self.receiver.next, ack) {
+            self.receiver.next = ack;
+        }
+
+        if previous != Some(ack) {
+            self.receiver.held.take_if(|held| !held.acknowledge(ack));
+            self.receiver.acknowledge_held(self.sender, outbox);
+        }
+    }
+
+    fn note_forwarded(&mut self, segment: &Segment<'_>) {
+        let next = self.sender.next;
+        if !is_before(next, segment.sequence) && is_before(next, segment.end()) {
+            self.sender.next = segment.end();
+        }
+
+        match segment.control {
+            Some(Control::Fin) => self.sender.state = State::Closed,
+            Some(Control::Rst) => {
+                for end in [&mut *self.sender, &mut *self.receiver] {
+                    end.state = State::Closed;
+                    end.held = None;
+                }
+            }
+            Some(Control::Syn { .. }) | None => {}
+        }
+    }
+
+    fn hold(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) -> Outcome {
+        let added = self.sender.held.get_or_insert(Held::new(self.sender.next)).append(segment);
+
+        if segment.control != Some(Control::Rst) {
+            self.sender.acknowledge_held(self.receiver, outbox);
+            // The other direction would stop without the acknowledgement in this segment.
+            outbox.push((self.sender.route, self.sender.acknowledgement(self.receiver).frame()));
+        }
+        Outcome::Held(added)
+    }
+
+    /// Sends the held bytes to the receiver. Returns their number, or `None` if nothing is held.
+    pub(super) fn release(&mut self, outbox: &mut Outbox) -> Option<usize> {
+        self.sender.held.take_if(|held| held.bytes.is_empty() && held.close.is_none());
+        let held = self.sender.held.as_ref()?;
+        if held.close == Some(Control::Rst) {
+            self.reset(outbox);
+            return None;
+        }
+
+        let mut next =
+            Segment { sequence: held.start, ..self.sender.acknowledgement(self.receiver) };
+        for payload in held.bytes.chunks(PAYLOAD_MAX) {
+            let segment = Segment { payload, ..next };
+            outbox.push((self.sender.route, segment.frame()));
+            next.sequence = segment.end();
+        }
+
+        if held.close.is_some() {
+            outbox.push((self.sender.route, Segment { control: held.close, ..next }.frame()));
+            self.sender.state = State::Closed;
+        }
+        Some(held.bytes.len())
+    }
+
+    /// Resets both ends.
+    pub(super) fn reset(&mut self, outbox: &mut Outbox) {
+        self.sender.reset(self.receiver, outbox);
+        self.receiver.reset(self.sender, outbox);
+    }
+
+    /// Resets only the sender.
+    pub(super) fn leave_half_open(&mut self, outbox: &mut Outbox) {
+        self.sender.reset(self.receiver, outbox);
+        self.receiver.state = State::HalfOpen;
+        self.receiver.held = None;
+    }
+
+    /// Resets the receiver if it has survived [`Direction::leave_half_open`].
+    pub(super) fn end_half_open(&mut self, outbox: &mut Outbox) {
+        if self.receiver.state == State::HalfOpen {
+            self.receiver.reset(self.sender, outbox);
+        }
+    }
+}

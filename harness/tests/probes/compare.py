@@ -1,0 +1,195 @@
+"""Probes one kind of network under faults, and compares the results with TABLE.
+
+usage: compare.py bridge                      (as root of a new network namespace)
+       compare.py switch|proxies|hosts|compose SPLITBRAIN
+
+`bridge` is the reference: a Linux bridge with nftables rules. The working directory must have `node.py`, and
+be writable for the nodes.
+"""
+
+import json
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+# What n1 sees of a victim. The last three columns are probed after the heal. `far-keepalive` is what the victim
+# sees of n1. "silent" is no answer and no error; "timeout" is ETIMEDOUT from the kernel.
+TABLE = """
+fault      connect  keepalive  far-keepalive  user-timeout  udp      late-port  old-bytes  reconnect  udp-again
+drop       silent   timeout    timeout        timeout       silent   silent     works      works      works
+reject     refused  timeout    timeout        timeout       refused  refused    works      works      works
+reset      works    closed     closed         closed        works    works      closed     works      works
+kill       refused  closed     silent         closed        refused  refused    closed     works      works
+stall      works    silent     silent         silent        silent   works      works      works      works
+one-way    silent   timeout    timeout        timeout       silent   silent     works      works      works
+pause      works    silent     silent         silent        silent   works      works      works      works
+half-open  works    timeout    closed         timeout       works    works      closed     works      works
+"""
+
+FAULTS = {
+    "drop": ("partition", {"isolate": "n2"}),
+    "reject": ("partition", {"isolate": "n3", "action": "reject"}),
+    "reset": ("reset", {"node": "n4"}),
+    "kill": ("kill", {"node": "n5"}),
+    "stall": ("partition", {"isolate": "n6", "action": "stall"}),
+    "one-way": ("partition", {"isolate": "n7", "direction": "inbound"}),
+    "pause": ("pause", {"node": "n8"}),
+    "half-open": ("half-open", {"node": "n9"}),
+}
+
+# The faults that a packet filter cannot make. The other networks must still agree on them.
+NOT_ON_BRIDGE = ["reset", "stall", "half-open"]
+
+# The rules of each node on the bridge. Like Jepsen's, they filter what arrives.
+RULES = {
+    1: "ip saddr 10.0.0.2 drop; ip saddr 10.0.0.3 tcp flags != syn drop; ip saddr 10.0.0.3 reject;",
+    2: "ip saddr 10.0.0.1 drop;",
+    3: "ip saddr 10.0.0.1 tcp flags != syn drop; ip saddr 10.0.0.1 reject;",
+    7: "ip saddr 10.0.0.1 drop;",
+}
+
+NODES = range(1, 10)
+HERE = Path.cwd()
+
+
+def known_difference(network, fault, probe):
+    """Returns the event with which a run must admit that this cell differs; docs/faults.md lists them."""
+    if network not in ("proxies", "hosts"):
+        return None
+    if probe in ("udp", "udp-again"):
+        return '"dropped-udp"'
+    if probe == "late-port":
+        return '"unproxied-port"' if network == "proxies" else '"unreachable-port"'
+    return '"one-way-cut"' if (fault, probe) == ("one-way", "far-keepalive") else None
+
+
+def await_condition(is_met, process):
+    deadline = time.monotonic() + 300
+    while not is_met():
+        assert process.poll() is None and time.monotonic() < deadline, "the probes did not finish"
+        time.sleep(0.05)
+
+
+def shell(line):
+    subprocess.run(["sh", "-ec", line], check=True)
+
+
+def start_on_bridge(number):
+    others = ",".join(f"n{other}=10.0.0.{other}:7000" for other in NODES[1:])
+    command = [sys.executable, "node.py", f"n{number}", HERE, "0.0.0.0:80", "0.0.0.0:7000", others]
+    node = subprocess.Popen(["nsenter", f"--net=net{number}", *command], stdout=subprocess.PIPE)
+    assert node.stdout.readline()
+    return node
+
+
+def probe_bridge():
+    shell("ip link add bridge0 up type bridge")
+    for number in NODES:
+        # The rate limit would let most rejections go unanswered.
+        shell(f"""touch net{number}; unshare --net=net{number} true
+            ip link add port{number} up master bridge0 type veth peer name eth0 netns {HERE}/net{number}
+            nsenter --net=net{number} sh -ec 'ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up
+                ip link set lo up; echo 0 >/proc/sys/net/ipv4/icmp_ratemask'""")
+    nodes = {number: start_on_bridge(number) for number in NODES}
+    Path("loaded").touch()
+
+    assert b"begin the faults\n" in nodes[1].stdout
+    for number, rules in RULES.items():
+        chain = f"chain input {{ type filter hook input priority 0; ip protocol icmp accept; {rules} }}"
+        shell(f"nsenter --net=net{number} nft 'table ip cut {{ {chain}; }}'")
+    nodes[5].kill()
+    nodes[5].wait()
+    nodes[8].send_signal(signal.SIGSTOP)
+    Path("active").touch()
+
+    assert b"heal the faults\n" in nodes[1].stdout
+    for number in RULES:
+        shell(f"nsenter --net=net{number} nft delete table ip cut")
+    nodes[5] = start_on_bridge(5)
+    nodes[8].send_signal(signal.SIGCONT)
+    Path("healed").touch()
+
+    await_condition(Path("results").exists, nodes[1])
+
+
+def write_compose_file():
+    """The containers use the Python of this machine, so they need no image of their own."""
+    others = ",".join(f"n{other}=n{other}:7000" for other in NODES[1:])
+    volumes = [f"{path}:{path}:ro" for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
+    services = {}
+    for number in NODES:
+        command = f"/usr/bin/python3 /shared/node.py n{number} /shared 0.0.0.0:80 0.0.0.0:7000 {others}"
+        services[f"n{number}"] = {"image": "etcd-example", "command": command, "volumes": [*volumes, f"{HERE}:/shared"]}
+
+    Path("probes.yaml").write_text(json.dumps({"services": services}))
+    return {"compose": "probes.yaml", "services": list(services), "client-port": 80}
+
+
+def write_suite(network):
+    target = {
+        "nodes": len(NODES),
+        "status": {"GET": "/status"},
+        "timeouts": {"start": "120s"},
+        "http": {"read": {"GET": "/key-{key}", "value": "/value"}, "write": {"PUT": "/key-{key}", "body": "{value}"}},
+    }
+    if network == "compose":
+        target |= write_compose_file()
+    else:
+        target["run"] = f"python3 {HERE}/node.py {{node}} {HERE} {{client}} {{peer}} {{others.node}}={{others.dial}}"
+        target["links"] = "namespaces" if network == "switch" else "proxies"
+
+    schedule = {
+        "trigger": {"event": "log-line", "node": "n1", "match": "begin the faults"},
+        "until": {"trigger": {"event": "log-line", "node": "n1", "match": "heal the faults"}},
+        "at_most": "2m",
+    }
+    run = {
+        "name": "probes",
+        "workload": {"register": {"compare-and-sets": 0}},
+        "clients": len(NODES),
+        "rate": 2,
+        "duration": "5m",
+        "faults": [{kind: keys | schedule} for kind, keys in FAULTS.values()],
+    }
+    hosts = ["a", "b", "c"] if network == "hosts" else []
+    Path("suite.yaml").write_text(json.dumps({"suite": "probes", "hosts": hosts, "target": target, "runs": [run]}))
+
+
+def events():
+    return "".join(path.read_text() for path in Path("runs").glob("*-probes/probes/events.jsonl"))
+
+
+def probe_harness(network, splitbrain):
+    write_suite(network)
+    harness = subprocess.Popen([splitbrain, "run", "suite.yaml", "--quiet"])
+    try:
+        await_condition(lambda: '"phase":"load"' in events(), harness)
+        Path("loaded").touch()
+        await_condition(lambda: events().count('"step":"in-force"') == len(FAULTS), harness)
+        Path("active").touch()
+        await_condition(lambda: events().count('"step":"healed"') == len(FAULTS), harness)
+        Path("healed").touch()
+        await_condition(Path("results").exists, harness)
+    finally:
+        harness.send_signal(signal.SIGINT)
+        harness.wait()
+
+
+def differences(network):
+    (_, *probes), *rows = (line.split() for line in TABLE.strip().splitlines())
+    for (fault, *expected), results in zip(rows, json.loads(Path("results").read_text()), strict=True):
+        if network == "bridge" and fault in NOT_ON_BRIDGE:
+            continue
+        for probe, wanted, result in zip(probes, expected, results, strict=True):
+            event = known_difference(network, fault, probe)
+            if result != wanted and not (event and event in events()):
+                yield f"{network}, {fault}, {probe}: expected {wanted}, got {result}"
+
+
+if sys.argv[1] == "bridge":
+    probe_bridge()
+else:
+    probe_harness(*sys.argv[1:])
+sys.exit("\n".join(differences(sys.argv[1])) or None)

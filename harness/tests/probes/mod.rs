@@ -1,0 +1,71 @@
+//! One table of probes must give the same results on each of our networks as on a Linux bridge with
+//! nftables rules. The table is in `compare.py`. `compose.rs` has the test for containers.
+
+use std::fs;
+use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use crate::hosts::on_hosts;
+use crate::namespaces::are_possible;
+
+const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
+
+/// Writes the programs of the probes into a directory, and lets nodes of any user write there.
+pub(crate) fn write_to(directory: &Path) {
+    fs::set_permissions(directory, fs::Permissions::from_mode(0o777)).unwrap();
+    fs::write(directory.join("compare.py"), include_str!("compare.py")).unwrap();
+    fs::write(directory.join("node.py"), include_str!("node.py")).unwrap();
+}
+
+#[track_caller]
+fn succeeds(command: &mut Command) {
+    let directory = tempfile::tempdir().unwrap();
+    write_to(directory.path());
+
+    let output = command.current_dir(&directory).output().unwrap();
+    let text = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&text));
+}
+
+/// Returns a command whose arguments run as root of new namespaces. All its processes end with it.
+fn in_namespaces() -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--user", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]);
+    command
+}
+
+#[test]
+fn the_table_is_that_of_a_real_bridge() {
+    let trial = in_namespaces()
+        .args(["sh", "-c", "ip link add type bridge && nft add table ip t"])
+        .output();
+    if !trial.is_ok_and(|trial| trial.status.success()) {
+        // The test runner would capture `eprintln!`.
+        let mut stderr = std::io::stderr();
+        return writeln!(stderr, "SKIPPED: the reference bridge needs namespaces, ip and nft")
+            .unwrap();
+    }
+
+    succeeds(in_namespaces().args(["python3", "compare.py", "bridge"]));
+}
+
+#[test]
+fn the_switch_behaves_like_a_bridge() {
+    if are_possible("net") {
+        succeeds(Command::new("python3").args(["compare.py", "switch", SPLITBRAIN]));
+    }
+}
+
+#[test]
+fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
+    succeeds(Command::new("python3").args(["compare.py", "proxies", SPLITBRAIN]));
+}
+
+#[test]
+fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
+    let directory = tempfile::tempdir().unwrap();
+    write_to(directory.path());
+    on_hosts(directory.path(), &["python3", "compare.py", "hosts", SPLITBRAIN]);
+}
