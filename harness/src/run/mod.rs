@@ -30,6 +30,7 @@ mod preflight;
 pub mod probe;
 mod recorder;
 pub mod recording;
+mod replication;
 mod routing;
 mod setup;
 pub mod signals;

@@ -290,15 +290,14 @@ impl Run<'_> {
 
     /// Records the traffic that the network did not treat as a real one would, or did not carry.
     async fn record_network(&self) -> anyhow::Result<()> {
-        self.cluster.record_network_findings()?;
-
         if self.uses_links() {
             let bypasses = self.cluster.links().bypasses().await?;
             for bypass in bypasses.into_iter().chain(self.clients.bypasses()) {
                 self.events.emit(Event::Bypass(bypass));
             }
         }
-        Ok(())
+
+        self.cluster.record_network_findings()
     }
 
     /// Starts to inject the faults of the load.

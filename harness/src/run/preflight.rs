@@ -62,6 +62,10 @@ impl Run<'_> {
             };
             result.map_err(|rejection| self.explain(trial, &rejection))?;
         }
+
+        if !usage.is_shipped {
+            self.await_replication(&runner.local_reads).await;
+        }
         Ok(())
     }
 

@@ -8,8 +8,8 @@ use crate::measure::Window;
 use crate::measure::starvation::Starvation;
 use crate::record::{
     Backup, CheckRecord, Event, EventRecord, ExitCause, FaultRecord, LiveCheckRecord,
-    NetworkFinding, Phase, ProcessChange, RegionsRecord, RunSetup, Serving, Settling, StopRecord,
-    WorkerExit,
+    NetworkFinding, NetworkPath, Phase, ProcessChange, RegionsRecord, RunSetup, Serving, Settling,
+    StopRecord, WorkerExit,
 };
 
 /// The recorded facts of one run. An optional one is `None` if the run did not get that far.
@@ -108,6 +108,9 @@ impl<'a> Facts<'a> {
                 Event::Backup(backup) => run.backup = Some(backup),
                 Event::Regions(regions) => run.regions = Some(regions),
                 Event::Bypass(bypass) => run.unproxied.bypasses.push(bypass),
+                // On proxies, peers connect from 127.0.0.1, so the cause is not in our network.
+                Event::Network(NetworkFinding::NoReplication)
+                    if setup.target.network != Some(NetworkPath::Switch) => {}
                 Event::Network(finding) => run.network.push(*finding),
                 Event::ViolationFound(violation) => {
                     run.live_check.violation = Some(violation.clone());

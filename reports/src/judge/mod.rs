@@ -37,6 +37,7 @@ pub mod wording;
 use splitbrain_workloads::checker::consistency;
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::judge::{Assessment, Options, judge};
+use splitbrain_workloads::verdict::Judgement;
 use splitbrain_workloads::verdict::Verdict;
 use thiserror::Error;
 
@@ -79,14 +80,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     if verdict != Verdict::Fail {
         missed_data::withdraw_effects(&mut run);
     }
-    let measures = RunMeasures::of(MeasureInput {
-        history,
-        load: run.load(),
-        shed: run.shed,
-        events,
-        faults: &run.faults,
-        judgements: &judgements,
-    });
+    let measures = measure(&run, &judgements);
     measures.fill(&mut run.faults);
     let hits = fault_coverage::hits(setup.target.nodes, events, &run.faults);
 
@@ -102,6 +96,13 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     .concat();
     let mut evidence = evidence::check(&run, &hits);
     evidence.extend(audit::evidence(&run, &judgements));
+    if !suite_gates.is_empty() && run.faults.iter().any(|fault| fault.backoff.is_some()) {
+        let mut plain = Facts::collect(events, history).ok_or(MissingSetup)?;
+        plain.faults.iter_mut().for_each(|fault| fault.backoff = None);
+        let unexcused = gates::of_suite(&plain, &judgements, &measure(&plain, &judgements));
+        evidence.extend(network::backoff(&run.faults, &suite_gates, &unexcused));
+    }
+
     let (mut result, mut why) = result::decide(&Findings {
         run: &run,
         verdict,
@@ -153,4 +154,9 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         ..RunRecord::new(setup, result, why)
     };
     Ok(Evaluation { record, minimal: minimal.flatten() })
+}
+
+fn measure(run: &Facts<'_>, judgements: &[Judgement]) -> RunMeasures {
+    let Facts { history, shed, events, ref faults, .. } = *run;
+    RunMeasures::of(MeasureInput { history, load: run.load(), shed, events, faults, judgements })
 }

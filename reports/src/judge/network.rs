@@ -1,10 +1,12 @@
-//! Keeps a store from being blamed for traffic that our network did not deliver.
+//! Keeps a store from being blamed for traffic that our network did not deliver, or for the backoff of TCP.
 
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::bypass::list;
+use super::evidence::Check;
 use super::result::{Decision, Findings};
-use crate::record::{NetworkFinding, NetworkPath, RunResult};
+use crate::record::{FaultRecord, GateOutcome, GateRecord, NetworkFinding, NetworkPath, RunResult};
+use crate::units;
 
 /// What differs for a store that starts on the network of the machine, but not on the switch.
 const SWITCH_NOTE: &str = "each node has its own address and localhost, and commands reach only its declared \
@@ -41,10 +43,42 @@ pub(super) fn excuse(findings: &Findings<'_>, (result, why): Decision) -> Decisi
     }
 }
 
+/// Names the gates that held only because the backoff of TCP was excluded. Nothing tells whether the store
+/// really waited for those connections. `unexcused` are the same gates without that exclusion.
+pub(super) fn backoff(
+    faults: &[FaultRecord],
+    gates: &[GateRecord],
+    unexcused: &[GateRecord],
+) -> Option<Check> {
+    let mut excused = Vec::new();
+    for (gate, unexcused) in gates.iter().zip(unexcused) {
+        if gate.outcome == GateOutcome::Held && unexcused.outcome == GateOutcome::Broken {
+            excused.push(format!("{} was {}", gate.name, unexcused.observed));
+        }
+    }
+
+    let longest = faults.iter().filter_map(|fault| fault.backoff).max()?;
+    let found = format!(
+        "{}, but TCP backed off for up to {}; `action: stall` measures without that",
+        list(&excused)?,
+        units::duration(longest)
+    );
+    Some(Check::not_measured("backoff", "the gates hold without excluding it", &found))
+}
+
 /// Guesses from the quoted output of a store or a command. It only selects advice, never a result.
 fn mentions_connection_failure(error: &str) -> bool {
     let error = error.to_lowercase();
-    ["refused", "unreachable", "connect", "denied", "resol", "follow one leader"]
-        .iter()
-        .any(|word| error.contains(word))
+    [
+        "refused",
+        "unreachable",
+        "connect",
+        "denied",
+        "resol",
+        "follow one leader",
+        "status 5",
+        "timeout\"",
+    ]
+    .iter()
+    .any(|word| error.contains(word))
 }

@@ -62,6 +62,8 @@ pub enum NetworkFinding {
         /// The node behind the proxy.
         to: NodeId,
     },
+    /// The nodes exchanged bytes, but no write reached a second node before the load.
+    NoReplication,
     /// The switch dropped frames for lack of room.
     Overflow {
         /// Their number.
@@ -73,6 +75,8 @@ pub enum NetworkFinding {
     SharedListener,
     /// A proxy acknowledged the bytes of the open direction of a one-way cut.
     OneWayCut,
+    /// A proxy acknowledged the bytes of a slow link between nodes without a delay.
+    SlowLink,
     /// A tunnel between hosts acknowledged the bytes of a half-open connection.
     HalfOpenTunnel,
 }
@@ -92,10 +96,15 @@ impl NetworkFinding {
             NetworkFinding::DroppedUdp { .. } => {
                 Some("make the nodes use TCP between each other, or set `links: namespaces`")
             }
+            NetworkFinding::NoReplication => Some(
+                "see the logs of the nodes; if the store admits only peers at 127.0.0.1, allow 127.0.0.0/8 \
+                 or set `links: proxies`",
+            ),
             NetworkFinding::Overflow { .. }
             | NetworkFinding::UnproxiedPort
             | NetworkFinding::SharedListener
             | NetworkFinding::OneWayCut
+            | NetworkFinding::SlowLink
             | NetworkFinding::HalfOpenTunnel => None,
         }
     }
@@ -104,18 +113,41 @@ impl NetworkFinding {
 impl fmt::Display for NetworkFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NetworkFinding::UnreachableNode { from, to, address } => write!(f, "{from} could not reach {to} at {address}, which is local to {from}"),
-            NetworkFinding::UnreachableService { from, address } => write!(f, "{from} could not reach the program at {address} of this machine"),
-NetworkFinding::UnreachablePort { address } => write!(f, "a node listened at {address}, which other hosts cannot reach"),
- NetworkFinding::DroppedUdp { from, to } => {
+            NetworkFinding::UnreachableNode { from, to, address } => {
+                write!(f, "{from} could not reach {to} at {address}, which is local to {from}")
+            }
+            NetworkFinding::UnreachableService { from, address } => {
+                write!(f, "{from} could not reach the program at {address} of this machine")
+            }
+            NetworkFinding::UnreachablePort { address } => {
+                write!(f, "a node listened at {address}, which other hosts cannot reach")
+            }
+            NetworkFinding::DroppedUdp { from, to } => {
                 let from = from.map_or("a node".to_string(), |from| from.to_string());
                 write!(f, "{from} sent UDP to {to}, which was dropped: the proxies carry only TCP")
             }
-            NetworkFinding::Overflow { frames } => write!(f, "the switch dropped {} for lack of room", units::counted(*frames, "frame")),
-NetworkFinding::UnproxiedPort => f.write_str("a node listened at a port that is not in `ports`, where no fault applies"),
- NetworkFinding::SharedListener => f.write_str("connect timeouts: the proxy at an advertised address accepted connections across a cut"),
-            NetworkFinding::OneWayCut => f.write_str("TCP timeouts at the receiver of a one-way cut: a proxy acknowledged what it sent"),
-            NetworkFinding::HalfOpenTunnel => f.write_str("TCP timeouts of half-open connections: a tunnel acknowledged what was sent"),
+            NetworkFinding::NoReplication => f.write_str(
+                "the nodes are connected, but no write reached a second node before the load",
+            ),
+            NetworkFinding::Overflow { frames } => {
+                let frames = units::counted(*frames, "frame");
+                write!(f, "the switch dropped {frames} for lack of room")
+            }
+            NetworkFinding::UnproxiedPort => f.write_str(
+                "a node listened at a port that is not in `ports`, where no fault applies",
+            ),
+            NetworkFinding::SharedListener => f.write_str(
+                "connect timeouts: the proxy at an advertised address accepted across a cut",
+            ),
+            NetworkFinding::OneWayCut => f.write_str(
+                "TCP timeouts at the receiver of a one-way cut: a proxy acknowledged its bytes",
+            ),
+            NetworkFinding::SlowLink => f.write_str(
+                "TCP timeouts on slow links: a proxy delays no handshake or acknowledgement",
+            ),
+            NetworkFinding::HalfOpenTunnel => f.write_str(
+                "TCP timeouts of half-open connections: a tunnel acknowledged their bytes",
+            ),
         }
     }
 }

@@ -18,6 +18,14 @@ impl LinkCounters {
         LinkCounters(links.iter().map(|link| (*link, ctx.links().traffic(*link))).collect())
     }
 
+    /// Reads the bytes that have passed again, and keeps the other counters.
+    pub(crate) fn update_passed(&mut self, ctx: &FaultContext<'_>) {
+        for (link, before) in &mut self.0 {
+            let both = before.zip(ctx.links().traffic(*link));
+            *before = both.map(|(before, now)| LinkEvidence { passed: now.passed, ..before });
+        }
+    }
+
     /// Returns the growth of each link's counters since the snapshot.
     pub(crate) fn since(
         &self,

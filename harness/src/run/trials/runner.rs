@@ -52,6 +52,8 @@ pub(in crate::run) struct Runner<'a> {
     /// The same for local reads.
     replicas: VecDeque<NodeId>,
     scratch: Scratch<'a>,
+    /// The local reads that met their expectation, each with the node that answered.
+    pub(in crate::run) local_reads: Vec<(NodeId, Op)>,
 }
 
 impl<'a> Runner<'a> {
@@ -70,6 +72,7 @@ impl<'a> Runner<'a> {
             servers: servers.into(),
             replicas: replicas.into(),
             scratch: Scratch { usage, attempt: first_attempt },
+            local_reads: Vec::new(),
         }
     }
 
@@ -183,6 +186,7 @@ impl<'a> Runner<'a> {
         }
 
         if expected.is_met_by(&outcome) {
+            self.local_reads.extend(op.is_local().then(|| (node, op.clone())));
             return Ok(outcome);
         }
         Err(Box::new(Rejection {

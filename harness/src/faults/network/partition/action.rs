@@ -56,8 +56,12 @@ impl PartitionAction {
         if let Some(redraw) = &mut self.redraw {
             self.cut = redraw();
         }
+
+        // While the cut is being made, bytes may still pass, and the only message in flight may be held.
+        let mut counters = LinkCounters::read(ctx, &self.cut);
         ctx.links().change(&self.cut, LinkChange::Cut(self.action)).await?;
-        self.counters = Some(LinkCounters::read(ctx, &self.cut));
+        counters.update_passed(ctx);
+        self.counters = Some(counters);
         Ok(())
     }
 

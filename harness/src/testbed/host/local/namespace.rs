@@ -264,6 +264,7 @@ fn configure(address: Ipv4Addr) -> io::Result<()> {
     NODE_END.add_address(address.into(), 8)?;
     let multicast = Ipv4Addr::new(224, 0, 0, 0);
     NODE_END.add_route(multicast, 4, address)?;
+    NODE_END.add_route(Ipv4Addr::BROADCAST, 32, address)?;
 
     // A machine without IPv6 can still test every store that does not ask for it.
     NODE_END.add_address(ipv6_of(address).into(), 64).ok();

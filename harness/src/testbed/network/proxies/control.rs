@@ -66,13 +66,9 @@ impl Links for Proxies {
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
         let mut findings: Vec<_> = self.shared.findings.lock().iter().copied().collect();
-        if let Some(address) = self.undeclared_port()? {
-            if self.shared.tunnels.get().is_some_and(|tunnels| !tunnels.hosts.is_empty()) {
-                findings.push(NetworkFinding::UnreachablePort { address });
-            } else if self.shared.routes().monitor.is_some() {
-                findings.push(NetworkFinding::UnproxiedPort);
-            }
-        }
+        findings.extend(
+            self.unreachable_port()?.map(|address| NetworkFinding::UnreachablePort { address }),
+        );
 
         let routes = self.shared.routes();
         let hit = routes.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
@@ -93,9 +89,11 @@ impl Links for Proxies {
 }
 
 impl Proxies {
-    /// Returns a port at the run's address that a node has opened, and to which no proxy leads.
-    fn undeclared_port(&self) -> io::Result<Option<SocketAddr>> {
-        if self.shared.peers.nodes().is_empty() {
+    /// Returns a port at the run's address that a node has opened, and to which no tunnel leads.
+    fn unreachable_port(&self) -> io::Result<Option<SocketAddr>> {
+        let has_other_hosts =
+            self.shared.tunnels.get().is_some_and(|tunnels| !tunnels.hosts.is_empty());
+        if !has_other_hosts || self.shared.peers.nodes().is_empty() {
             return Ok(None);
         }
 
@@ -113,7 +111,12 @@ impl Proxies {
     fn note_differences(&self, changed: &[Arc<LinkState>], change: LinkChange) {
         for state in changed {
             let Some(reverse) = self.shared.link_state(state.link().reverse()) else { continue };
-            if state.evidence().passed + reverse.evidence().passed == 0 {
+            let is_carried = if state.link().is_between_nodes() {
+                self.shared.routes().namespaces.is_empty() && !self.shared.peers.nodes().is_empty()
+            } else {
+                state.evidence().passed + reverse.evidence().passed > 0
+            };
+            if !is_carried {
                 continue;
             }
 
@@ -123,6 +126,9 @@ impl Proxies {
                 }
                 LinkChange::HalfOpen if self.shared.tunnels.get().is_some() => {
                     NetworkFinding::HalfOpenTunnel
+                }
+                LinkChange::AddProfile(_) if state.link().is_between_nodes() => {
+                    NetworkFinding::SlowLink
                 }
                 _ => continue,
             };

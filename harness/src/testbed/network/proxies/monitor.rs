@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use nix::time::ClockId;
 use nix::unistd::geteuid;
-use splitbrain_reports::record::{Bypass, Party};
+use splitbrain_reports::record::{Bypass, NetworkFinding, Party};
 use splitbrain_workloads::operation::NodeId;
 
 use super::SharedState;
@@ -253,6 +253,7 @@ impl Sampler {
             return self.survey_unknown_callers();
         }
         self.listeners = Listeners::of(&self.diag.tcp(LISTENING)?, &self.owners);
+        self.note_undeclared_ports();
         self.survey_unknown_callers()?;
         self.survey_udp()?;
         let peers = self.shared.peer_addresses();
@@ -268,6 +269,15 @@ impl Sampler {
         }
         self.accounted.extend(waiting);
         Ok(())
+    }
+
+    /// A health check to such a port is too short for the samples to find.
+    fn note_undeclared_ports(&self) {
+        let declared: Vec<u16> =
+            self.shared.upstreams.addresses().iter().map(SocketAddr::port).collect();
+        if self.listeners.0.iter().any(|(address, _)| !declared.contains(&address.port())) {
+            self.shared.findings.lock().insert(NetworkFinding::UnproxiedPort);
+        }
     }
 
     /// Finds the processes outside the run that stay connected to a node for two surveys. The proxies
