@@ -12,6 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::Run;
 use super::evaluate::read_history;
+use crate::testbed::Placement;
 use crate::testbed::{DataDir, Testbed as _};
 
 /// The time between two listings of a data directory.
@@ -71,7 +72,8 @@ impl Run<'_> {
     /// of the load, unless some data directory has them too. The cluster must be stopped.
     pub(super) async fn locate_keys(&self) {
         let has_disk_fault = self.planned_effects_on_data().any(OnData::is_in_data_directory);
-        if !has_disk_fault || !self.plan.hosts.is_empty() {
+        let placement = Placement::of(self.target.description(), &self.plan.hosts);
+        if !has_disk_fault || !placement.is_on_this_machine() {
             return;
         }
 

@@ -8,13 +8,12 @@ use crate::testbed::host::local::intercept;
 
 /// Returns the reason why this machine cannot execute `run`, if there is one.
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<SetupError> {
-    if !run.hosts.is_empty() {
-        // Its nodes need nothing of this machine.
+    let placement = Placement::of(description, &run.hosts);
+    if !placement.is_on_this_machine() {
         return None;
     }
     if let Some(subject) = run.needs_switch(description)
-        && let Err(error) = Placement::of(description, &run.hosts)
-            .require_switch(&format!("{}: {subject}", run.name))
+        && let Err(error) = placement.require_switch(&format!("{}: {subject}", run.name))
     {
         return Some(error);
     }

@@ -12,6 +12,7 @@ use crate::testbed::clock::micros;
 /// Returns the setup of a run that begins now.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
+    let placement = Placement::of(target.description(), &plan.hosts);
     RunSetup {
         name: plan.name.clone(),
         purpose: plan.purpose.clone(),
@@ -19,11 +20,11 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         day: Day(now.with_timezone(&Utc).date_naive()),
         target: TargetRecord {
             hosts: plan.hosts.iter().map(ToString::to_string).collect(),
-            network: Placement::of(target.description(), &plan.hosts).path(),
+            network: placement.path(),
             ..record
         },
         spares: target.spares(),
-        is_external: !target.description().addresses.is_empty(),
+        is_external: !placement.owns_nodes(),
         leaders: target.description().leaders,
         reads_locally: target.reads_locally(),
         promises_progress: target.promises_progress(),

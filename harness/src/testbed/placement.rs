@@ -55,6 +55,16 @@ impl Placement {
         }
     }
 
+    /// Returns whether faults act through the kernel and the files of this machine.
+    pub fn is_on_this_machine(&self) -> bool {
+        !matches!(self.0, Kind::Hosts(_))
+    }
+
+    /// Returns whether the harness starts the nodes, and so sees their exits.
+    pub fn owns_nodes(&self) -> bool {
+        self.0 != Kind::External
+    }
+
     /// Checks that the traffic between nodes passes a packet switch. `subject` is what needs one.
     ///
     /// # Errors

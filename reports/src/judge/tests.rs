@@ -92,6 +92,17 @@ fn nodes_that_agree_only_at_the_final_reads_do_not_pass() {
 }
 
 #[test]
+fn nodes_that_never_replicated_on_the_switch_are_not_blamed_for_a_divergence() {
+    let finding = [r#"{"network":"no-replication"}"#];
+    let on_switch = [(r#""target":{"#, r#""target":{"network":"switch","#)];
+
+    assert_eq!(judge_case("diverged", &on_switch, &finding).result, RunResult::Environment);
+    assert_eq!(judge_case("diverged", &on_switch, &[]).result, RunResult::Fail);
+    assert_eq!(judge_case("diverged", &[], &finding).result, RunResult::Fail);
+    assert_eq!(judge_case("lost-write", &on_switch, &finding).result, RunResult::Fail);
+}
+
+#[test]
 fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash() {
     let killed = r#"{"process":{"node":"n1","pid":101,"change":{"exited":{"status":"signal SIGKILL","cause":"environment"}}}}"#;
     let results = |added: &[&str], edits: &[Edit]| {

@@ -4,7 +4,7 @@ target: pysyncobj
 defaults: { clients: 9, rate: 60, duration: 12s, timeout: 2s }
 runs:
   # The followers have not heard of the last commits. The new leader sends its lower commit index to the
-  # old one. About every second cut meets such commits.
+  # old one. Not every cut meets such commits.
   - name: successor-knows-less
     workload: set
     duration: 34s
