@@ -271,7 +271,7 @@ impl LocalHost {
             };
         }
         if let Some(namespace) = self.namespaces.get(&self.topology.owner(node)) {
-            argv = namespace.wrap(argv)?;
+            argv = namespace.wrap(argv);
         }
         let (program, args) = argv.split_first().context("a node has no program")?;
         let cwd = absolute(run.node(node))?;

@@ -40,6 +40,9 @@ pub(crate) const HELP: &str = "run as root, or let users make namespaces, for ex
      kernel.unprivileged_userns_clone=1` or `sysctl kernel.apparmor_restrict_unprivileged_userns=0`; \
      `user.max_net_namespaces` must not be 0";
 
+/// The running program, even if its file has been replaced. The launcher of a node is the same program.
+const OWN_PROGRAM: &str = "/proc/self/exe";
+
 const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
 
 /// The two ends of the veth pair. With equal indices, the kernel would take a second to activate them.
@@ -151,7 +154,8 @@ impl Namespace {
         let address = RunAddress::take()?;
         let (mut sockets, theirs) = UnixStream::pair().context("cannot make a socket")?;
         sockets.write_all(&address.ip().octets())?;
-        let process = Command::new(std::env::current_exe()?)
+        let process = Command::new(OWN_PROGRAM)
+            .arg0("splitbrain")
             .arg(COMMAND)
             .stdin(Stdio::from(OwnedFd::from(theirs)))
             .stdout(Stdio::null())
@@ -175,10 +179,10 @@ impl Namespace {
     }
 
     /// Wraps a command line so that it runs in the namespace.
-    pub fn wrap(&self, argv: Vec<String>) -> io::Result<Vec<String>> {
-        let own = std::env::current_exe()?.display().to_string();
-        let enter = [own, ENTER.to_string(), self.helper.process.id().to_string()];
-        Ok(enter.into_iter().chain(argv).collect())
+    pub fn wrap(&self, argv: Vec<String>) -> Vec<String> {
+        let enter =
+            [OWN_PROGRAM.to_string(), ENTER.to_string(), self.helper.process.id().to_string()];
+        enter.into_iter().chain(argv).collect()
     }
 
     /// Returns the Ethernet address of the namespace's node.
