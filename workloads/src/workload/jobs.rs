@@ -1,6 +1,6 @@
 //! The `jobs` workload: workers take the lease of a job, do the job, and release the lease.
 //!
-//! The lease of job N is the lock `jN`. Doing the job appends N to a list such as `done-3`, under the
+//! The lease of job N is the lock `jN`. Doing the job appends N to a list such as `done-8`, under the
 //! idempotency key of the job. Some workers crash before or after that, without releasing the lease. When it has
 //! expired, a successor does the job again under the same key, and the list must have N once.
 
@@ -34,7 +34,7 @@ impl Default for JobsSpec {
     }
 }
 
-/// The number of jobs that share a list. It is small, so that some lists are last written during a fault.
+/// The number of jobs that share a list.
 const JOBS_PER_LIST: i64 = 4;
 
 /// The maximum number of open jobs, so that an outage leaves no backlog.
@@ -78,8 +78,12 @@ impl Workload for JobsSpec {
     }
 }
 
+/// Half of the jobs have a list of their own. A job can stay open for long, and its late append to a shared
+/// list could repair a replica that has missed the earlier ones.
 fn list_of_job(job: Value) -> Key {
-    Key::new(format!("done-{}", job.0 / JOBS_PER_LIST))
+    let block = job.0 / JOBS_PER_LIST;
+    let first_job = if block % 2 == 0 { block * JOBS_PER_LIST } else { job.0 };
+    Key::new(format!("done-{first_job}"))
 }
 
 fn job_of_lease(lease: &Key) -> Option<Value> {
