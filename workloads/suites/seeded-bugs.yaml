@@ -37,9 +37,9 @@ runs:
     workload: set
     duration: 15s
     faults:
-      - partition: { isolate: n3, at: 200ms, when: { leader_is: n3, acknowledged: 150 }, for: 3500ms, at_most: 4s }
+      - partition: { isolate: n3, action: stall, at: 200ms, when: { leader_is: n3, acknowledged: 150 }, for: 3500ms, at_most: 4s }
       - kill: { node: n2, at: 200ms, when: { leader_is: n2, acknowledged: 250 }, for: 4500ms, at_most: 6s }
-      - partition: { isolate: leader, at: 9s, for: 3500ms }
+      - partition: { isolate: leader, action: stall, at: 9s, for: 3500ms }
       - kill: { node: leader, at: 11s, for: 3s }
     expect: { fail: lost-write }
     control: { store: { nodes: 3, set: { election: bully } } }

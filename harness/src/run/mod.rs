@@ -16,6 +16,7 @@ mod data_location;
 mod direct_client;
 pub mod evaluate;
 mod first_start;
+mod fixed_ports;
 mod hosts;
 pub mod interactive;
 pub mod job;
@@ -144,6 +145,10 @@ async fn begin<'a>(
     // The time makes the token unique, because process ids are reused.
     let now = chrono::Utc::now().timestamp_micros();
     let token = format!("splitbrain-{}-{now}", std::process::id());
+    let ports = match fixed_ports::lock(target.description(), &spec.hosts, &interrupt).await {
+        Ok(ports) => ports,
+        Err(error) => return Ok((recording, Err(error))),
+    };
     let started = {
         let (target, directory, events) = (target.clone(), directory.clone(), events.clone());
         if is_observed {
@@ -158,7 +163,7 @@ async fn begin<'a>(
         let (cluster, events) = (Arc::new(cluster), events.clone());
         let clients = Arc::new(ClientPool::new(target.clone(), cluster.clone(), recorder, timeout));
         let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
-        Run { plan, target, clock, events, directory, interrupt, cluster, clients, generator }
+        Run { plan, target, clock, events, directory, interrupt, cluster, clients, generator, _ports: ports }
     });
     Ok((recording, run))
 }
@@ -174,4 +179,5 @@ struct Run<'a> {
     cluster: Arc<Cluster>,
     clients: Arc<ClientPool>,
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
+    _ports: Vec<fixed_ports::PortLock>,
 }

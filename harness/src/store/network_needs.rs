@@ -1,5 +1,7 @@
 //! What a description requires of the network between its nodes.
 
+use std::collections::BTreeSet;
+
 use super::description::{Description, Links, to_json};
 use super::template;
 
@@ -43,15 +45,30 @@ impl Description {
 
     /// In its own namespace, a node would find neither another node nor a service of the machine there.
     fn localhost_with_port(&self) -> Option<&'static str> {
+        let text = self.text_without_prose();
+        let is_port =
+            |rest: &str| rest.starts_with(|first: char| first == '{' || first.is_ascii_digit());
+        LOCALHOST.into_iter().find(|host| text.split(host).skip(1).any(is_port))?.strip_suffix(':')
+    }
+
+    /// Returns the ports at localhost that the description gives as numbers. Where a placeholder completes
+    /// the number, as in `700{id}`, the digits before it stand for all of those ports.
+    pub fn fixed_local_ports(&self) -> BTreeSet<u16> {
+        let text = self.text_without_prose();
+        LOCALHOST
+            .into_iter()
+            .flat_map(|host| text.split(host).skip(1))
+            .filter_map(|rest| rest.split(|next: char| !next.is_ascii_digit()).next()?.parse().ok())
+            .filter(|port| *port != 0)
+            .collect()
+    }
+
+    fn text_without_prose(&self) -> String {
         let mut keys = to_json(self);
         for prose in ["about", "install"] {
             keys[prose].take();
         }
-
-        let text = keys.to_string();
-        let is_port =
-            |rest: &str| rest.starts_with(|first: char| first == '{' || first.is_ascii_digit());
-        LOCALHOST.into_iter().find(|host| text.split(host).skip(1).any(is_port))?.strip_suffix(':')
+        keys.to_string()
     }
 
     pub(super) fn real_addresses(&self) -> Vec<RealAddress<'_>> {

@@ -60,6 +60,11 @@ impl Placement {
         !matches!(self.0, Kind::Hosts(_))
     }
 
+    /// Returns whether the nodes have the `localhost` of this machine.
+    pub fn shares_localhost(&self) -> bool {
+        matches!(self.0, Kind::Loopback(_))
+    }
+
     /// Returns whether the harness starts the nodes, and so sees their exits.
     pub fn owns_nodes(&self) -> bool {
         self.0 != Kind::External
