@@ -20,6 +20,8 @@ pub struct Needs {
     pub links: Option<OnLinks>,
     /// The effect on stored data, if the fault has one.
     pub data: Option<OnData>,
+    /// Whether the fault can turn a stored key into another valid one.
+    pub alters_keys: bool,
     /// Whether some of those links are between nodes.
     pub has_peers: bool,
     /// The program that the fault starts instead of the target's own.

@@ -20,7 +20,11 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// # Errors
 ///
 /// If the run is interrupted first, or no socket can be created.
-pub(super) async fn lock(description: &Description, hosts: &[HostName], interrupt: &watch::Receiver<bool>) -> anyhow::Result<Vec<PortLock>> {
+pub(super) async fn lock(
+    description: &Description,
+    hosts: &[HostName],
+    interrupt: &watch::Receiver<bool>,
+) -> anyhow::Result<Vec<PortLock>> {
     let mut locks = Vec::new();
     if Placement::of(description, hosts).shares_localhost() {
         for port in description.fixed_local_ports() {
@@ -37,10 +41,7 @@ pub(super) struct PortLock {
 }
 
 impl PortLock {
-    async fn acquire(
-        port: u16,
-        interrupt: &watch::Receiver<bool>,
-    ) -> anyhow::Result<PortLock> {
+    async fn acquire(port: u16, interrupt: &watch::Receiver<bool>) -> anyhow::Result<PortLock> {
         if let Some(lock) = PortLock::try_acquire(port)? {
             return Ok(lock);
         }

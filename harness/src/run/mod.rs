@@ -163,7 +163,18 @@ async fn begin<'a>(
         let (cluster, events) = (Arc::new(cluster), events.clone());
         let clients = Arc::new(ClientPool::new(target.clone(), cluster.clone(), recorder, timeout));
         let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
-        Run { plan, target, clock, events, directory, interrupt, cluster, clients, generator, _ports: ports }
+        Run {
+            plan,
+            target,
+            clock,
+            events,
+            directory,
+            interrupt,
+            cluster,
+            clients,
+            generator,
+            _ports: ports,
+        }
     });
     Ok((recording, run))
 }

@@ -1,6 +1,6 @@
 //! Checks before the load that writes reach a second node.
 //!
-//! Nodes can connect and still refuse each other, as Redis does with a peer that is not at 127.0.0.1. The
+//! Nodes can connect and still refuse each other, for example if they admit only peers at 127.0.0.1. The
 //! replicas then diverge, which says nothing about how the store handles faults.
 
 use std::time::Duration;

@@ -35,6 +35,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{Expectation, KnownBug, Requirement};
 use splitbrain_workloads::history::level::{Conflicts, Level};
+use splitbrain_workloads::operation::Capability;
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::WorkloadSpec;
 
@@ -237,10 +238,16 @@ impl Run {
 
     /// Returns the workload as it runs on `target`, one of the `kinds`.
     fn workload_on(&self, target: &TargetSpec, kinds: &[Description]) -> WorkloadSpec {
+        let alters_keys = self.possible_faults().any(|fault| fault.fault.needs().alters_keys);
         let adapt = |workload: WorkloadSpec, target: &TargetSpec| {
             let Some(kind) = target.kind_in(kinds) else { return workload };
             let description = kind.with(&target.with_defaults(kinds).all_settings());
-            workload.adapted(&description.as_ref().unwrap_or(kind).capabilities())
+            let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
+            // A list returns only values, so it would not show that one has moved to another key.
+            if alters_keys {
+                capabilities.retain(|capability| *capability != Capability::AtomicList);
+            }
+            workload.adapted(&capabilities)
         };
         // A canary and its control have the same workload.
         std::iter::once(target).chain(&self.control).fold(self.workload.clone(), adapt)

@@ -34,7 +34,7 @@ impl Fault for DiskFlip {
     }
 
     fn needs(&self) -> Needs {
-        damage::needs(self.files.as_ref())
+        Needs { alters_keys: true, ..damage::needs(self.files.as_ref()) }
     }
 
     fn describe(&self) -> String {
