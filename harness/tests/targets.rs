@@ -283,8 +283,8 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
     for (bug, code) in [("stale-follower-read", 0), ("", 1)] {
         let suite = format!(
             "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\nruns:\n- name: reads\n  \
-             workload: {{ register: {{ keys: 2 }} }}\n  duration: 4s\n  rate: 300\n  \
-             faults: [{{ delay: {{ node: follower, by: 50ms, at: 1s, for: 2s }} }}]\n  \
+             workload: {{ set: {{ by-key: true }} }}\n  duration: 4s\n  rate: 300\n  \
+             faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 2s }} }}]\n  \
              known: {{ anomaly: stale-read, issue: \"https://example.org/issues/7\" }}\n"
         );
         run(directory.path(), &suite, code, &["known"]);
