@@ -235,8 +235,8 @@ runs:
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1500ms, fencing: on } } }
 
   # 1. n3 leads and is cut off. It has entries that no other node has.
-  # 2. n2 becomes leader and is killed. What it had sent to n3 is lost.
-  # 3. The next leader sends n3 the entries after those of n2. n3 has other entries before them,
+  # 2. n2 becomes leader and is killed. What it had sent to n3 is lost, as the cut rejects it.
+  # 3. The cut heals. The next leader sends n3 the entries after those of n2. n3 has others before them,
   #    and accepts the new ones anyway.
   - name: logs-not-compared
     target: { store: { profile: raft, set: { election: most-recent, election-timeout: 1s, log-matching: off } } }
@@ -245,7 +245,7 @@ runs:
     timeout: 100ms
     duration: 9s
     faults:
-      - partition: { isolate: n3, action: stall, at: 800ms, when: { leader_is: n3 }, for: 5s, at_most: 2s }
+      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader_is: n3 }, for: 3s, at_most: 2s }
       - kill: { node: n2, at: 1s, when: { leader_is: n2 }, for: 200ms, at_most: 5s }
     expect: { fail: divergence }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1s, log-matching: on } } }
