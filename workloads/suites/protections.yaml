@@ -245,7 +245,7 @@ runs:
     timeout: 100ms
     duration: 9s
     faults:
-      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader_is: n3 }, for: 3s, at_most: 2s }
+      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader_is: n3 }, for: 2300ms, at_most: 2s }
       - kill: { node: n2, at: 1s, when: { leader_is: n2 }, for: 200ms, at_most: 5s }
     expect: { fail: divergence }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1s, log-matching: on } } }
