@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use splitbrain_workloads::checker::needs_final_reads;
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome};
-use splitbrain_workloads::verdict::{Judgement, VerifiedWrites};
+use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
 use super::evidence::Check;
@@ -202,4 +203,18 @@ fn no_load_after_faults(run: &Facts<'_>) -> Option<Check> {
     (run.setup.purpose == Purpose::Test && !has_write).then(|| {
         Check::not_measured("load-after-faults", rule, "no write succeeded after the last heal")
     })
+}
+
+/// Makes failures of the final state unknown, and returns the verdict that remains. The last reads of an
+/// interrupted audit may come from replicas that still had time to converge.
+pub(super) fn withdraw_failures(judgements: &mut [Judgement]) -> Verdict {
+    let mut verdict = Verdict::Unknown;
+    for judgement in judgements.iter_mut().filter(|judgement| judgement.verdict == Verdict::Fail) {
+        if needs_final_reads(&judgement.checker) {
+            *judgement = Judgement::unknown(&judgement.checker, "the final audit was interrupted");
+        } else {
+            verdict = Verdict::Fail;
+        }
+    }
+    verdict
 }

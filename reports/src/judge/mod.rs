@@ -75,7 +75,10 @@ pub struct MissingSetup;
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let setup = run.setup;
-    let Assessment { verdict, judgements, .. } = judge(history, Options::default());
+    let Assessment { mut verdict, mut judgements, .. } = judge(history, Options::default());
+    if run.is_interrupted && verdict == Verdict::Fail {
+        verdict = audit::withdraw_failures(&mut judgements);
+    }
     // An anomaly shows that the faults reached the data, wherever that is.
     if verdict != Verdict::Fail {
         missed_data::withdraw_effects(&mut run);
