@@ -15,6 +15,14 @@ fn writes_that_are_dropped_only_after_the_load_has_ended_are_lost() {
 }
 
 #[test]
+fn elements_that_are_listed_but_have_moved_to_other_keys_do_not_pass() {
+    killed_until_the_end(1)
+        .workload("set")
+        .flaw("renames-keys")
+        .ends(FAIL, &["the list has this element, but its key does not"]);
+}
+
+#[test]
 fn a_follower_that_cannot_read_a_retired_key_does_not_serve() {
     killed_until_the_end(2)
         .with_positions()

@@ -92,6 +92,12 @@ fn nodes_that_agree_only_at_the_final_reads_do_not_pass() {
 }
 
 #[test]
+fn replicas_that_differ_when_the_audit_is_interrupted_are_undecided() {
+    assert_eq!(judge_case("diverged", &[], &[]).result, RunResult::Fail);
+    assert_eq!(judge_case("diverged", &[], &[r#""interrupted""#]).result, RunResult::Undecided);
+}
+
+#[test]
 fn nodes_that_never_replicated_on_the_switch_are_not_blamed_for_a_divergence() {
     let finding = [r#"{"network":"no-replication"}"#];
     let on_switch = [(r#""target":{"#, r#""target":{"network":"switch","#)];

@@ -11,6 +11,7 @@
 
 mod compare;
 mod connections;
+mod elements;
 mod final_reads;
 mod probe;
 mod replicas;

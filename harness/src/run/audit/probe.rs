@@ -4,7 +4,7 @@
 //! a compare-and-set. So it first prepares what the operation needs. It writes only new values, and keeps
 //! the invariants of the workload, which the user's checks may test afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
@@ -30,8 +30,8 @@ const WATCH_MS_MAX: u32 = 8_000;
 /// What the probes of a run share.
 pub(super) struct ProbeContext {
     pub next_value: AtomicI64,
-    /// Whether a write adds an element to a set, which must not be added twice.
-    pub is_set: bool,
+    /// The elements by their keys, if the workload is a set. None of them may be added twice.
+    pub set: Option<HashMap<Key, Value>>,
     /// The time to live of the workload's locks, if it has any.
     pub ttl_ms: Option<u32>,
 }
@@ -119,6 +119,9 @@ impl<'a> Prober<'a> {
             Op::Transaction(transfer) if !transfer.conditions.is_empty() => {
                 **transfer = self.empty_transfer(node, transfer).await?;
             }
+            Op::Read { .. } if self.context.set.is_some() => {
+                return self.probe_element(node, op).await;
+            }
             Op::Enqueue { .. } | Op::Dequeue { .. } => return self.probe_queue(node, op).await,
             Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => {
                 return self.probe_lock(node, requirement).await;
@@ -153,6 +156,24 @@ impl<'a> Prober<'a> {
         let receipt = Key::new(format!("{}-{}", example.conditions[0].0, self.new_value()));
         transfer.then.push(Step::Write(receipt, Value(0)));
         Ok(transfer)
+    }
+
+    /// Reads an element of a set by its key.
+    async fn probe_element(&mut self, node: NodeId, read: Op) -> Result<(), Miss> {
+        let element = self.context.set.as_ref().and_then(|set| set.get(read.key())).copied();
+        let outcome = self.connections.at(node).call(&read, Origin::Probe).await;
+        if outcome == Outcome::Ok(Reply::Read(element)) {
+            return Ok(());
+        }
+
+        // The load never reads by key, so a store that cannot do so for a new element is not blamed.
+        let value = self.new_value();
+        let key = Key::new(format!("{}-{value}", read.key()));
+        self.prepare(node, Op::Write { key: key.clone(), value }).await?;
+        match self.prepare(node, Op::Read { key, consistency: Consistency::Linearizable }).await {
+            Ok(Reply::Read(held)) if held == Some(value) => Err(Miss { op: read, node, outcome }),
+            _ => Ok(()),
+        }
     }
 
     /// Sends an enqueue or a dequeue, and again if the answer names another position.
@@ -253,7 +274,7 @@ impl<'a> Prober<'a> {
     /// Replaces the values that an operation writes with new ones.
     fn renew_values(&self, op: &mut Op) {
         match op {
-            Op::Write { key, value } if self.context.is_set => {
+            Op::Write { key, value } if self.context.set.is_some() => {
                 *value = self.new_value();
                 *key = Key::new(format!("{key}-{value}"));
             }
@@ -300,6 +321,9 @@ impl Miss {
     fn into_record(self, requirement: &Requirement) -> Unserved {
         let may_refuse = !requirement.refusals.are_excluded();
         let failure = match &self.outcome {
+            Outcome::Ok(Reply::Read(_)) => {
+                ProbeFailure::Error("the list has this element, but its key does not".to_string())
+            }
             Outcome::Ok(reply) => {
                 let why =
                     why_ineffective(reply).unwrap_or("no event for a change while it was open");

@@ -41,7 +41,7 @@ pub(super) enum Refusals {
 }
 
 impl Requirement {
-    fn of_any_node(scope: ProbeScope, example: Op) -> Requirement {
+    pub(super) fn without_refusals(scope: ProbeScope, example: Op) -> Requirement {
         Requirement { example, scope, refusals: Refusals::Usual(BTreeSet::new()) }
     }
 }
@@ -49,7 +49,7 @@ impl Requirement {
 /// Returns a requirement for each kind of operation that the load got served.
 pub(super) fn of_kinds(history: &History) -> Vec<Requirement> {
     let examples = examples(history).into_iter();
-    examples.map(|example| Requirement::of_any_node(ProbeScope::Kind, example)).collect()
+    examples.map(|example| Requirement::without_refusals(ProbeScope::Kind, example)).collect()
 }
 
 /// Returns a requirement for each node and kind of operation. `faults` lasts from the beginning of the
@@ -92,7 +92,7 @@ pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
     let step =
         if history.header.kind == Kind::Set { writes.len().div_ceil(NEW_ELEMENTS) } else { 1 };
     let writes = writes.into_values().step_by(step.max(1));
-    writes.map(|write| Requirement::of_any_node(ProbeScope::Key, write)).collect()
+    writes.map(|write| Requirement::without_refusals(ProbeScope::Key, write)).collect()
 }
 
 /// Returns the requirements of [`of_keys`] for every node that has served such writes. Without one leader,

@@ -14,7 +14,7 @@ use splitbrain_workloads::operation::{Key, Op, OpKind};
 
 use super::probe::{FIRST_VALUE, ProbeContext, Prober};
 use super::requirements::{self, Refusals, Requirement};
-use super::retry;
+use super::{elements, retry};
 use crate::run::Run;
 
 /// The number of clients that share the probes of keys.
@@ -31,6 +31,7 @@ struct Stages {
     nodes: Vec<Requirement>,
     /// Before `keys`, whose writes could repair a key that a node cannot read.
     last_failures: Vec<Requirement>,
+    elements: Vec<Requirement>,
     keys: Vec<Requirement>,
     keys_at_nodes: Vec<Requirement>,
 }
@@ -52,11 +53,12 @@ impl Run<'_> {
         let may_write = self.may_write();
 
         // The probes of kinds and nodes share keys, and would disturb each other.
-        let Stages { kinds, nodes, last_failures, keys, keys_at_nodes } = stages;
+        let Stages { kinds, nodes, last_failures, elements, keys, keys_at_nodes } = stages;
         for (mut requirements, clients) in [
             (kinds, 1),
             (nodes, 1),
             (last_failures, CLIENTS),
+            (elements, CLIENTS),
             (keys, CLIENTS),
             (keys_at_nodes, CLIENTS),
         ] {
@@ -88,6 +90,9 @@ impl Run<'_> {
             let now = self.clock.now();
             let faults = self.time_of_faults().unwrap_or(Window { from: now, to: now });
             stages.last_failures = requirements::of_last_failures(history, faults);
+            if history.header.kind == Kind::Set && self.may_write() && self.reads_by_key() {
+                stages.elements = elements::requirements(history);
+            }
             if !self.target.description().leaders.is_one() {
                 stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
             }
@@ -96,6 +101,11 @@ impl Run<'_> {
             }
         }
         stages
+    }
+
+    fn reads_by_key(&self) -> bool {
+        let description = self.target.description();
+        description.driver.is_some() || description.http.contains_key(&OpKind::Read)
     }
 
     /// Returns the time from the first step of a fault to the last; `None` if there was none.
@@ -161,7 +171,7 @@ fn probe_context(history: &History) -> ProbeContext {
     });
     ProbeContext {
         next_value: AtomicI64::new(FIRST_VALUE),
-        is_set: history.header.kind == Kind::Set,
+        set: (history.header.kind == Kind::Set).then(|| elements::by_key(history)),
         ttl_ms,
     }
 }
