@@ -235,18 +235,20 @@ runs:
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1500ms, fencing: on } } }
 
   # 1. n3 leads and is cut off. It has entries that no other node has.
-  # 2. n2 becomes leader and is killed. What it had sent to n3 is lost, as the cut rejects it.
-  # 3. The cut heals. The next leader sends n3 the entries after those of n2. n3 has others before them,
-  #    and accepts the new ones anyway.
+  # 2. Another node becomes leader, writes its first entry, and is killed. All elements of the workload
+  #    are used up, so n3 keeps the longest log.
+  # 3. The cut heals. The third leader sends n3 what follows that entry. n3 has another entry in its
+  #    place, and accepts the new ones anyway.
   - name: logs-not-compared
     target: { store: { profile: raft, set: { election: most-recent, election-timeout: 1s, log-matching: off } } }
-    workload: set
+    workload: { set: { lists: 1000, elements: 130 } }
     clients: 30
-    timeout: 100ms
-    duration: 9s
+    rate: 100
+    timeout: 200ms
+    duration: 10s
     faults:
-      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader_is: n3 }, for: 2300ms, at_most: 2s }
-      - kill: { node: n2, at: 1s, when: { leader_is: n2 }, for: 200ms, at_most: 5s }
+      - partition: { isolate: n3, action: reject, at: 800ms, when: { leader_is: n3 }, for: 6s, at_most: 300ms }
+      - kill: { node: source, at: 1s, trigger: { event: became-leader, delay: 200ms }, for: 200ms, at_most: 4s }
     expect: { fail: divergence }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1s, log-matching: on } } }
 

@@ -8,7 +8,7 @@ runs:
     target: { set: { gc-grace: 3 } }
     consistency: eventual
     conflicts: last-writer-wins
-    workload: { deletes: { keys: 60, reads: 10, deletes: 45 } }
+    workload: { deletes: { keys: 60, reads: 20, deletes: 45 } }
     faults: [{ partition: { isolate: n1, scope: peers, at: 5s, for: 9s } }]
     expect: { fail: divergence }
     control: { set: { gc-grace: 864000 } }
