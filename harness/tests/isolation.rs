@@ -24,7 +24,11 @@ fn with_data_channel(host: &str, fault: &str, check: &str) -> Toy {
 
 #[test]
 fn data_that_goes_directly_to_another_node_is_partitioned() {
-    for host in ["{client.host}", "{client.ipv6}"].into_iter().filter(|_| are_possible("net")) {
+    if !are_possible("net") {
+        return;
+    }
+
+    for host in ["{client.host}", "{client.ipv6}"] {
         with_data_channel(host, CUT, "silent")
             .ends(PASS, &["nothing passed", "network packet switch"]);
     }
@@ -70,7 +74,11 @@ fn a_packet_fault_without_packets_has_no_effect() {
 
 #[test]
 fn a_node_that_looks_for_its_peer_at_localhost_is_not_blamed() {
-    for host in ["127.0.0.1", "::1"].into_iter().filter(|_| are_possible("net")) {
+    if !are_possible("net") {
+        return;
+    }
+
+    for host in ["127.0.0.1", "::1"] {
         Toy::new()
             .nodes(2)
             .target(&format!(

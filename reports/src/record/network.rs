@@ -73,6 +73,8 @@ pub enum NetworkFinding {
     UnproxiedPort,
     /// A proxy completed a handshake across a cut, because other nodes use the same listener.
     SharedListener,
+    /// A proxy accepted a connection between nodes just after its node had closed the port.
+    LateRefusal,
     /// A proxy acknowledged the bytes of the open direction of a one-way cut.
     OneWayCut,
     /// A proxy acknowledged the bytes of a slow link between nodes without a delay.
@@ -103,6 +105,7 @@ impl NetworkFinding {
             NetworkFinding::Overflow { .. }
             | NetworkFinding::UnproxiedPort
             | NetworkFinding::SharedListener
+            | NetworkFinding::LateRefusal
             | NetworkFinding::OneWayCut
             | NetworkFinding::SlowLink
             | NetworkFinding::HalfOpenTunnel => None,
@@ -139,6 +142,9 @@ impl fmt::Display for NetworkFinding {
             NetworkFinding::SharedListener => f.write_str(
                 "connect timeouts: the proxy at an advertised address accepted across a cut",
             ),
+            NetworkFinding::LateRefusal => {
+                f.write_str("a proxy accepted and reset a connection that its node refused")
+            }
             NetworkFinding::OneWayCut => f.write_str(
                 "TCP timeouts at the receiver of a one-way cut: a proxy acknowledged its bytes",
             ),

@@ -291,7 +291,9 @@ impl Agent {
                 agent.report(Report::Event(Event::UnknownPeer { link, caller }));
             }
         });
-        let (agent, registry, owners) = (self.clone(), proxies.clone(), topology.clone());
+        let agent = self.clone();
+        let registry = proxies.clone();
+        let owners = topology.clone();
         let host = LocalHost {
             on_fork: Box::new(move |node, pid, roots| {
                 registry.set_processes(owners.owner(node), roots);

@@ -125,7 +125,8 @@ impl HasSelector for Partition {
 
 impl Fault for Partition {
     fn examples() -> Vec<Self> {
-        let (scope, action) = (Scope::Peers, CutAction::Drop);
+        let scope = Scope::Peers;
+        let action = CutAction::Drop;
         let plain = |form| Partition { form, direction: None, scope, action, flap: None };
         let flap = Some(Flap { cut: Time::from_millis(300), healed: Time::from_millis(100) });
         let mut examples = vec![

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use splitbrain_reports::record::NetworkFinding;
 use splitbrain_reports::record::{Link, Party};
 use splitbrain_workloads::operation::NodeId;
 use tokio::net::{TcpSocket, TcpStream};
@@ -184,7 +185,12 @@ async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStr
     match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
         Ok(Ok(connected)) if !is_self_connected(&connected) => Ok(Some(connected)),
         Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
-        Ok(_) | Err(_) => upstream.shared.upstreams.refresh().map(|()| None),
+        Ok(_) | Err(_) => {
+            if let Some(Party::Node(_)) = upstream.dialler {
+                upstream.shared.findings.lock().insert(NetworkFinding::LateRefusal);
+            }
+            upstream.shared.upstreams.refresh().map(|()| None)
+        }
     }
 }
 

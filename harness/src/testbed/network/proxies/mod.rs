@@ -414,7 +414,8 @@ impl Proxies {
         self.shared.upstreams.refresh().ok();
 
         let upstream = self.ports(node)?.client;
-        let (dialler, kind) = (Some(Party::Clients), ListenerKind::Host);
+        let dialler = Some(Party::Clients);
+        let kind = ListenerKind::Host;
         let config = ListenerConfig { dialler, acceptor: node, upstream, kind };
         let forwarded = Arc::new(AtomicU64::new(0));
         let proxy = self.listen(config, forwarded.clone())?;

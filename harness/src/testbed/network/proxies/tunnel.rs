@@ -228,7 +228,9 @@ impl Proxies {
     }
 
     fn open_at(&self, address: SocketAddr, config: ListenerConfig) -> Result<(), NetworkError> {
-        let (what, kind, to) = (config.name(), config.kind, config.acceptor);
+        let what = config.name();
+        let kind = config.kind;
+        let to = config.acceptor;
         let from = config.dialler.and_then(|dialler| match dialler {
             Party::Node(node) => Some(node),
             Party::Clients => None,
