@@ -70,11 +70,13 @@ pub fn applicable(
         register.compare_and_sets = 0;
     }
 
-    // A repeated write only shows if its key was written in between.
+    // A repeated write only shows if its key was written in between. With many leaders, a key that ends
+    // absent proves nothing, because a delete at any other node may have won.
     if let WorkloadSpec::Deletes(deletes) = &mut workload
         && flaw == Some(Flaw::AppliesTwice)
     {
         deletes.keys = 8;
+        deletes.deletes = 10;
     }
 
     if !workload.needs().iter().all(|need| capabilities.contains(need)) {
