@@ -73,7 +73,8 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
     let subject = match scope {
         ProbeScope::Kind => "no node served an operation".to_string(),
         ProbeScope::Node(node) => format!("{node} did not serve"),
-        ProbeScope::Key => "a key accepted no write".to_string(),
+        ProbeScope::Key if shown.is_write => "a key accepted no write".to_string(),
+        ProbeScope::Key => "a key could not be read".to_string(),
     };
     let answer = match failure {
         ProbeFailure::Error(why) | ProbeFailure::NotUnderstood(why) => why.clone(),
