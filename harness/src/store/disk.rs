@@ -158,6 +158,8 @@ pub struct DiskReport {
     pub power_cuts: u64,
     /// Bytes that power cuts reverted.
     pub lost_bytes: u64,
+    /// The files that lost bytes in the last power cut, relative to the data directory.
+    pub lost_files: Vec<String>,
     /// File creations, renames and removals that power cuts reverted.
     pub lost_names: u64,
     /// Unsynced sectors that survived a torn write.

@@ -23,6 +23,25 @@ use super::undo::undo;
 /// How often a stalled sync reads the orders again.
 const LOOK: Duration = Duration::from_millis(1);
 
+/// Returns the offset after the last byte between `from` and `to` that is not zero, or `from`. Stores
+/// preallocate large logs, and truncate them at every start.
+fn end_of_data(file: &fs::File, from: u64, mut to: u64) -> io::Result<u64> {
+    static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+
+    let mut buffer = ZEROS.to_vec();
+    while to > from {
+        let block = &mut buffer[..ZEROS.len().min((to - from) as usize)];
+        to -= block.len() as u64;
+        file.read_exact_at(block, to)?;
+
+        if *block != ZEROS[..block.len()] {
+            let last = block.iter().rposition(|byte| *byte != 0).expect("the block has data");
+            return Ok(to + last as u64 + 1);
+        }
+    }
+    Ok(from)
+}
+
 /// The disk under one data directory.
 #[derive(Debug)]
 pub struct FaultyDisk {
@@ -50,6 +69,7 @@ impl FaultyDisk {
             let loss = undo(&mut journal, &data, cut.torn, cut.only_contents)?;
             report.power_cuts = cut.number;
             report.lost_bytes += loss.bytes;
+            report.lost_files = loss.files;
             report.lost_names += loss.names;
             report.kept_sectors += loss.kept_sectors;
             report.write(orders).context("cannot write the report")?;
@@ -115,9 +135,8 @@ impl FaultyDisk {
         let mut state = self.state();
         let length = real.metadata()?.len();
         if to < length {
-            let mut tail = vec![0; (length - to) as usize];
+            let mut tail = vec![0; (end_of_data(real, to, length)? - to) as usize];
             real.read_exact_at(&mut tail, to)?;
-            tail.truncate(tail.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
             state.journal.write(Event::Cuts { inode, length, to, tail })?;
         } else if to > length {
             let before = Vec::new();

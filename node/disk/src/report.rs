@@ -17,6 +17,9 @@ pub(super) struct Report {
     pub(super) power_cuts: u64,
     /// Bytes that power failures changed back.
     pub(super) lost_bytes: u64,
+    /// The files that lost bytes in the last power failure, relative to the data directory.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) lost_files: Vec<String>,
     /// Creations, renames and removals that power failures undid.
     pub(super) lost_names: u64,
     /// Unsynced sectors that survived a torn power failure.
@@ -39,6 +42,7 @@ impl Default for Report {
             version: VERSION,
             power_cuts: 0,
             lost_bytes: 0,
+            lost_files: Vec::new(),
             lost_names: 0,
             kept_sectors: 0,
             refused: 0,

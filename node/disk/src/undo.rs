@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use rand::RngExt;
@@ -21,10 +21,12 @@ use super::pending::{Bytes, DirectoryChange, Undo};
 /// A drive writes a sector atomically.
 const SECTOR: u64 = 512;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Loss {
     /// The bytes that changed back.
     pub(super) bytes: u64,
+    /// The files that had those bytes, relative to the data directory.
+    pub(super) files: Vec<String>,
     /// The directory changes that were undone.
     pub(super) names: u64,
     /// The sectors whose last unsynced write survived.
@@ -48,9 +50,16 @@ pub(super) fn undo(
             Undo::Names(_) => names += 1,
         }
     }
-    let mut files = BTreeMap::new();
-    find(data, &wanted, &mut files)
+    let mut paths = BTreeMap::new();
+    find(data, &wanted, &mut paths)
         .with_context(|| format!("cannot look through {}", data.display()))?;
+
+    let mut files = BTreeMap::new();
+    for (inode, path) in &paths {
+        let file = fs::File::options().read(true).write(true).open(path);
+        files.insert(*inode, file.with_context(|| format!("cannot open {}", path.display()))?);
+    }
+
     let chance = torn.map(Xoshiro256PlusPlus::seed_from_u64);
     let mut power_cut = PowerCut {
         files,
@@ -59,6 +68,7 @@ pub(super) fn undo(
         names,
         on_disk: 0,
         settled: BTreeSet::new(),
+        changed: BTreeSet::new(),
         loss: Loss::default(),
     };
     if let Some(chance) = &mut power_cut.chance {
@@ -69,19 +79,20 @@ pub(super) fn undo(
     }
     journal.forget_kept().context("cannot remove files without a name")?;
     journal.clear().context("cannot clear the undo journal")?;
-    Ok(power_cut.loss)
+
+    let changed = power_cut.changed.iter().filter_map(|inode| paths[inode].strip_prefix(data).ok());
+    Ok(Loss { files: changed.map(|path| path.display().to_string()).collect(), ..power_cut.loss })
 }
 
-/// Opens the files with these inode numbers, searching recursively.
-fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, fs::File>) -> io::Result<()> {
+/// Finds the files with these inode numbers, searching recursively.
+fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let metadata = entry.metadata()?;
         if metadata.is_dir() {
             find(&entry.path(), wanted, files)?;
         } else if wanted.contains(&metadata.ino()) {
-            let file = fs::File::options().read(true).write(true).open(entry.path())?;
-            files.insert(metadata.ino(), file);
+            files.insert(metadata.ino(), entry.path());
         }
     }
     Ok(())
@@ -99,6 +110,8 @@ struct PowerCut {
     /// The sectors of which a write survives, and so all earlier ones. Sector `u64::MAX` is a
     /// file's length.
     settled: BTreeSet<(u64, u64)>,
+    /// The inodes whose bytes were changed back.
+    changed: BTreeSet<u64>,
     loss: Loss,
 }
 
@@ -122,6 +135,7 @@ impl PowerCut {
                     file.set_len(*length)?;
                     file.write_all_at(tail, *to)?;
                     self.loss.bytes += length - to;
+                    self.changed.insert(*inode);
                 }
                 Ok(())
             }
@@ -159,7 +173,9 @@ impl PowerCut {
                 self.loss.kept_sectors += u64::from(!settled);
             } else if let Some(file) = self.files.get(&inode) {
                 let old = |place: u64| bytes.before.len().min((place - bytes.at) as usize);
-                self.loss.bytes += put_back(file, from, to, &bytes.before[old(from)..old(to)])?;
+                let lost = put_back(file, from, to, &bytes.before[old(from)..old(to)])?;
+                self.loss.bytes += lost;
+                self.changed.extend((lost > 0).then_some(inode));
             }
             from = to;
         }

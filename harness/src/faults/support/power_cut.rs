@@ -8,6 +8,7 @@
 //! its end. Any write that the store acknowledged in between was not synced.
 //! A fault with a trigger has chosen its moment, and cuts the power at once.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -25,6 +26,9 @@ const DOWN: Time = Time::from_millis(200);
 
 /// The limit on `down`, because the end of a run may have to wait that long.
 const DOWN_MAX: Time = Time::from_secs(10);
+
+/// The number of files that the evidence names.
+const FILES_NAMED: usize = 6;
 
 pub(crate) fn default_down() -> Time {
     DOWN
@@ -154,9 +158,24 @@ impl Action for PowerCutAction {
         if !gone.is_empty() {
             seen.push(format!("{} lost that were not synced", gone.join(" and ")));
         }
+        seen.extend(files_with_losses(ctx).await);
         if self.torn.is_some() {
             seen.push(format!("{kept} unsynced sectors had reached the disk"));
         }
         Ok(seen.join(", "))
     }
+}
+
+/// Names the files in which the victims have lost bytes.
+async fn files_with_losses(ctx: &FaultContext<'_>) -> Option<String> {
+    let mut files = BTreeSet::new();
+    for node in ctx.victims {
+        files.extend(ctx.disk_report(*node).await.unwrap_or_default().lost_files);
+    }
+
+    let mut names: Vec<String> = files.iter().take(FILES_NAMED).cloned().collect();
+    if files.len() > FILES_NAMED {
+        names.push(format!("and {} more", files.len() - FILES_NAMED));
+    }
+    (!names.is_empty()).then(|| format!("in {}", names.join(" ")))
 }
