@@ -50,6 +50,9 @@ impl Worker {
 /// The descendants of one main process.
 pub(super) struct Workers {
     client_port: u16,
+    /// The sockets that listen on that port. The kernel needs milliseconds to list them, so they are kept.
+    sockets: Vec<u32>,
+    surveys: u32,
     known: BTreeMap<u32, Worker>,
     /// Whether several of them have ever served side by side.
     is_pool: bool,
@@ -57,11 +60,20 @@ pub(super) struct Workers {
 
 impl Workers {
     pub(super) fn new(client_port: u16) -> Workers {
-        Workers { client_port, known: BTreeMap::new(), is_pool: false }
+        Workers {
+            client_port,
+            sockets: Vec::new(),
+            surveys: 0,
+            known: BTreeMap::new(),
+            is_pool: false,
+        }
     }
 
     /// Takes in the current descendants.
     pub(super) fn survey(&mut self, descendants: impl Iterator<Item = ProcessStat>) {
+        self.surveys += 1;
+        let mut is_outdated = self.sockets.is_empty() || self.surveys.is_multiple_of(YOUNG / 2);
+
         for stat in descendants.filter(|stat| !stat.is_dead()) {
             let worker = self.known.entry(stat.pid).or_insert_with(|| Worker {
                 stat,
@@ -74,7 +86,11 @@ impl Workers {
             // Reading sockets is slow, and a server opens its port early.
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
             if is_due && !worker.listens && !self.is_pool {
-                worker.listens = listens_on(stat.pid, self.client_port);
+                let held: Vec<u32> = process_table::sockets(stat.pid).collect();
+                if !held.is_empty() && std::mem::take(&mut is_outdated) {
+                    self.sockets = listening_on(self.client_port, stat.pid);
+                }
+                worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
             }
         }
         self.is_pool |= self.innermost_listeners().len() > 1;
@@ -83,8 +99,13 @@ impl Workers {
     /// Returns the workers that have exited since the last call.
     pub(super) fn take_ended(&mut self) -> Vec<Ended> {
         let servers = if self.is_pool { Vec::new() } else { self.innermost_listeners() };
-        let ended = self.known.extract_if(.., |_, worker| !worker.is_alive());
+        let ended: Vec<_> = self.known.extract_if(.., |_, worker| !worker.is_alive()).collect();
+        if ended.iter().any(|(_, worker)| worker.listens) {
+            self.sockets.clear();
+        }
+
         ended
+            .into_iter()
             .map(|(pid, worker)| Ended {
                 pid,
                 status: worker.exit_status(),
@@ -101,11 +122,10 @@ impl Workers {
     }
 }
 
-/// Returns whether a process holds a TCP socket that listens on `port`.
-fn listens_on(pid: u32, port: u16) -> bool {
-    let held: Vec<u32> = process_table::sockets(pid).collect();
-    let mut listening = ["tcp", "tcp6"].into_iter().flat_map(|table| listeners(pid, table));
-    !held.is_empty() && listening.any(|(at, inode)| at == port && held.contains(&inode))
+/// Returns the inodes of the sockets that listen on `port`, in the network namespace of a process.
+fn listening_on(port: u16, pid: u32) -> Vec<u32> {
+    let all = ["tcp", "tcp6"].into_iter().flat_map(|table| listeners(pid, table));
+    all.filter(|(at, _)| *at == port).map(|(_, inode)| inode).collect()
 }
 
 /// Returns the port and the inode of each listening socket in the network namespace of a process. They
