@@ -21,6 +21,9 @@ pub struct AppendSpec {
     /// The number of lists, named from `l0`. Clients stop when all are full. Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
+    /// The number of lists in use at a time. Default: 4, so that transactions conflict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open: Option<u32>,
     /// The maximum number of elements per list.
     pub elements: u32,
     /// The percentage of steps that are reads.
@@ -32,7 +35,7 @@ pub struct AppendSpec {
 
 impl Default for AppendSpec {
     fn default() -> Self {
-        AppendSpec { keys: None, elements: 100, reads: 40, steps: 1 }
+        AppendSpec { keys: None, open: None, elements: 100, reads: 40, steps: 1 }
     }
 }
 
@@ -45,8 +48,9 @@ const ELEMENTS_MAX: u32 = 5_000;
 
 const STEPS_MAX: u8 = 16;
 
-/// The number of lists in use at a time; small, so that transactions conflict.
+/// The default and the maximum of `open`.
 const OPEN: u32 = 4;
+const OPEN_MAX: u32 = 100;
 
 impl Workload for AppendSpec {
     fn describe(&self) -> String {
@@ -61,6 +65,7 @@ impl Workload for AppendSpec {
     fn validate(&self) -> Result<(), String> {
         let ranges = [
             ("keys", self.keys.unwrap_or(1), 1, KEYS_MAX, "each is read at the end"),
+            ("open", self.open.unwrap_or(OPEN), 1, OPEN_MAX, "operations must meet"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),
             ("reads", u32::from(self.reads), 0, 99, "a run that appends nothing proves nothing"),
             (
@@ -90,7 +95,7 @@ impl Workload for AppendSpec {
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
-        let open = self.keys.map_or(OPEN, |keys| keys.min(OPEN));
+        let open = self.open.unwrap_or(OPEN).min(self.keys.unwrap_or(u32::MAX));
         Box::new(AppendGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
@@ -174,7 +179,8 @@ impl Generator for AppendGenerator {
         }
 
         self.open.sort_by_key(|(_, elements)| *elements);
-        for list in &mut self.open[OPEN as usize / 2..] {
+        let half = self.open.len() / 2;
+        for list in &mut self.open[half..] {
             *list = (self.next_list, 0);
             self.next_list += 1;
         }
@@ -221,7 +227,7 @@ mod tests {
 
     #[test]
     fn failed_appends_do_not_fill_a_list() {
-        let spec = AppendSpec { keys: Some(1), elements: 3, reads: 0, steps: 1 };
+        let spec = AppendSpec { keys: Some(1), open: None, elements: 3, reads: 0, steps: 1 };
         let mut generator = spec.generator(Seed(1));
         let refused = Outcome::Fail(crate::operation::Reason::new("not-leader"));
         for _ in 0..10 {
