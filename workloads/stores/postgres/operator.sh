@@ -17,6 +17,14 @@ query() {
     psql -X -A -t -h "$1" -p "$2" -U postgres -c "$3" </dev/null
 }
 
+# Copies the configuration into the data directory, in the terms of its version.
+configure() {
+    cp postgresql.conf data
+    read -r version <data/PG_VERSION
+    [ "$version" -ge 14 ] || sed -i /^recovery_init_sync_method/d data/postgresql.conf
+    [ "$version" -ge 13 ] || sed -i 's/^wal_keep_size.*/wal_keep_segments = 16/' data/postgresql.conf
+}
+
 # Prints one line `NODE HOST PORT` for each other node.
 peers() {
     for peer in $PEERS; do echo "$peer"; done | tr '=:' '  '
@@ -76,7 +84,9 @@ END
         # A replaced primary discards the commits that the new one lacks. Before PostgreSQL 16,
         # pg_rewind notices a promotion only after the next checkpoint.
         if [ ! -e data/standby.signal ]; then
-            cp postgresql.conf data
+            configure
+            # Before PostgreSQL 13, pg_rewind does not recover from a crash by itself.
+            [ "$version" -ge 13 ] || postgres --single -D data postgres </dev/null
             query "$host" "$port" CHECKPOINT
             pg_rewind -D data --no-sync \
                 --source-server="host=$host port=$port user=postgres dbname=postgres"
@@ -84,8 +94,17 @@ END
         follow "$node"
     fi
     # pg_basebackup and pg_rewind copy the primary's configuration.
-    cp postgresql.conf data
+    configure
     exec postgres -D data -h "$HOST" -p "$PORT" "$@"
+    ;;
+vacuum)
+    read -r node host port <<END || true
+$(primary)
+END
+    query "${host:-$HOST}" "${port:-$PORT}" 'VACUUM FULL pairs, lists'
+    ;;
+files)
+    query "$HOST" "$PORT" "SELECT pg_relation_filenode('pairs')"
     ;;
 backup)
     # The copy runs as a separate server on a Unix socket, whose path must be short.
