@@ -9,7 +9,7 @@ use crate::triggers::can_intercept;
 
 /// Runs the program, and asserts its exit code and parts of its output with normalized whitespace.
 #[track_caller]
-fn ends(directory: &Path, arguments: &str, code: i32, expected: &[&str]) {
+pub(crate) fn ends(directory: &Path, arguments: &str, code: i32, expected: &[&str]) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
     let output = command.current_dir(directory).args(arguments.split(' ')).output().unwrap();
     let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

@@ -16,6 +16,7 @@ mod crashes;
 mod descriptions;
 mod docs;
 mod etcd;
+mod explore;
 mod faketime;
 mod faults;
 mod groups;

@@ -214,13 +214,13 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     assert!(stdout.contains("the time limit of --budget was reached"), "{stdout}");
     let search = newest(&directory().join("small"));
-    let before = fs::read_to_string(search.join("shrink.jsonl")).unwrap();
-    assert_eq!(before.lines().count(), 2, "{before}");
+    let before = fs::read_to_string(search.join("campaign.jsonl")).unwrap();
+    assert!(before.lines().skip(1).all(|line| line.contains(r#""plan":"recorded""#)), "{before}");
 
     let resume = [&shrink[..], &["40s", "--resume", search.to_str().unwrap()]].concat();
     let (code, stdout, stderr) = splitbrain(directory(), &resume);
     assert_eq!(code, 0, "{stdout}\n{stderr}");
-    let after = fs::read_to_string(search.join("shrink.jsonl")).unwrap();
+    let after = fs::read_to_string(search.join("campaign.jsonl")).unwrap();
     assert!(after.starts_with(&before) && after.len() > before.len(), "{after}");
     assert!(stdout.contains("FAULTS LEFT\n"), "{stdout}");
     let shrunk = fs::read_to_string(search.join("shrunk.yaml")).unwrap();
@@ -231,11 +231,15 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
 
     let other = directory().join("other");
     fs::create_dir(&other).unwrap();
-    fs::write(other.join("shrink.jsonl"), before.replace("cut-off", "cut-of")).unwrap();
+    fs::write(
+        other.join("campaign.jsonl"),
+        before.replace(r#""fingerprint":""#, r#""fingerprint":"0"#),
+    )
+    .unwrap();
     let (code, _, stderr) =
         splitbrain(directory(), &["shrink", "first/latest", "--resume", "other"]);
     assert_eq!(code, 2);
-    assert!(stderr.contains("this search belongs to another run"), "{stderr}");
+    assert!(stderr.contains("holds another search"), "{stderr}");
 }
 
 #[test]
@@ -273,13 +277,13 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     let explore = |more: &[&str]| {
         // With the delay, the bug shows in every plan that reads.
         let common = "explore store --set bug=stale-follower-read --set apply-delay=100ms --no-shrink \
-                      --shape paused-leader --runs 1";
+                      --shape pause --workload register --election 300ms --runs 1 --set nodes=3";
         let arguments: Vec<&str> = common.split(' ').chain(more.iter().copied()).collect();
         splitbrain(directory(), &arguments)
     };
     let (code, stdout, stderr) = explore(&["--part", "1/2", "--out", "explored"]);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
-    assert!(stdout.contains("\nFOUND  ") && stderr.contains("(again)"), "{stdout}\n{stderr}");
+    assert!(stdout.contains("\nFOUND  ") && stderr.contains("-again-1"), "{stdout}\n{stderr}");
     let findings = fs::read_to_string(directory().join("explored/latest/findings.json")).unwrap();
     assert!(findings.contains(r#""status": "proven""#), "{findings}");
 
@@ -289,7 +293,7 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     assert!(code == 0 && report.contains("\nFAIL  "), "{report}\n{stderr}");
 
     let (code, stdout, stderr) = explore(&["--part", "1/2", "--resume", "explored/latest"]);
-    assert!(code == 1 && stderr.contains("run   3  paused-leader"), "{stdout}\n{stderr}");
+    assert!(code == 1 && stderr.contains("explored-0003"), "{stdout}\n{stderr}");
     let (code, _, stderr) = explore(&["--part", "2/2", "--resume", "explored/latest"]);
     assert!(code == 2 && stderr.contains("holds another search"), "{stderr}");
 

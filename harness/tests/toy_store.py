@@ -203,6 +203,11 @@ def end(how):
     os._exit(int(how)) if how.isdigit() else os.kill(os.getpid(), signal.Signals[how])
 
 
+def panic(message):
+    print(f"panic: {message}", flush=True)
+    end("2")
+
+
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -264,5 +269,8 @@ if WAS_RESTARTED:
 log_file = open("log.jsonl", "a")
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.
 signal.signal(signal.SIGTERM, lambda *_: end(FLAWS.get("on-stop", "0")))
+# panic-after-pause: crashes when it is resumed.
+if "panic-after-pause" in FLAWS:
+    signal.signal(signal.SIGCONT, lambda *_: panic("the lease has expired"))
 threading.Thread(target=Server(args.peer).serve_forever if IS_LEADER else replicate, daemon=True).start()
 Server(args.client).serve_forever()

@@ -8,7 +8,6 @@ be run in pieces. The exit code is 1 if the search missed a selected bug, and 4 
 import argparse
 import fnmatch
 import functools
-import itertools
 import json
 import math
 import os
@@ -45,12 +44,14 @@ class Published:
     kinds: tuple
     unless: tuple = ()
     why: str = ""
+    # A pattern that its plan must contain.
+    plan: str = ""
     # Whether the search is the sweep over crash points.
     is_swept: bool = False
 
     def shows_in(self, run, _directory):
         found = symptoms(run)
-        has_reason = re.search(self.why, run["why"] + run.get("gates", ""))
+        has_reason = re.search(self.why, run["why"] + run["gates"]) and re.search(self.plan, run["plan"])
         return found & set(self.kinds) and not found & set(self.unless) and has_reason and not DAMAGE.search(run["plan"])
 
 
@@ -86,6 +87,11 @@ BUGS = [
     Published("etcd/20221", "etcd", ("nonmonotonic-poll",)),
     Published("etcd/18089", "etcd --set options=--auto-compaction-retention=1s", ("poll-skip",), unless=("divergence",)),
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
+    Published("etcd/14685", "etcd --set program=etcd-3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
+    Published("nats/7567", "nats --set program=nats-2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
+    # The server of version 12.3 must be first on PATH.
+    Published("postgres-12.3/write-skew", "postgres --set commit=on", ("g2",)),
+    Published("postgres/long-fork", "postgres", ("g-nonadjacent",), plan="clients: stay"),
     Published("pysyncobj/166", "pysyncobj", ("monotonic-commit",), unless=(*LOST, "monotonic-epoch", "election-safety")),
     Published("pysyncobj/201", "pysyncobj", ("monotonic-epoch", "election-safety")),
     Published("hashicorp-raft/696", "hashicorp-raft", ("serving",), why="transfer-in-progress"),
@@ -109,7 +115,7 @@ BUGS = [
 
 
 def symptoms(run):
-    """Returns the anomalies and the broken gates of a run in explore.jsonl."""
+    """Returns the anomalies and the broken gates of a logged run."""
     return {name for symptom in run["symptoms"] if isinstance(symptom, dict) for name in symptom.values()}
 
 
@@ -124,19 +130,17 @@ def findings(record):
     return anomalies | {gate["name"] for gate in record["gates"] if gate["outcome"] == "broken"}
 
 
-def sweep(subject, seed, directory, options):
-    """Returns the trials of a sweep like the runs of a search. Each has the time of the whole sweep."""
-    command = [SPLITBRAIN, "explore", *subject.split(), "--crash-points",
-               "--budget", f"{options.budget}s", "--seed", seed, "-j", options.jobs, "--out", directory]
-    began = time.monotonic()
-    with open(directory / "output.txt", "w") as output:
-        if subprocess.run(command, stdout=output, stderr=output, check=False).returncode not in (0, 1, 3):
-            raise RuntimeError(f"the sweep of `{subject}` could not run; see {output.name}")
-    # No trial begins after the budget.
-    seconds = min(time.monotonic() - began, options.budget)
-    records = json.loads((directory / "latest/summary.json").read_text())["runs"]
-    return [{"symptoms": [{"kind": kind} for kind in findings(record)], "why": record["why"], "plan": "",
-             "shape": "crash points", "seconds": seconds} for record in records]
+def logged_runs(directory):
+    """Returns the runs of the search or the sweep in a directory, with what is needed to recognize a bug."""
+    runs = read_lines(directory / "latest/campaign.jsonl")[1:]
+    for run in runs:
+        failure = run["failure"] if run["result"] == "fail" else {"symptoms": [], "suite": ""}
+        run["symptoms"] = [observation["symptom"] for observation in failure["symptoms"]]
+        run["gates"] = " ".join(observation["what"] for observation in failure["symptoms"])
+        run["is_rerun"] = run["name"] != run["plan"]
+        run["plan"] = failure["suite"]
+        run["shape"] = " ".join(run["parts"][1:6]) if run["parts"][0] == "composed" else run["parts"][0]
+    return runs
 
 
 @functools.cache
@@ -160,30 +164,20 @@ def search(bugs, strategy, seed, options):
     if directory.exists() and not options.resume:
         shutil.rmtree(directory)
     directory.mkdir(exist_ok=True)
-    swept = sweep(subject, seed, directory, options) if bugs[0].is_swept and strategy == "search" else None
+    method = ["--crash-points"] if bugs[0].is_swept and strategy == "search" else STRATEGIES[strategy]
 
     def runs():
-        if swept is not None:
-            return swept
-        logged = read_lines(directory / "latest/explore.jsonl")[1:]
-        # The log has only the first reason of a run. The summary has the gates of new findings.
-        try:
-            records = json.loads((directory / "latest/summary.json").read_text())["runs"] if logged else []
-        except ValueError:
-            records = []  # The search is rewriting it.
-        for run, record in itertools.product(logged, records):
-            if record["name"] == f"explored-{run['number']:04}":
-                run["gates"] = " ".join(gate["observed"] for gate in record["gates"] if gate["outcome"] == "broken")
-        return [run for run in logged if run["seconds"] <= options.budget]
+        return [run for run in logged_runs(directory) if run["seconds"] <= options.budget]
 
     def first(bug):
         return next((run for run in runs() if bug.shows_in(run, directory)), None)
 
     left = math.ceil(options.budget - max((run["seconds"] for run in runs()), default=0))
-    command = [SPLITBRAIN, "explore", *subject.split(), *STRATEGIES[strategy], "--no-shrink",
-               "--budget", f"{left}s", "--seed", seed, "-j", options.jobs, "--out", directory]
+    command = [SPLITBRAIN, "explore", *subject.split(), *method, "--no-shrink",
+               "--budget", f"{left}s", "--seed", seed, "--out", directory]
+    command += ["-j", options.jobs] if options.jobs else []
     command += ["--resume", (directory / "latest").resolve()] if runs() else []
-    if swept is None and left > 0 and not all(map(first, bugs)):
+    if left > 0 and not all(map(first, bugs)):
         deadline = time.monotonic() + left
         with open(directory / "output.txt", "a") as output:
             # The kernel shares the processors among sessions, and every node has its own.
@@ -196,7 +190,7 @@ def search(bugs, strategy, seed, options):
             process.send_signal(signal.SIGINT)
             process.wait()
         has_started = any(run["result"] != "environment" for run in runs())
-        if not all(map(first, bugs)) and (time.monotonic() < deadline or not has_started):
+        if not all(map(first, bugs)) and (INTERRUPTED.is_set() or process.returncode in (2, 4, 70) or not has_started):
             raise RuntimeError(f"`explore {subject}` could not use its budget; see {output.name}")
     for bug in bugs:
         run = first(bug)
@@ -218,7 +212,7 @@ def summarize(results):
 def print_table(bugs, results):
     # A repeated search replaces the earlier one.
     results = {(result["bug"], result["strategy"], result["seed"]): result for result in results}.values()
-    print("| bug | search: found | median | by the shape | random: found | median |\n|---|---|---|---|---|---|")
+    print("| bug | search: found | median | by the plan | random: found | median |\n|---|---|---|---|---|---|")
     compared = {strategy: [] for strategy in STRATEGIES}
     for bug in bugs:
         aimed, random = ([one for one in results if (one["bug"], one["strategy"]) == (bug.name, strategy)]
@@ -236,7 +230,7 @@ def main():
     parser.add_argument("patterns", nargs="*", default=["*"], help="the bugs, such as 'etcd/*'; all by default")
     parser.add_argument("--budget", type=int, default=600, help="seconds for each search; 600 by default")
     parser.add_argument("--seeds", default="1,2,3", help="one search for each; 1,2,3 by default")
-    parser.add_argument("--jobs", default="1", help="clusters at a time; 1 by default")
+    parser.add_argument("--jobs", help="clusters at a time; by default as many as the machine allows")
     parser.add_argument("--parallel", type=int, default=1, help="searches at a time; 1 by default")
     parser.add_argument("--only", choices=STRATEGIES, help="run only the search, or only random faults")
     parser.add_argument("--out", type=Path, default=Path("runs/bugs"), help="runs/bugs by default")

@@ -3,56 +3,74 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::text;
+use splitbrain_reports::text::{self, ExploreStep, Finding, Waiver};
 use splitbrain_workloads::seed::Seed;
 
 use super::output::Output;
-use super::subject::{Subject, SubjectArgs};
-use super::{CommandResult, Failure, JobsArg, eprint, number, shrink, style, with_pool};
+use super::subject::SubjectArgs;
+use super::{CommandResult, Failure, eprint, number, shrink, style, with_pool};
 use crate::config::units::Time;
-use crate::run::batch::Targets;
 use crate::run::batch::selection::Part;
-use crate::search::explore::{Explorer, Limits, RANDOM, Space};
+use crate::run::batch::{Batch, Targets};
+use crate::run::pool::Pool;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::{Campaign, Parallelism};
+use crate::search::crash_points::{Phase, Scope, Sweep};
+use crate::search::explore::{Explorer, Options, RANDOM};
 use crate::search::replay::RecordedRun;
+use crate::search::subject::Subject;
 use crate::store;
+use crate::suite::plan::PlannedRun;
+
+/// The range of the rest of the budget that is spent on shrinking.
+const SHRINK_MIN: Time = Time::from_secs(60);
+const SHRINK_MAX: Time = Time::from_secs(600);
 
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  splitbrain explore my-store.yaml --budget 8h -j 2
+  splitbrain explore my-store.yaml --budget 8h
+  splitbrain explore store --shape power-cut --shape 'victim-leads*' --workload watch
   splitbrain explore store --set bug=vote-twice --first")]
 pub(super) struct Args {
     #[command(flatten)]
     subject: SubjectArgs,
-    /// Time after which no new plan begins
+    /// Time limit of the search
     #[arg(long, value_name = "TIME", default_value = "20m")]
     budget: Time,
-    /// Maximum number of plans to try
+    /// Maximum number of plans to try, besides those that measure the failover
     #[arg(short = 'n', long, value_name = "N", value_parser = number(1..=999_999))]
     runs: Option<u32>,
     /// Stop at the first finding
     #[arg(long)]
     first: bool,
-    /// Use only the shapes whose names match, such as 'figure-8*'
-    #[arg(long, value_name = "GLOB", default_value = "*")]
-    shape: String,
-    /// File with your own shapes, to use instead of the built-in ones
+    /// Use only plans with a shape or part of this name, such as 'power-cut'; can be repeated
+    #[arg(long, value_name = "GLOB")]
+    shape: Vec<String>,
+    /// Use only these workloads
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    workload: Vec<String>,
+    /// File with your own shapes and parts, in addition to the built-in ones
     #[arg(long, value_name = "FILE")]
     shapes_from: Option<PathBuf>,
     /// Use only random faults at random times, as a baseline
     #[arg(long, conflicts_with = "shape")]
     random: bool,
+    /// Time that a failover takes, instead of measuring it
+    #[arg(long, value_name = "TIME")]
+    election: Option<Time>,
+    /// Pass although the `machine`, or a slow or missing `failover`, has removed some kinds of plan
+    #[arg(long, value_name = "OBSTACLE", value_delimiter = ',')]
+    waive: Vec<Waiver>,
     /// Run one part of the search, to split it across machines: 2/5 is the second of five
     #[arg(long, value_name = "K/N")]
     part: Option<Part>,
-    #[command(flatten)]
-    parallel: JobsArg,
-    /// Do not shrink the plan of the most severe finding
+    /// Number of clusters to run in parallel; by default as many as processors and memory allow
+    #[arg(short, long, value_name = "K", value_parser = number(1..=64))]
+    jobs: Option<u32>,
+    /// Do not use the rest of the budget to shrink the plan of the most severe finding
     #[arg(long)]
     no_shrink: bool,
-    /// Time limit for shrinking that plan
-    #[arg(long, value_name = "TIME", default_value = "10m")]
-    shrink_budget: Time,
     /// Seed of the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
@@ -60,55 +78,140 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR")]
     resume: Option<PathBuf>,
     #[command(flatten)]
-    sweep: super::crash_points::Args,
-    #[command(flatten)]
     output: Output,
+
+    /// Instead of searching, crash a node before and after each distinct file operation
+    #[arg(long, help_heading = "Crash points")]
+    #[arg(conflicts_with_all = ["runs", "shape", "workload", "shapes_from", "random", "election"])]
+    crash_points: bool,
+    /// Sweep only these phases
+    #[arg(long, value_delimiter = ',', requires = "crash_points", help_heading = "Crash points")]
+    phase: Vec<Phase>,
+    /// Crash at the first N calls of each operation; by default at the first
+    #[arg(long, value_name = "N", value_parser = number(1..=100), requires = "crash_points", help_heading = "Crash points")]
+    depth: Option<u32>,
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
-    with_pool(args.parallel.jobs, &|pool| {
-        // The link `latest` may point elsewhere before the search ends.
-        let resume = args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone()));
-        let (kinds, output, resume) = (store::kinds()?, &args.output, resume.as_deref());
-        let Subject { plan, seed, has_own_workload, has_own_size } =
-            args.subject.load(args.seed, &kinds)?;
-        if args.sweep.crash_points {
-            let limits = (args.budget.duration(), args.part, args.first);
-            return super::crash_points::main(pool, (plan, seed), &args.sweep, limits, output);
-        }
-        let space = Space::new(plan, (has_own_workload, has_own_size), &kinds)?;
-        let targets = Targets::open(&space.targets(), pool.size())?;
-        let shapes = if args.random { RANDOM } else { &args.shape };
-        let explorer =
-            Explorer::new(space, (args.shapes_from.as_deref(), shapes), (seed, args.part), resume)?;
-        let batch = output.batch(pool, targets, "explore".to_string(), explorer.seed, resume)?;
-        if resume.is_none() {
-            // Only the link is lost if this fails.
-            batch.directory.be_latest().ok();
-        }
-        let limits = Limits {
-            plans: args.runs.map_or(u64::MAX, u64::from),
+    with_pool(args.jobs.unwrap_or_else(Parallelism::workers_max), &|pool| {
+        let (subject, seed) = args.subject.load(args.seed, &store::kinds()?)?;
+        let search = Search {
+            args,
+            pool,
+            seed,
+            jobs: args.jobs.or((!subject.allows_parallel_runs()).then_some(1)),
+            // The link `latest` may point elsewhere before the search ends.
+            resume: args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone())),
+        };
+        if args.crash_points { search.sweep(&subject) } else { search.explore(subject) }
+    })
+}
+
+/// What both kinds of search need.
+struct Search<'a> {
+    args: &'a Args,
+    pool: &'a Pool,
+    seed: Seed,
+    /// The number of clusters at a time, unless it is measured.
+    jobs: Option<u32>,
+    resume: Option<PathBuf>,
+}
+
+impl Search<'_> {
+    fn explore(&self, subject: Subject) -> CommandResult {
+        let args = self.args;
+        let options = Options {
+            shapes: if args.random { vec![RANDOM.to_string()] } else { args.shape.clone() },
+            parts_file: args.shapes_from.clone(),
+            workloads: args.workload.clone(),
+            election: args.election,
+            waived: args.waive.clone(),
+            part: args.part,
+            plans: args.runs,
             budget: args.budget.duration(),
             first: args.first,
         };
-        let (report, code) = explorer.run(&batch, limits, &|step| {
-            output.note(&text::explore_step(step, &style::file(output.style)));
-        })?;
+        let output = &args.output;
+        let progress = |step: &ExploreStep<'_>| {
+            output.note(&text::explore_step(step, &style::file(output.style)))
+        };
+        let (explorer, log) =
+            Explorer::new(subject, options, self.seed, self.resume.as_deref(), &progress)?;
+
+        let batch = self.batch("explore", &explorer.targets(), &log)?;
+        let (report, code) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
         output.publish(&batch.directory.report(), &|style| text::explore(&report, style))?;
-        let may_shrink = !args.no_shrink && !pool.signals.is_interrupted();
-        if let Some(worst) = report.findings.first().filter(|worst| may_shrink && worst.counts()) {
-            let output = Output { out: batch.directory.path().join("shrunk"), ..output.clone() };
-            let recorded = RecordedRun::open(Path::new(&worst.directory), None, &kinds);
-            let shrunk = recorded.map_err(Failure::from).and_then(|recorded| {
-                shrink::shrink(pool, recorded, args.shrink_budget, None, &output, Some(code))
-            });
-            // The finding stands, however shrinking ends.
-            if let Some(failure) =
-                shrunk.err().filter(|failure| failure.code != ExitCode::Interrupted)
-            {
-                eprint(&failure.text);
-            }
+
+        // The finding stands, however shrinking ends.
+        if let Some(worst) = report.findings.first()
+            && let Err(failure) = self.shrink(worst, &batch, code)
+            && failure.code != ExitCode::Interrupted
+        {
+            eprint(&failure.text);
         }
         Ok(code)
-    })
+    }
+
+    fn shrink(&self, finding: &Finding, batch: &Batch<'_>, code: ExitCode) -> Result<(), Failure> {
+        let used = u32::try_from(batch.began.elapsed().as_millis()).unwrap_or(u32::MAX);
+        let budget = self.args.budget.minus(Time::from_millis(used)).min(SHRINK_MAX);
+        if self.args.no_shrink
+            || !finding.counts()
+            || budget < SHRINK_MIN
+            || self.pool.signals.is_interrupted()
+        {
+            return Ok(());
+        }
+
+        let output =
+            Output { out: batch.directory.path().join("shrunk"), ..self.args.output.clone() };
+        let recorded = RecordedRun::open(Path::new(&finding.directory), None, &store::kinds()?)?;
+        shrink::shrink(self.pool, self.parallelism(), recorded, budget, None, &output, Some(code))
+            .map(drop)
+    }
+
+    fn sweep(&self, subject: &Subject) -> CommandResult {
+        let args = self.args;
+        let scope = Scope {
+            phases: args.phase.clone(),
+            depth: args.depth.unwrap_or(1),
+            part: args.part,
+            budget: args.budget.duration(),
+            until_failure: args.first,
+            waived: args.waive.clone(),
+        };
+        let sweep = Sweep::new(subject, scope)?;
+        let log = Log::open(sweep.header(self.seed), self.resume.as_deref())?;
+
+        let output = &args.output;
+        let batch = self.batch("crash-points", std::slice::from_ref(sweep.base()), &log)?;
+        let report =
+            sweep.run(Campaign::new(&batch, log, self.parallelism())?, &|trial, left| {
+                output.note(&text::sweep_step(trial, left, &style::file(output.style)));
+            })?;
+        output.publish(&batch.directory.report(), &|style| text::sweep(&report, style))?;
+        Ok(report.exit)
+    }
+
+    fn batch(&self, name: &str, plans: &[PlannedRun], log: &Log) -> Result<Batch<'_>, Failure> {
+        let targets = Targets::open(plans, self.jobs.unwrap_or(self.pool.size()))?;
+        let seed = Seed(log.header.seed);
+        let batch = self.args.output.batch(
+            self.pool,
+            targets,
+            name.to_string(),
+            seed,
+            self.resume.as_deref(),
+        )?;
+
+        if self.resume.is_none() {
+            // Only the link is lost if this fails.
+            batch.directory.be_latest().ok();
+        }
+        Ok(batch)
+    }
+
+    fn parallelism(&self) -> Parallelism {
+        self.jobs.map_or_else(|| Parallelism::measured(self.pool.size()), Parallelism::fixed)
+    }
 }

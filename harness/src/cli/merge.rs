@@ -9,7 +9,8 @@ use super::CommandResult;
 use super::output::Output;
 use super::style::StyleArgs;
 use crate::run::batch::merge;
-use crate::search::explore::merge::Parts;
+use crate::search::campaign::{self, log::Kind};
+use crate::search::explore::outcome;
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -33,16 +34,26 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let output = Output { out: args.out.clone(), quiet: true, style: args.style };
-    if Parts::is_search(&args.parts[0]) {
-        let parts = Parts::open(&args.parts)?;
-        let directory = output.create_directory("explore")?;
-        let (report, code) = parts.merge(&directory)?;
-        output.publish(&directory.report(), &|style| text::explore(&report, style))?;
-        return Ok(code);
+    if campaign::merge::is_campaign(&args.parts[0]) {
+        return merge_campaign(&args.parts, &output);
     }
+
     let parts = merge::open(&args.parts)?;
     let directory = output.create_directory(&parts[0].summary.suite)?;
     let summary = merge::merge(&parts, &directory)?;
     output.publish_suite(&directory, &summary, false)?;
     Ok(ExitCode::of(summary.result))
+}
+
+fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
+    let parts = campaign::merge::open(paths)?;
+    let whole = campaign::merge::merge(&parts, output.create_directory(&parts[0].summary.suite)?)?;
+    if whole.log.header.kind != Kind::Explore {
+        output.publish_suite(&whole.directory, &whole.summary, false)?;
+        return Ok(ExitCode::of(whole.summary.result));
+    }
+
+    let (report, code) = outcome::save_merged(&whole)?;
+    output.publish(&whole.directory.report(), &|style| text::explore(&report, style))?;
+    Ok(code)
 }

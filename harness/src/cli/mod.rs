@@ -6,7 +6,6 @@
 mod check;
 mod cluster;
 mod conform;
-mod crash_points;
 mod driver;
 mod explain;
 mod explore;

@@ -3,18 +3,18 @@
 //! A single replay is compared with the recorded run. Of several, only the failure rate is printed.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::measure::rate::HitRate;
 use splitbrain_reports::record::{RunRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_workloads::history::Micros;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
-use crate::run::batch::{Progress, Targets};
-use crate::search::replay::{RecordedRun, ReplayPlan, first_anomaly};
+use crate::run::batch::Targets;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::{Campaign, Parallelism};
+use crate::search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
 use crate::store;
 
 #[derive(clap::Args)]
@@ -33,6 +33,9 @@ pub(super) struct Args {
     /// Give each replay a new seed: the same faults, but other operations at other times
     #[arg(long)]
     fresh: bool,
+    /// Continue the interrupted replays whose results are in DIR
+    #[arg(long, value_name = "DIR", requires = "runs")]
+    resume: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
     /// Also keep the nodes' data of replays that pass
@@ -48,16 +51,19 @@ pub(super) fn main(args: &Args) -> CommandResult {
         let symptom = recorded.symptom();
         let runs = replay.runs(args.runs, args.fresh, &symptom);
         let (name, seed) = (format!("{}-replay", replay.plan.name), replay.plan.seed);
-        let mut batch = output.batch(pool, Targets::open(&runs, jobs)?, name, seed, None)?;
+
+        let progress = |records: &[RunRecord], took| print_rate(args, &symptom, records, took);
+        let repetitions = Repetitions { plans: &runs, progress: &progress };
+        let resume = args.resume.as_deref();
+        let log = Log::open(repetitions.header(), resume)?;
+        let mut batch = output.batch(pool, Targets::open(&runs, jobs)?, name, seed, resume)?;
         batch.keep_data = args.keep_data;
-        let progress = match args.runs {
-            1 => output.progress(),
-            total => {
-                let (symptom, output) = (symptom.clone(), output.clone());
-                Arc::new(Tally { symptom, total, output, counts: Mutex::default() })
-            }
+
+        let summary = match args.runs {
+            1 => batch.run(&runs, output.progress())?,
+            _ => repetitions.run(Campaign::new(&batch, log, Parallelism::fixed(jobs))?)?,
         };
-        let summary = batch.run(&runs, progress)?;
+
         let (directory, of) = (&batch.directory, &recorded.directory.path().display().to_string());
         let notes = &replay.notes[..];
         if args.runs > 1 {
@@ -88,25 +94,16 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// Prints one line for each finished replay, with the failure rate so far.
-struct Tally {
-    symptom: Symptom,
-    total: u32,
-    output: Output,
-    /// The number of finished replays, and the failures among the decided ones.
-    counts: Mutex<(u64, HitRate)>,
-}
-
-impl Progress for Tally {
-    fn run_ends(&self, run: &RunRecord, took: Micros) {
-        let (number, so_far) = &mut *self.counts.lock().expect("no holder of this lock panics");
-        *number += 1;
-        let failed = self.symptom.shows(run);
-        if let Some(failed) = failed {
-            so_far.add(failed);
-        }
-        let planned = self.total.into();
-        let line = Repetition { number: *number, planned, run, failed, so_far: *so_far, took };
-        self.output.note(&text::repetition(&line, &style::file(self.output.style)));
-    }
+/// Prints a line for the last of the finished replays, with the failure rate so far.
+fn print_rate(args: &Args, symptom: &Symptom, finished: &[RunRecord], took: Micros) {
+    let run = finished.last().expect("a replay has ended");
+    let line = Repetition {
+        number: finished.len() as u64,
+        planned: args.runs.into(),
+        run,
+        failed: symptom.shows(run),
+        so_far: symptom.share(finished),
+        took,
+    };
+    args.output.note(&text::repetition(&line, &style::file(args.output.style)));
 }

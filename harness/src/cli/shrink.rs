@@ -10,6 +10,8 @@ use super::{CommandResult, JobsArg, print, style, with_pool};
 use crate::config::units::Time;
 use crate::run::batch::Targets;
 use crate::run::pool::Pool;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::replay::RecordedRun;
 use crate::search::shrink::{Outcome, Progress, RecordedFailure};
 use crate::store;
@@ -37,20 +39,30 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.parallel.jobs, &|pool| {
         let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
-        shrink(pool, recorded, args.budget, args.resume.as_deref(), &args.output, None)
+        shrink(
+            pool,
+            Parallelism::fixed(pool.size()),
+            recorded,
+            args.budget,
+            args.resume.as_deref(),
+            &args.output,
+            None,
+        )
     })
 }
 
 /// Shrinks a run and prints the report. `explored` is the exit code of `explore`, if that found it.
 pub(super) fn shrink(
     pool: &Pool,
+    parallelism: Parallelism,
     recorded: RecordedRun,
     budget: Time,
     resume: Option<&Path>,
     output: &Output,
     explored: Option<ExitCode>,
 ) -> CommandResult {
-    let failure = RecordedFailure::new(recorded, resume)?;
+    let failure = RecordedFailure::new(recorded)?;
+    let log = Log::open(failure.header(), resume)?;
     let plan = &failure.plan;
     let targets = Targets::open(std::slice::from_ref(plan), pool.size())?;
     let batch = output.batch(pool, targets, format!("{}-shrink", plan.name), plan.seed, resume)?;
@@ -63,7 +75,12 @@ pub(super) fn shrink(
             }
         });
     };
-    match failure.shrink(&batch, &store::kinds()?, budget.duration(), &progress)? {
+    match failure.shrink(
+        Campaign::new(&batch, log, parallelism)?,
+        &store::kinds()?,
+        budget.duration(),
+        &progress,
+    )? {
         Outcome::NotReproduced(runs) => {
             print(&format!(
                 "{} did not happen in {runs} runs of the recorded plan, so there is nothing to shrink\n",

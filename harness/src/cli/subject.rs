@@ -9,8 +9,8 @@ use splitbrain_workloads::seed::Seed;
 
 use super::{Failure, sources, style};
 use crate::config::Document;
+use crate::search::subject::{Given, Subject};
 use crate::store::description::Description;
-use crate::suite::plan::PlannedRun;
 use crate::suite::settings::{self, Assignment};
 use crate::suite::{self, Suite};
 
@@ -27,43 +27,29 @@ pub(super) struct SubjectArgs {
     /// Override a setting of the store, such as nodes=5; see `splitbrain list targets`
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<Assignment>,
-    /// Level of consistency that the store promises; by default the strongest, or `eventual` if it
-    /// has no single leader
+    /// Level of consistency that the store promises; by default that of its description, else the
+    /// strongest, or `eventual` if it has no single leader
     #[arg(long, value_name = "LEVEL")]
     consistency: Option<Level>,
 }
 
-/// The store, as a plan with a workload that it supports.
-pub(super) struct Subject {
-    pub(super) plan: PlannedRun,
-    /// The seed of the arguments, else that of the suite, else a random one.
-    pub(super) seed: Seed,
-    /// Whether the user has chosen the workload.
-    pub(super) has_own_workload: bool,
-    /// Whether the user has chosen the number of nodes.
-    pub(super) has_own_size: bool,
-}
-
 impl SubjectArgs {
-    /// Loads and validates the store.
+    /// Loads and validates the store. Also returns `seed`, else that of the suite, else a random one.
     pub(super) fn load(
         &self,
         seed: Option<Seed>,
         kinds: &[Description],
-    ) -> Result<Subject, Failure> {
+    ) -> Result<(Subject, Seed), Failure> {
         let is_suite = is_suite(&self.target, kinds);
         let suite = match is_suite {
             true => self.adapt(sources::load_one(Some(&self.target), seed)?.0, kinds)?,
             false => self.suite_of_target(kinds)?,
         };
         let seed = seed.or(suite.seed).unwrap_or_else(sources::random_seed);
-        let mut plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
-        let kind = plan.target.kind_in(kinds).map(|kind| kind.with(&plan.target.all_settings()));
-        if !is_suite && kind.is_some_and(|kind| kind.is_ok_and(|kind| !kind.leaders.is_one())) {
-            plan.consistency = plan.consistency.or_else(|| "eventual".parse().ok());
-        }
-        let has_size = self.set.iter().any(|one| matches!(one, Assignment::Nodes(_)));
-        Ok(Subject { plan, seed, has_own_workload: is_suite, has_own_size: is_suite || has_size })
+        let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
+
+        let settings = self.set.iter().map(|one| one.name().to_string()).collect();
+        Ok((Subject::new(plan, Given { is_suite, settings }, kinds)?, seed))
     }
 
     /// Returns a suite with one run, whose workload is the first that the target supports.

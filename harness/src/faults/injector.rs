@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use super::acknowledgements::{Acknowledgements, HeldClient};
 use super::occurrences::Occurrence;
 use super::reservations::{Claim, Occupied, Reservations};
-use super::wait::{Blocked, Scope, Wait, WriteCounts};
+use super::wait::{Blocked, NoEvent, Scope, Wait, WriteCounts};
 use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT,
     ResolvedFault, Resource, Selector, Skip, catch_up,
@@ -61,6 +61,7 @@ pub struct Injector {
 pub struct Injection {
     tasks: JoinSet<(FaultRecord, anyhow::Result<()>)>,
     over: watch::Sender<bool>,
+    failed: watch::Sender<bool>,
 }
 
 impl Injector {
@@ -72,7 +73,8 @@ impl Injector {
             reservations: Arc::default(),
             in_order: plan.in_order,
             regions: plan.regions.clone(),
-            kinds: plan.faults.iter().map(|planned| (planned.id, planned.fault.kind())).collect(),
+            faults: plan.faults.iter().map(|planned| (planned.id, planned.clone())).collect(),
+            failed: watch::Sender::new(false),
             injector: self,
         });
         let mut tasks = JoinSet::new();
@@ -106,7 +108,7 @@ impl Injector {
                 .run(),
             );
         }
-        Injection { tasks, over }
+        Injection { tasks, over, failed: shared.failed.clone() }
     }
 }
 
@@ -116,6 +118,12 @@ impl Injection {
         // Only the tasks have receivers.
         let over = self.over.clone();
         async move { over.closed().await }
+    }
+
+    /// Returns a future that ends when the target fails, as when a node does not come back.
+    pub fn failed(&self) -> impl Future<Output = ()> + use<> {
+        let failed = self.failed.clone();
+        async move { _ = failed.subscribe().wait_for(|failed| *failed).await }
     }
 
     /// Heals all active faults and returns a record for every planned fault. Failures of the target
@@ -146,7 +154,9 @@ struct SharedState {
     reservations: Arc<Reservations>,
     in_order: bool,
     regions: BTreeMap<String, Vec<NodeId>>,
-    kinds: BTreeMap<FaultId, &'static str>,
+    faults: BTreeMap<FaultId, PlannedFault>,
+    /// Whether the target has failed during an injection or a heal.
+    failed: watch::Sender<bool>,
 }
 
 impl SharedState {
@@ -168,6 +178,7 @@ impl SharedState {
             groups: groups.collect(),
             group,
             leader,
+            services: self.injector.testbed.services(),
             spares: self.injector.testbed.spares(),
             faulted: BTreeSet::new(),
             regions: self.regions.clone(),
@@ -253,6 +264,7 @@ impl FaultTask {
             let name = || format!("fault {} ({})", record.id.0, record.kind);
             let what: TargetFailure = error.downcast().with_context(name)?;
             self.note(format!("met a failure: {what}"));
+            self.shared.failed.send_replace(true);
             record.failure = Some(what);
             record.failed = Some(self.shared.injector.clock.now());
             Ok(())
@@ -310,13 +322,13 @@ impl FaultTask {
         self.choose_group();
         let shared = self.shared.clone();
         let scope = Scope { group: self.group, ..Scope::default() };
-        let mut wait = Wait::new(&shared.injector, &shared.kinds, condition, scope);
+        let mut wait = Wait::new(&shared.injector, &shared.faults, condition, scope);
 
         let deadline = Instant::now() + at_most.duration();
         let mut reserved = None;
         let fired = tokio::select! {
-            () = self.time_up(deadline) => Err(()),
-            fired = wait.event(|event| self.accept(event).map(|fault| reserved = fault)) => Ok(fired),
+            () = self.time_up(deadline) => Err(NoEvent),
+            fired = wait.event(|event| self.accept(event).map(|fault| reserved = fault)) => fired,
         };
         match fired {
             // `at_most` limits the wait for an event, but not its delay.
@@ -325,7 +337,7 @@ impl FaultTask {
                 () = wait.state() => {}
                 () = self.time_up(deadline) => {}
             },
-            Err(()) => {}
+            Err(NoEvent) => {}
         }
 
         if let Some(why) = record.start_wait.insert(wait.into_result()).why_unmet() {
@@ -680,7 +692,7 @@ impl FaultTask {
         let led = victims.iter().flat_map(|node| self.before.led_by(*node)).collect();
         let scope =
             Scope { group: self.group, victims, led, baseline: activation.baseline, blocked };
-        Some(Wait::new(&self.shared.injector, &self.shared.kinds, condition, scope))
+        Some(Wait::new(&self.shared.injector, &self.shared.faults, condition, scope))
     }
 
     /// Returns a future that ends at `deadline`, at the time `before`, or with the load.
@@ -722,9 +734,10 @@ fn with_kills(seen: String, ctx: &FaultContext<'_>) -> String {
     kills.fold(seen, |seen, (node, by)| format!("{seen}; then fault {} killed {node}", by.0))
 }
 
-/// Waits until the whole condition is met, or forever if there is none.
+/// Waits until the whole condition is met or cannot be any more, or forever if there is none.
 async fn until_met(wait: Option<&mut Wait<'_>>) {
     let Some(wait) = wait else { return std::future::pending().await };
-    wait.event(|_| Ok(())).await;
-    wait.state().await;
+    if wait.event(|_| Ok(())).await.is_ok() {
+        wait.state().await;
+    }
 }

@@ -14,6 +14,7 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{mpsc, watch};
 
 use super::acknowledgements::HeldClient;
+use super::schedule::PlannedFault;
 use super::trigger::{Awaited, EventKind, Trigger};
 use super::{Injector, Selector};
 use crate::testbed::events::Subscription;
@@ -44,8 +45,8 @@ pub(super) struct Occurrences<'a> {
     /// The events that are awaited after it. The last one fires.
     later: VecDeque<Awaited>,
     counter: Arc<Counter>,
-    /// The kinds of the planned faults.
-    kinds: &'a BTreeMap<FaultId, &'static str>,
+    /// The faults of the plan.
+    faults: &'a BTreeMap<FaultId, PlannedFault>,
     observer: Observer,
     seen: VecDeque<Occurrence>,
 }
@@ -135,14 +136,14 @@ impl<'a> Occurrences<'a> {
     pub(super) async fn begin(
         injector: &'a Injector,
         trigger: &'a Trigger,
-        kinds: &'a BTreeMap<FaultId, &'static str>,
+        faults: &'a BTreeMap<FaultId, PlannedFault>,
     ) -> Option<Occurrences<'a>> {
         let mut later: VecDeque<Awaited> = trigger.sequence().collect();
         let awaited = later.pop_front().expect("a trigger has an event");
         let counter = Counter::new(injector, &awaited, None);
         let observer = Occurrences::observer(injector, &awaited, counter.clone()).await?;
         let seen = VecDeque::new();
-        Some(Occurrences { injector, awaited, later, counter, kinds, observer, seen })
+        Some(Occurrences { injector, awaited, later, counter, faults, observer, seen })
     }
 
     async fn observer(
@@ -179,7 +180,7 @@ impl<'a> Occurrences<'a> {
     }
 
     /// Waits for the events of `after` unless they have happened, and then for the `nth` event or a
-    /// later one. Returns `None` if the cluster is gone.
+    /// later one. Returns `None` if the cluster is gone, or the fault with the awaited label was skipped.
     pub(super) async fn next(&mut self) -> Option<Occurrence> {
         while let Some(following) = self.later.front().cloned() {
             // A held call continues only when the following event is observed, so that is never missed.
@@ -247,7 +248,15 @@ impl<'a> Occurrences<'a> {
             Observer::Faults { events, since, victims } => {
                 let record = events.recv().await?;
                 let Event::Fault { fault, step } = record.event else { return Some(()) };
+                // The faults of the first start have another injector.
+                let Some(planned) = self.faults.get(&fault) else { return Some(()) };
+                let label = &self.awaited.label;
+                if label.is_some() && *label != planned.label {
+                    return Some(());
+                }
+
                 let verb = match (step, event) {
+                    (FaultStep::Skipped { .. }, _) if label.is_some() => return None,
                     (FaultStep::Requested { victims: nodes, .. }, _) => {
                         victims.insert(fault, nodes);
                         return Some(());
@@ -256,9 +265,10 @@ impl<'a> Occurrences<'a> {
                     (FaultStep::Healed, EventKind::FaultHealed) => "was healed of",
                     _ => return Some(()),
                 };
-                // The faults of the first start have another injector.
-                let Some(&kind) = self.kinds.get(&fault) else { return Some(()) };
-                if record.us >= *since && pattern.is_none_or(|wanted| wanted == kind) {
+                // A labelled fault happens once, so it also counts if that was before the wait began.
+                let is_in_time = label.is_some() || record.us >= *since;
+                let kind = planned.fault.kind();
+                if is_in_time && pattern.is_none_or(|wanted| wanted == kind) {
                     for node in victims.get(&fault).into_iter().flatten() {
                         note(*node, format!("{verb} fault {} ({kind})", fault.0), None, None);
                     }

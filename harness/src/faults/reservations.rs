@@ -41,7 +41,7 @@ pub enum Resource {
 
 impl Resource {
     /// Returns whether a fault that holds this may end processes and start them.
-    pub(super) fn includes_processes(self) -> bool {
+    pub fn includes_processes(self) -> bool {
         matches!(self, Resource::Processes | Resource::ProcessesAndDisk | Resource::Node)
     }
 

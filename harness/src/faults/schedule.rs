@@ -59,6 +59,9 @@ pub struct Schedule {
     /// The node to hit if no node with the selected role can be hit at the planned time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub otherwise: Option<NodeId>,
+    /// A name by which the triggers of other faults can refer to this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// Whether the fault was chosen at random from a mix. Such a fault may be skipped without
     /// making the run undecided.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -178,6 +181,8 @@ pub struct PlannedFault {
     pub follow: Option<FollowRule>,
     /// See [`Schedule::otherwise`].
     pub otherwise: Option<NodeId>,
+    /// See [`Schedule::label`].
+    pub label: Option<String>,
     /// See [`Schedule::drawn`].
     pub drawn: bool,
 }
@@ -216,6 +221,14 @@ impl PlannedFault {
     /// Returns whether the fault begins on a change of role or epoch.
     pub fn awaits_role(&self) -> bool {
         self.start.trigger().is_some_and(|trigger| trigger.event.is_about_roles())
+    }
+
+    /// Returns whether the fault ends on a change of role or epoch.
+    pub fn ends_on_role(&self) -> bool {
+        let End::Until { condition, .. } = &self.end else { return false };
+        condition.other_leader
+            || condition.leader_is.is_some()
+            || condition.trigger.as_ref().is_some_and(|trigger| trigger.event.is_about_roles())
     }
 
     /// Describes the fault and its end for reports, such as "leader, for 1s".

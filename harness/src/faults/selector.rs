@@ -23,6 +23,8 @@ pub enum Selector {
     Leader,
     /// A random follower at the time of injection.
     Follower,
+    /// A random follower other than the node at which the event of the trigger happened.
+    OtherFollower,
     /// The leader of the group that owns a key.
     LeaderOf(Key),
     /// A random follower of the group that owns a key.
@@ -68,7 +70,11 @@ impl Selector {
 
     /// Returns whether this selects the leader or a follower of one group.
     pub fn is_role(&self) -> bool {
-        self.is_leader() || matches!(self, Selector::Follower | Selector::FollowerOf(_))
+        self.is_leader()
+            || matches!(
+                self,
+                Selector::Follower | Selector::OtherFollower | Selector::FollowerOf(_)
+            )
     }
 
     /// Replaces [`Selector::Random`] with a random node.
@@ -94,6 +100,11 @@ impl Selector {
                 true => Err(Skip::wait("no node follows")),
                 false => one_of(&view.followers, view, rng),
             },
+            Selector::OtherFollower => {
+                let others =
+                    view.followers.iter().copied().filter(|node| Some(*node) != view.source);
+                one_of(&others.collect::<Vec<_>>(), view, rng)
+            }
             Selector::GroupOf(key) => match view.group.and_then(|group| view.groups.get(&group)) {
                 Some(group) => view.all_free(group.members.iter().copied()),
                 None => Err(Skip::wait(format!("no node is known to hold {key}"))),
@@ -215,6 +226,7 @@ impl fmt::Display for Selector {
             Selector::LeaderOf(key) => write!(f, "leader of {key}"),
             Selector::FollowerOf(key) => write!(f, "follower of {key}"),
             Selector::GroupOf(key) => write!(f, "group of {key}"),
+            Selector::OtherFollower => f.write_str("other-follower"),
             Selector::Leaders => f.write_str("leaders"),
             Selector::Random => f.write_str("random"),
             Selector::Minority => f.write_str("minority"),
@@ -246,6 +258,7 @@ impl FromStr for Selector {
             "leaders" => Ok(Selector::Leaders),
             "leader" => Ok(Selector::Leader),
             "follower" => Ok(Selector::Follower),
+            "other-follower" => Ok(Selector::OtherFollower),
             "random" => Ok(Selector::Random),
             "minority" => Ok(Selector::Minority),
             "majority" => Ok(Selector::Majority),
@@ -263,7 +276,7 @@ impl FromStr for Selector {
 
 as_text!(Selector, {
     "anyOf": [
-        { "enum": ["leader", "follower", "random", "minority", "majority", "all", "leaders", "source"] },
+        { "enum": ["leader", "follower", "random", "minority", "majority", "all", "leaders", "source", "other-follower"] },
         { "type": "string", "pattern": "^(n[1-9][0-9]*|region .+|(leader|follower|group) of [^ ]+)$" },
     ],
 });

@@ -23,6 +23,7 @@ fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
         followers: NodeId::first(nodes).filter(|node| Some(*node) != leader).collect(),
         source: None,
         spares: Vec::new(),
+        services: Vec::new(),
         faulted: BTreeSet::new(),
         regions: BTreeMap::new(),
     }

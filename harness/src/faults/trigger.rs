@@ -11,7 +11,7 @@ use crate::config::{Step, is_default};
 use crate::store::files::FilePattern;
 use crate::testbed::FileCall;
 
-/// The limit on `delay`. A held call blocks a thread of the node for that long.
+/// The limit on the `delay` of a system call, which blocks a thread of the node for that long.
 const DELAY_MAX: Time = Time::from_secs(10);
 
 /// The event on which a fault begins. The selector `source` names the node at which it happened.
@@ -25,6 +25,9 @@ pub struct Trigger {
     /// pattern for the file, relative to the data directory.
     #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
+    /// For the events of faults: only the fault with this label counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// Only events at this node count: `leader`, `follower`, or a name such as `n2`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
@@ -51,6 +54,9 @@ pub struct Awaited {
     /// Which events of that kind count.
     #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
+    /// For the events of faults: only the fault with this label counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// Only events at this node count. `source` is the node of the previous event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Selector>,
@@ -144,14 +150,14 @@ impl fmt::Display for EventKind {
 impl Trigger {
     /// Returns a trigger that fires on `last`, once the events of `after` have happened.
     pub fn new(after: Vec<Awaited>, last: Awaited, during: During) -> Trigger {
-        let Awaited { event, pattern, node, nth, delay } = last;
-        Trigger { event, pattern, node, nth, delay, after, during }
+        let Awaited { event, pattern, label, node, nth, delay } = last;
+        Trigger { event, pattern, label, node, nth, delay, after, during }
     }
 
     /// Returns the event that fires.
     fn last(&self) -> Awaited {
-        let Trigger { event, pattern, node, nth, delay, .. } = self.clone();
-        Awaited { event, pattern, node, nth, delay }
+        let Trigger { event, pattern, label, node, nth, delay, .. } = self.clone();
+        Awaited { event, pattern, label, node, nth, delay }
     }
 
     /// Returns all events in the order in which they are awaited.
@@ -187,7 +193,7 @@ impl Trigger {
 impl Awaited {
     /// Returns the first event of this kind, at any node.
     pub fn first(event: EventKind) -> Awaited {
-        Awaited { event, pattern: None, node: None, nth: None, delay: None }
+        Awaited { event, pattern: None, label: None, node: None, nth: None, delay: None }
     }
 
     fn features(&self) -> impl Iterator<Item = Feature> + use<> {
@@ -236,9 +242,16 @@ impl Awaited {
                 "the `node` of an event must be `leader`, `follower` or a name such as `n2`",
                 "remove it to count the events of all nodes",
             ),
+            (
+                self.label.is_some()
+                    && !matches!(event, EventKind::FaultActive | EventKind::FaultHealed),
+                &["label"],
+                &format!("`label` has no meaning for `{event}`"),
+                "it selects the fault of `fault-active` or `fault-healed`",
+            ),
             (self.nth == Some(0), &["nth"], "`nth` is zero", "the first event is `nth: 1`"),
             (
-                self.delay.is_some_and(|delay| delay > DELAY_MAX),
+                event.call().is_some() && self.delay.is_some_and(|delay| delay > DELAY_MAX),
                 &["delay"],
                 &format!("`delay` is out of range: 0s to {DELAY_MAX}"),
                 "make it shorter",
@@ -266,7 +279,7 @@ impl fmt::Display for Awaited {
             Some(delay) => write!(f, "{delay} after {}", self.event)?,
             None => write!(f, "on {}", self.event)?,
         }
-        self.pattern.iter().try_for_each(|pattern| write!(f, " `{pattern}`"))?;
+        self.pattern.iter().chain(&self.label).try_for_each(|pattern| write!(f, " `{pattern}`"))?;
         self.node.iter().try_for_each(|node| write!(f, " at {node}"))?;
         self.nth.iter().try_for_each(|nth| write!(f, ", number {nth}"))
     }

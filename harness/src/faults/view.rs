@@ -28,6 +28,8 @@ pub struct ClusterView {
     pub source: Option<NodeId>,
     /// The spare nodes, which are not members at the start, sorted.
     pub spares: Vec<NodeId>,
+    /// The processes that all nodes share, such as a lock service.
+    pub services: Vec<NodeId>,
     /// The nodes that an active fault has reserved.
     pub faulted: BTreeSet<NodeId>,
     /// The nodes of each region, if there are any.
@@ -72,6 +74,7 @@ impl ClusterView {
             leader: nodes.first().copied(),
             followers: nodes.iter().copied().skip(1).collect(),
             spares: nodes.last().map(|last| NodeId(last.0 + 1)).into_iter().collect(),
+            services: Vec::new(),
             source: nodes.first().copied(),
             faulted: BTreeSet::new(),
             regions: BTreeMap::new(),

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Injector;
 use super::occurrences::{Occurrence, Occurrences};
-use super::schedule::Condition;
+use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 
 /// How often a condition is polled. The counters of acknowledged writes send no notifications.
@@ -58,6 +58,9 @@ pub(super) struct Scope {
     pub blocked: Blocked,
 }
 
+/// The event of a wait has not happened, and it is too late for that.
+pub(super) struct NoEvent;
+
 /// How far a wait has got.
 enum Stage<'a> {
     NotObserving,
@@ -74,8 +77,8 @@ enum Stage<'a> {
 /// One wait for a condition.
 pub(super) struct Wait<'a> {
     injector: &'a Injector,
-    /// The kinds of the planned faults.
-    kinds: &'a BTreeMap<FaultId, &'static str>,
+    /// The faults of the plan.
+    faults: &'a BTreeMap<FaultId, PlannedFault>,
     condition: &'a Condition,
     scope: Scope,
     began: Instant,
@@ -87,14 +90,14 @@ pub(super) struct Wait<'a> {
 impl<'a> Wait<'a> {
     pub(super) fn new(
         injector: &'a Injector,
-        kinds: &'a BTreeMap<FaultId, &'static str>,
+        faults: &'a BTreeMap<FaultId, PlannedFault>,
         condition: &'a Condition,
         scope: Scope,
     ) -> Wait<'a> {
         let began = Instant::now();
         Wait {
             injector,
-            kinds,
+            faults,
             condition,
             scope,
             began,
@@ -104,13 +107,13 @@ impl<'a> Wait<'a> {
     }
 
     /// Waits for the first matching event that `accept` does not reject with a reason. Returns `None` at
-    /// once if the condition has no event, and never if the event cannot be observed.
+    /// once if the condition has no event.
     pub(super) async fn event(
         &mut self,
         mut accept: impl FnMut(&Occurrence) -> Result<(), String>,
-    ) -> Option<Occurrence> {
-        let trigger = self.condition.trigger.as_ref()?;
-        if let Some(occurrences) = Occurrences::begin(self.injector, trigger, self.kinds).await {
+    ) -> Result<Option<Occurrence>, NoEvent> {
+        let Some(trigger) = &self.condition.trigger else { return Ok(None) };
+        if let Some(occurrences) = Occurrences::begin(self.injector, trigger, self.faults).await {
             self.stage = Stage::Event(Box::new(occurrences));
         }
 
@@ -121,10 +124,10 @@ impl<'a> Wait<'a> {
             if self.rejection.is_none() {
                 // This ends the observation, so that no other thread or client is held.
                 self.stage = Stage::Delay;
-                return Some(occurrence);
+                return Ok(Some(occurrence));
             }
         }
-        std::future::pending().await
+        Err(NoEvent)
     }
 
     /// Waits for the delay of the event, and then until all other keys of the condition hold.

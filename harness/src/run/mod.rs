@@ -7,6 +7,7 @@
 //! [`execute`] goes through the phases and writes the history and the events; it decides nothing.
 //! [`evaluate`] then hands these files to the judge, so a run that ended early is judged like any other.
 
+mod after_faults;
 mod audit;
 pub(crate) mod backup;
 pub mod batch;

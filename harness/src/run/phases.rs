@@ -29,9 +29,6 @@ use crate::testbed::status::ClusterStatus;
 /// The time for which a status must persist to count as stable: several polls of every node.
 const STABLE_FOR: Duration = Duration::from_millis(300);
 
-/// The writes that end the load with `stop: after-faults`: more than the evidence of a run requires.
-const WRITES_AFTER_FAULTS: u64 = 40;
-
 /// The characters of a log line that an event keeps. The reader of events rejects very long lines.
 const LOG_LINE_MAX: usize = 2_000;
 
@@ -172,7 +169,7 @@ impl Run<'_> {
         self.events.emit(Event::Phase(Phase::Load));
         let cpu_before = CpuTime::now();
         let injection = self.inject();
-        let mut recovered = pin!(self.serving_after(injection.ended()));
+        let mut certain = pin!(self.outcome_is_certain(injection.ended(), injection.failed()));
         *unfinished = CleanupState { injection: Some(injection), load: true };
         let (stop, is_stopped) = watch::channel(false);
         let mut clients = pin!(load.drive(plan.duration.duration(), is_stopped));
@@ -206,7 +203,7 @@ impl Run<'_> {
                 never = &mut sampling => match never {},
                 never = &mut retiring => match never {},
                 kind = live_check.proven() => self.stop_early(kind).await?,
-                () = &mut recovered, if plan.stop == Stop::AfterFaults && plan.backup.is_none() => {}
+                () = &mut certain, if plan.stop == Stop::AfterFaults && plan.backup.is_none() => {}
                 () = self.interrupted() => {}
             }
             stop.send_replace(true);
@@ -251,12 +248,6 @@ impl Run<'_> {
             }
         }
         std::future::pending().await
-    }
-
-    /// Waits for the end of the faults, and then for [`WRITES_AFTER_FAULTS`] acknowledged writes.
-    async fn serving_after(&self, faults: impl Future<Output = ()>) {
-        faults.await;
-        self.await_writes(WRITES_AFTER_FAULTS).await;
     }
 
     /// Waits until `count` more writes have been acknowledged.

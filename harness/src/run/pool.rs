@@ -10,7 +10,7 @@
 //! ```
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use splitbrain_reports::record::RunRecord;
@@ -46,8 +46,9 @@ impl Pool {
         // However this process ends, the reapers outlive it until they have killed all nodes.
         let reapers: Result<Vec<Reaper>, _> = (0..workers).map(|_| Reaper::start()).collect();
         let reapers = reapers.context("cannot start the process that supervises the nodes")?;
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(workers.max(2) as usize)
+            .worker_threads(processors.min(workers as usize).max(2))
             .enable_all()
             .build()
             .context("cannot start the runtime")?;
@@ -132,16 +133,24 @@ impl Queue<'_> {
     ) -> anyhow::Result<Option<FinishedJob>> {
         while !self.idle.is_empty() && !self.pool.signals.is_interrupted() {
             let Some(job) = source() else { break };
-            self.spawn(job);
+            self.start(job);
         }
+        self.wait(Duration::MAX)
+    }
+
+    /// Waits until one job ends. Returns `None` after `limit`, or if no job is running.
+    pub fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
         let mut interrupt = self.pool.signals.interrupt.subscribe();
-        let joined = self.pool.block_on(async {
+        let join = async {
             tokio::select! {
                 joined = self.running.join_next() => return joined,
                 _ = interrupt.wait_for(|interrupt| *interrupt) => self.stop.send_replace(true),
             };
             self.running.join_next().await
-        })?;
+        };
+        let joined =
+            self.pool.block_on(async { tokio::time::timeout(limit, join).await.ok().flatten() })?;
+
         let Some((worker, job)) = joined.transpose().context("a run crashed")? else {
             return Ok(None);
         };
@@ -149,31 +158,27 @@ impl Queue<'_> {
         Ok(Some(job))
     }
 
-    /// Like [`Queue::next`], but discards the jobs that a signal cut short. A search must not draw
-    /// conclusions from them.
-    pub fn next_complete(
-        &mut self,
-        source: &mut dyn FnMut() -> Option<Job>,
-    ) -> anyhow::Result<Option<FinishedJob>> {
-        while let Some(job) = self.next(source)? {
-            if !self.pool.signals.is_interrupted() {
-                return Ok(Some(job));
-            }
-            job.directory.remove()?;
-        }
-        Ok(None)
+    /// Asks all jobs to end early.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// Returns whether the jobs were asked to end early, by [`Queue::stop`] or by a signal.
+    pub fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
     }
 
     /// Ends the running jobs early and removes their directories.
     pub fn cancel(mut self) -> anyhow::Result<()> {
-        self.stop.send_replace(true);
-        while let Some(job) = self.next(&mut || None)? {
+        self.stop();
+        while let Some(job) = self.wait(Duration::MAX)? {
             job.directory.remove()?;
         }
         Ok(())
     }
 
-    fn spawn(&mut self, job: Job) {
+    /// Starts a job. Panics unless a worker is idle.
+    pub fn start(&mut self, job: Job) {
         let worker = self.idle.pop().expect("a worker is idle");
         let (index, stop) = (self.started, self.stop.subscribe());
         self.started += 1;

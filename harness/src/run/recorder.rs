@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use splitbrain_workloads::history::jsonl::Writer;
 use splitbrain_workloads::history::{Header, Micros, Origin, Timestamp};
-use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome};
+use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, OpKind, Outcome};
 
 use crate::results::write_behind::WriteBehind;
 use crate::testbed::clock::Clock;
@@ -31,7 +31,7 @@ pub(super) struct Recorder {
 /// What the load has done so far.
 #[derive(Default)]
 struct LoadCounts {
-    succeeded: u64,
+    succeeded: BTreeMap<OpKind, u64>,
     acknowledged: BTreeMap<NodeId, u64>,
     written: BTreeSet<Key>,
 }
@@ -92,9 +92,15 @@ impl Recorder {
     /// Counts a completed operation of the load, which `node` answered.
     pub(super) fn count(&self, node: NodeId, op: &Op, outcome: &Outcome) {
         let mut load = self.load();
-        load.succeeded += u64::from(matches!(outcome, Outcome::Ok(_)));
+        *load.succeeded.entry(op.kind()).or_default() +=
+            u64::from(matches!(outcome, Outcome::Ok(_)));
         *load.acknowledged.entry(node).or_default() += u64::from(op.is_acknowledged_write(outcome));
         load.written.extend(op.written_keys(outcome).into_iter().cloned());
+    }
+
+    /// Returns the number of operations of the load with this kind that have succeeded.
+    pub(super) fn successes_of(&self, kind: OpKind) -> u64 {
+        self.load().succeeded.get(&kind).copied().unwrap_or(0)
     }
 
     /// Returns the number of writes of the load that one node, or any node, has acknowledged.
@@ -108,7 +114,7 @@ impl Recorder {
 
     /// Returns the number of successful operations of the load.
     pub(super) fn succeeded(&self) -> u64 {
-        self.load().succeeded
+        self.load().succeeded.values().sum()
     }
 
     /// Returns the keys that the load has tried to change.

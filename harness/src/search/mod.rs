@@ -1,20 +1,31 @@
 //! Commands that decide which plans to run from the results of earlier runs.
 //!
 //! [`explore`] searches for a plan that fails, [`shrink`] minimizes one, and [`replay`] repeats a
-//! recorded run.
+//! recorded run. Each is a strategy of one [`campaign`] loop.
 
-mod checkpoint;
+pub mod campaign;
 pub mod crash_points;
+mod exception;
 pub mod explore;
+mod findings;
 pub mod replay;
 pub mod shrink;
+pub mod subject;
 
+use sha2::{Digest as _, Sha256};
 use splitbrain_workloads::seed::Seed;
 
 use crate::config::usage::usage;
+use crate::results::hash::hexadecimal;
 use crate::store::description::Description;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self};
+
+/// Returns a short hash of plain data.
+fn fingerprint(data: &impl serde::Serialize) -> String {
+    let json = serde_json::to_vec(data).expect("this is plain data");
+    hexadecimal(&Sha256::digest(json)[..6])
+}
 
 /// Serializes a plan as a suite with one run.
 fn to_yaml(plan: &PlannedRun) -> String {

@@ -17,6 +17,7 @@ use splitbrain_reports::record::{Invariant, Leaders};
 use splitbrain_workloads::operation::{Capability, NodeId, OpKind};
 
 use super::conformance::Configuration;
+use super::exploration::Exploration;
 use super::keys::{self, Scope};
 use super::merge::merge;
 use super::node_kinds::{self, NodeKind};
@@ -229,8 +230,10 @@ pub struct Description {
     pub clock: Option<String>,
     /// Glob patterns for the log, data, snapshot and metadata files in `{data}`.
     pub on_disk: BTreeMap<FileRole, FilePattern>,
-    /// How a sweep over crash points makes the store write and send snapshots.
+    /// How a search makes the store write and send snapshots.
     pub snapshots: Option<Snapshots>,
+    /// The settings, promises and known bugs for `splitbrain explore`; see docs/exploring.md.
+    pub explore: Exploration,
     /// Faults that the store does not support, with the reason.
     pub refuses: BTreeMap<String, String>,
 

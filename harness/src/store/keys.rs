@@ -52,7 +52,7 @@ pub(super) fn scope(path: &[&str]) -> Scope {
     };
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
-        | ["conformance" | "copies", ..]
+        | ["conformance" | "copies" | "explore", ..]
         | ["set", _, "about"] => Scope::Prose,
         ["set", ..] => Scope::Setting,
         ["version" | "check"] => Scope::BeforeCluster,

@@ -15,6 +15,7 @@ pub mod description;
 pub mod disk;
 pub mod driver;
 mod exits;
+pub mod exploration;
 pub(crate) mod faketime;
 pub mod files;
 pub(crate) mod http;

@@ -24,7 +24,7 @@ use super::names::Names;
 use super::node_kinds::{self, NodeKind};
 use super::prefix::{KeyPrefix, PrefixedClient};
 use super::program::{output, program_of};
-use super::request::{self, Request, Response};
+use super::request::{self, Check, Request, Response};
 use super::{
     Client, GroupId, MemberChange, Members, NodeStatus, Position, Question, Replica, RequestError,
     SetupError, Sidecar, Topology,
@@ -658,11 +658,12 @@ impl Target {
     }
 
     /// Tries one step of `after`, `after-each` or a task for a node. Returns its output, or the part
-    /// that its `value` points to.
+    /// that its `value` points to. `ok` applies to an HTTP step that has no check of its own.
     pub async fn try_step(
         &self,
         topology: &Topology,
         step: &Request,
+        ok: &Check,
         node: NodeId,
         limit: Duration,
     ) -> Result<String, RequestError> {
@@ -670,7 +671,7 @@ impl Target {
 
         // A full URL names another server, whose answers have another form.
         let is_for_the_store = step.line().is_some_and(|(_, path)| !path.starts_with("http"));
-        if is_for_the_store && !step.ok.is_given() && !self.description.ok.accepts(&answer) {
+        if is_for_the_store && !step.ok.is_given() && !ok.accepts(&answer) {
             let why =
                 format!("status {}, but no success by `ok`: {}", answer.status, answer.excerpt());
             return Err(RequestError::Transient(why));

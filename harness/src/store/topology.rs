@@ -76,6 +76,11 @@ impl Endpoints {
         }
     }
 
+    /// Returns the lengths of the logs at the last start of the process.
+    pub fn log_offsets(&self) -> [u64; 2] {
+        self.logged_before.each_ref().map(|before| before.load(Ordering::Relaxed))
+    }
+
     /// Returns whether the process has logged `text` since its last start.
     pub(super) fn logged(&self, text: &str) -> bool {
         LOGS.iter().zip(&self.logged_before).any(|(log, before)| {

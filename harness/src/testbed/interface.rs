@@ -180,6 +180,11 @@ pub trait Testbed: Send + Sync {
     /// Returns the nodes that can be added to the cluster later.
     fn spares(&self) -> Vec<NodeId>;
 
+    /// Returns the processes that all nodes share, such as a lock service.
+    fn services(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// Returns the node of a sidecar. Any other process is its own owner.
     fn owner(&self, process: NodeId) -> NodeId {
         process

@@ -123,12 +123,17 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     checks
 }
 
-fn operations(coverage: &Coverage, kinds: &[OpKind]) -> Check {
-    let ok = |kind: &OpKind| coverage.ok_by_kind.get(kind).copied().unwrap_or(0);
-    let needed = |kind: &OpKind| match kind {
+/// Returns how many operations of a kind must succeed, in a run whose workload sends that kind.
+pub fn successes_required(kind: OpKind) -> u64 {
+    match kind {
         OpKind::List | OpKind::ReadList | OpKind::Watch => LISTS,
         _ => OF_EACH_KIND,
-    };
+    }
+}
+
+fn operations(coverage: &Coverage, kinds: &[OpKind]) -> Check {
+    let ok = |kind: &OpKind| coverage.ok_by_kind.get(kind).copied().unwrap_or(0);
+    let needed = |kind: &OpKind| successes_required(*kind);
     let rule = join(kinds.iter().map(|kind| format!("{kind} >= {}", needed(kind))));
     let observed = join(kinds.iter().map(|kind| format!("{kind} {}", ok(kind))));
     Check::new("operations", rule, observed, kinds.iter().all(|kind| ok(kind) >= needed(kind)))

@@ -46,6 +46,7 @@ use crate::measure::{MeasureInput, RunMeasures, availability, fault_coverage};
 use crate::record::{EventRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
 pub use baseline::against_baseline;
 pub use controls::with_controls;
+pub use evidence::successes_required;
 pub use exit_code::{ExitCode, exit_reason, worst};
 use facts::Facts;
 pub use recheck::recheck;

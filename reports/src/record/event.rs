@@ -153,9 +153,6 @@ pub enum Event {
         /// A description of the process.
         caller: String,
     },
-    /// The cluster reached a state for the first time in this run. The string abstracts from node names
-    /// and numbers.
-    State(String),
     /// The live check found its first violation.
     ViolationFound(EarlyViolation),
     /// The live check ended prematurely, for this reason.

@@ -156,7 +156,15 @@ fn read_header(bytes: &[u8]) -> Result<Option<EventRecord>, ReadError> {
 }
 
 fn read_event(bytes: &[u8], line: usize) -> Result<Option<EventRecord>, ReadError> {
-    serde_json::from_slice(bytes).map(Some).map_err(|error| {
+    let parsed = serde_json::from_slice(bytes).map(Some);
+
+    // Earlier releases wrote the event `state`, on which no result depends.
+    let is_state = |json: serde_json::Value| json["event"]["state"].is_string();
+    if parsed.is_err() && serde_json::from_slice(bytes).is_ok_and(is_state) {
+        return Ok(None);
+    }
+
+    parsed.map_err(|error| {
         let help = "restore the file, or remove that line to report without it";
         ReadError::malformed(line, &error, help)
     })

@@ -2,6 +2,7 @@
 
 use splitbrain_workloads::history::Micros;
 
+use super::finding::{self, Finding};
 use super::{Style, next, page, table, theme, words};
 use crate::judge::ExitCode;
 use crate::record::RunResult;
@@ -23,6 +24,8 @@ pub struct SweepReport {
     pub points: Vec<PointRow>,
     /// Sentences on what the sweep did not cover.
     pub notes: Vec<String>,
+    /// The failed runs, grouped by their causes.
+    pub findings: Vec<Finding>,
     /// The time that it took.
     pub took: Micros,
     /// The directory with a subdirectory for each run.
@@ -62,6 +65,8 @@ pub struct Trial {
 pub enum TrialOutcome {
     /// The run had this result.
     Ended(RunResult),
+    /// It showed only known bugs.
+    Known,
     /// No node crashed at the point, and the run found nothing.
     NotReached,
     /// The sweep ended first.
@@ -81,6 +86,7 @@ impl TrialOutcome {
             TrialOutcome::Ended(RunResult::Pass) => "pass",
             TrialOutcome::Ended(result) => words::result(result),
             TrialOutcome::NotReached => "not-reached",
+            TrialOutcome::Known => "known",
             TrialOutcome::NotRun => "not-run",
         }
     }
@@ -107,6 +113,7 @@ pub fn sweep(report: &SweepReport, style: &Style) -> String {
         lines.push(String::new());
         lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  ", note)));
     }
+    lines.extend(report.findings.iter().filter(|one| one.counts()).flat_map(finding::lines));
     for alike in grouped(report.recordings.iter().chain(trials.iter().copied())) {
         let first = alike[0];
         let names: Vec<&str> = alike.iter().map(|trial| trial.name.as_str()).collect();
@@ -134,6 +141,9 @@ pub fn sweep(report: &SweepReport, style: &Style) -> String {
     lines.push(String::new());
     lines.extend(table::wrapped("", &total));
     let reason = match report.exit {
+        ExitCode::Pass if trials.iter().any(|trial| trial.outcome == TrialOutcome::Known) => {
+            "only known bugs were found"
+        }
         ExitCode::Pass => "the store survived every crash that was tried",
         ExitCode::Undecided => "no run failed, but not every point was tested",
         code => code.meaning(),
@@ -167,7 +177,7 @@ fn replay(report: &SweepReport, name: &str) -> String {
     format!("splitbrain replay {}", words::quoted(&format!("{}/{name}", report.directory)))
 }
 
-/// Groups the runs that ended without a pass by their reason, apart from numbers. Failures come first.
+/// Groups the runs that neither passed nor failed by their reason, apart from numbers.
 fn grouped<'a>(runs: impl Iterator<Item = &'a Trial>) -> Vec<Vec<&'a Trial>> {
     let reason = |run: &Trial| {
         let words = run.why.split(|glyph: char| !glyph.is_alphanumeric());
@@ -176,14 +186,17 @@ fn grouped<'a>(runs: impl Iterator<Item = &'a Trial>) -> Vec<Vec<&'a Trial>> {
         let words = words.filter(|word| !fault_kinds.contains(word));
         (run.outcome, words.flat_map(str::chars).take(REASON_COMPARED).collect::<String>())
     };
-    let passed = TrialOutcome::Ended(RunResult::Pass);
+    let others = [
+        TrialOutcome::Ended(RunResult::Pass),
+        TrialOutcome::Ended(RunResult::Fail),
+        TrialOutcome::NotRun,
+    ];
     let mut groups: Vec<Vec<&Trial>> = Vec::new();
-    for run in runs.filter(|run| ![passed, TrialOutcome::NotRun].contains(&run.outcome)) {
+    for run in runs.filter(|run| !others.contains(&run.outcome)) {
         match groups.iter_mut().find(|group| reason(group[0]) == reason(run)) {
             Some(group) => group.push(run),
             None => groups.push(vec![run]),
         }
     }
-    groups.sort_by_key(|group| group[0].outcome != TrialOutcome::Ended(RunResult::Fail));
     groups
 }

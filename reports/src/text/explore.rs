@@ -1,10 +1,12 @@
 //! The text of `splitbrain explore`: a progress line for each run, and the final report.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::str::FromStr;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use splitbrain_workloads::history::Micros;
 
+use super::finding::{self, Finding};
 use super::{Style, next, page, table, theme, words};
 use crate::record::RunResult;
 use crate::units;
@@ -12,14 +14,10 @@ use crate::units;
 /// One finished run of the search.
 #[derive(Clone, Copy, Debug)]
 pub struct ExploreStep<'a> {
-    /// The number of its plan, from one.
-    pub number: u64,
-    /// The shape of its plan.
-    pub shape: &'a str,
-    /// The size of its cluster.
-    pub nodes: u16,
-    /// A description of its workload.
-    pub workload: &'a str,
+    /// The name of its directory.
+    pub name: &'a str,
+    /// The parts of its plan.
+    pub parts: &'a [String],
     /// Its result.
     pub result: RunResult,
     /// The reason for the result.
@@ -30,18 +28,11 @@ pub struct ExploreStep<'a> {
 
 /// Renders a progress line, followed by the reason if the run did not pass.
 pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
-    let line = format!(
-        "run {:>3}  {:24}  {} nodes  {:28}  {:11}  [{:>7}]",
-        step.number,
-        step.shape,
-        step.nodes,
-        table::shortened(step.workload, 28),
-        words::result(step.result),
-        duration(step.seconds),
-    );
-    let mut lines = vec![line];
+    let head =
+        format!("[{:>7}]  {}  {}  ", duration(step.seconds), step.name, words::result(step.result));
+    let mut lines = table::wrapped(&head, &step.parts.join(" "));
     if step.result != RunResult::Pass {
-        lines.extend(table::wrapped("         ", step.why));
+        lines.extend(table::wrapped("           ", step.why));
     }
     theme::finish(&lines, style).trim_end().to_string()
 }
@@ -51,10 +42,6 @@ pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
 pub struct ExploreReport {
     /// The version of the JSON format.
     pub version: u32,
-    /// The target with its settings.
-    pub target: String,
-    /// `shapes`, or `random` if all faults were random.
-    pub strategy: &'static str,
     /// The seed of the search.
     pub seed: String,
     /// The number of this part and the number of parts, if the search was split.
@@ -63,22 +50,23 @@ pub struct ExploreReport {
     pub runs: usize,
     /// The number of those that neither passed nor failed.
     pub undecided: usize,
+    /// The number of those that passed, although a fault never began.
+    pub incomplete: usize,
+    /// The number of further runs that the end of the search cut short.
+    pub cut_short: usize,
     /// The duration of the search, including earlier sessions.
     pub seconds: f64,
-    /// The election time to which the plans were scaled, if it was measured.
-    pub election_ms: Option<u32>,
-    /// The number of states of the cluster that were reached.
-    pub states: usize,
-    /// The cluster sizes that were tried.
-    pub nodes: BTreeSet<u16>,
-    /// The names of the workloads that were tried.
-    pub workloads: BTreeSet<String>,
-    /// The shapes that were tried.
-    pub shapes: Vec<ShapeCoverage>,
-    /// The shapes that the target does not support, each with the reason.
-    pub unsupported: BTreeMap<String, String>,
-    /// One finding of each kind, the most severe first.
+    /// What the search could try.
+    #[serde(flatten)]
+    pub offer: Offer,
+    /// What it did try, by the names of the parts.
+    pub coverage: BTreeMap<String, PartCoverage>,
+    /// One finding for each cause, the most severe first.
     pub findings: Vec<Finding>,
+    /// The number of plans that showed each known bug.
+    pub known: BTreeMap<String, usize>,
+    /// The first runs that were undecided or did not start.
+    pub undecided_runs: Vec<KeptRun>,
     /// The command that began the search; `None` for merged parts.
     pub command: Option<String>,
     /// The directory of the search.
@@ -87,92 +75,126 @@ pub struct ExploreReport {
     pub exit: (u8, String),
 }
 
-/// The runs of one shape.
-#[derive(Clone, Debug, Serialize)]
-pub struct ShapeCoverage {
-    /// The name of the shape.
+/// What a search can and cannot try on its target.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    /// The name of each promise, and the target with its settings.
+    pub promises: Vec<(String, String)>,
+    /// A sentence on the failover, once that is known.
+    pub failover: Option<String>,
+    /// The parts of plans, ordered by their dimensions.
+    pub parts: Vec<OfferedPart>,
+    /// The obstacles that the user accepts.
+    pub waived: Vec<Waiver>,
+}
+
+/// One option of a choice that plans make.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfferedPart {
+    /// The choice, such as `harm`.
+    pub dimension: String,
+    /// The option, such as `power-cut`.
     pub name: String,
-    /// The number of its plans that were run.
-    pub runs: usize,
-    /// The number of those in which every fault began, and at least one took effect.
-    pub complete: usize,
+    /// The reason why no plan can have it.
+    pub obstacle: Option<Obstacle>,
+}
+
+/// What keeps a search from using a part, with an explanation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Obstacle {
+    /// This machine lacks something.
+    Machine(String),
+    /// The failover is too slow, or none was seen.
+    Failover(String),
+    /// The target lacks something, or does not promise it.
+    Target(String),
+}
+
+impl Obstacle {
+    /// Returns what the user must waive for the search to pass.
+    pub fn waiver(&self) -> Option<Waiver> {
+        match self {
+            Obstacle::Machine(_) => Some(Waiver::Machine),
+            Obstacle::Failover(_) => Some(Waiver::Failover),
+            Obstacle::Target(_) => None,
+        }
+    }
+}
+
+/// A kind of obstacle that prevents a pass, unless the user accepts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Waiver {
+    /// See [`Obstacle::Machine`].
+    Machine,
+    /// See [`Obstacle::Failover`].
+    Failover,
+}
+
+impl Waiver {
+    /// Returns the reason of a search that lacks this waiver.
+    pub fn request(self) -> &'static str {
+        match self {
+            Waiver::Machine => {
+                "this machine could not run some kinds of plan; `--waive machine` accepts that"
+            }
+            Waiver::Failover => {
+                "plans that need a failover were not tried; `--waive failover` accepts that"
+            }
+        }
+    }
+}
+
+impl FromStr for Waiver {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Waiver, Self::Err> {
+        match text {
+            "machine" => Ok(Waiver::Machine),
+            "failover" => Ok(Waiver::Failover),
+            _ => Err("expected `machine` or `failover`"),
+        }
+    }
+}
+
+/// The plans that had one part.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct PartCoverage {
+    /// Their number.
+    pub plans: usize,
+    /// The number of those that passed, and in which every fault began.
+    pub passed: usize,
     /// The number of those that failed.
     pub failed: usize,
 }
 
-/// The runs that failed in the same way, represented by one of them.
+/// A run whose files are kept.
 #[derive(Clone, Debug, Serialize)]
-pub struct Finding {
-    /// The name of the anomaly or of the broken gate.
-    pub kind: String,
-    /// Whether it can be believed.
-    pub status: FindingStatus,
-    /// The time from the start of the search until the first of these runs had ended.
-    pub seconds: f64,
-    /// The number of these runs.
-    pub runs: usize,
-    /// The number of the first run that failed again, or else of the first run.
-    pub run: u64,
-    /// The shape of that run.
-    pub shape: String,
-    /// The size of its cluster.
-    pub nodes: u16,
-    /// A description of its workload.
-    pub workload: String,
-    /// The reason why it failed.
+pub struct KeptRun {
+    /// The name of its directory.
+    pub name: String,
+    /// The reason for its result.
     pub why: String,
-    /// The number of repetitions of its plan.
-    pub reruns: usize,
-    /// The number of those that failed in the same way.
-    pub reproduced: usize,
-    /// Its directory.
-    pub directory: String,
-    /// The file with its plan.
-    pub plan: String,
-}
-
-impl Finding {
-    /// Returns whether the store is blamed for it.
-    pub fn counts(&self) -> bool {
-        self.status != FindingStatus::Unconfirmed
-    }
-}
-
-/// The certainty of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FindingStatus {
-    /// The files of one run prove it, however slow the machine was.
-    Proven,
-    /// A time limit was missed, and again when the plan was repeated.
-    Confirmed,
-    /// A time limit was missed, but not when the plan was repeated.
-    Unconfirmed,
 }
 
 /// Renders the final report.
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
-    let part = report.part.map_or(String::new(), |(number, of)| format!(", part {number}/{of}"));
-    let head = format!("{}, seed {}{part}", report.target, report.seed);
-    let mut lines = table::wrapped("EXPLORE  ", &head);
-    let election = report.election_ms.map_or(String::new(), |millis| {
-        format!("; an election takes {}", units::duration(Micros(u64::from(millis) * 1000)))
-    });
-    let effort = format!(
-        "{} in {}, {} of them undecided; {} reached{election}",
-        units::counted(report.runs as u64, "plan"),
-        duration(report.seconds),
-        report.undecided,
-        units::counted(report.states as u64, "state"),
-    );
-    lines.extend(table::wrapped("  ", &effort));
-    if report.runs > 0 {
-        lines.extend(coverage(report));
+    let mut lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
+
+    for (issue, plans) in &report.known {
+        lines.push(String::new());
+        lines.extend(table::wrapped(
+            "KNOWN  ",
+            &format!("{issue} in {}", units::counted(*plans as u64, "plan")),
+        ));
     }
     if report.findings.is_empty() {
-        lines.extend([String::new(), "FOUND  nothing".to_string()]);
+        let nothing = if report.known.is_empty() { "nothing" } else { "nothing else" };
+        lines.extend([String::new(), format!("FOUND  {nothing}")]);
     }
-    lines.extend(report.findings.iter().flat_map(finding));
+    lines.extend(report.findings.iter().flat_map(finding::lines));
+
     if let Some(command) = &report.command {
         let command = format!("{command} --resume {}", words::quoted(&report.directory));
         lines.extend([String::new(), "NEXT".to_string()]);
@@ -182,47 +204,80 @@ pub fn explore(report: &ExploreReport, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-fn coverage(report: &ExploreReport) -> Vec<String> {
-    let nodes: Vec<String> = report.nodes.iter().map(u16::to_string).collect();
-    let workloads: Vec<&str> = report.workloads.iter().map(String::as_str).collect();
-    let tried = format!("clusters of {}; {}", nodes.join(", "), workloads.join(", "));
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped("COVERAGE  ", &tried));
-    let row = |ShapeCoverage { name, runs, complete, failed }: &ShapeCoverage| {
-        vec![name.clone(), runs.to_string(), complete.to_string(), failed.to_string()]
-    };
-    let rows: Vec<Vec<String>> = report.shapes.iter().map(row).collect();
-    lines.extend(table::blank(&["shape", "plans", "complete", "failed"], &rows, &[1, 2, 3], 0));
-    if !report.unsupported.is_empty() {
-        let names: Vec<&str> = report.unsupported.keys().map(String::as_str).collect();
-        let names = format!("{} (findings.json says why)", names.join(", "));
-        lines.extend(table::wrapped("  not possible with this target: ", &names));
+fn head(report: &ExploreReport) -> Vec<String> {
+    let ExploreReport { undecided, incomplete, cut_short, seed, .. } = report;
+    let plans = units::counted(report.runs as u64, "plan");
+    let mut effort = format!(
+        "{plans} in {} ({undecided} undecided, {incomplete} incomplete)",
+        duration(report.seconds)
+    );
+    if *cut_short > 0 {
+        effort += &format!(", {cut_short} more cut short");
     }
+    effort += &format!(", seed {seed}");
+    if let Some((number, of)) = report.part {
+        effort += &format!(", part {number}/{of}");
+    }
+
+    let mut lines = table::wrapped("EXPLORE  ", &effort);
+    for (name, target) in &report.offer.promises {
+        lines.extend(table::wrapped(&format!("  {name}: "), target));
+    }
+    lines.extend(report.offer.failover.iter().flat_map(|sentence| table::wrapped("  ", sentence)));
     lines
 }
 
-fn finding(finding: &Finding) -> Vec<String> {
-    let Finding { kind, run, shape, nodes, workload, reruns, reproduced, .. } = finding;
-    let title = if finding.counts() { "FOUND  " } else { "UNCONFIRMED  " };
-    let plans = units::counted(finding.runs as u64, "plan");
-    let head = format!("{kind} in {plans}, first after {}", duration(finding.seconds));
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped(title, &head));
-    lines.extend(table::wrapped("  what          ", &finding.why));
-    let plan = format!("run {run}: {shape}, {nodes} nodes, {workload}");
-    lines.extend(table::wrapped("  where         ", &plan));
-    let again = match (*reruns, finding.status) {
-        (0, _) => "not tried".to_string(),
-        (_, FindingStatus::Proven) if *reproduced == 0 => {
-            format!("in 0 of {reruns} repetitions; it is rare, but this run proves it")
+fn coverage(report: &ExploreReport) -> Vec<String> {
+    let describe = |part: &OfferedPart| match report.coverage[&part.name] {
+        PartCoverage { passed: 0, failed: 0, .. } => None,
+        PartCoverage { passed, failed: 0, .. } => Some(format!("{} {passed}", part.name)),
+        PartCoverage { passed, failed, .. } => {
+            Some(format!("{} {} ({failed} failed)", part.name, passed + failed))
         }
-        _ => format!("in {reproduced} of {}", units::counted(*reruns as u64, "repetition")),
     };
-    lines.extend(table::wrapped("  seen again    ", &again));
-    let path = words::quoted(&finding.directory);
-    lines.extend(page::command("  see it        ", &format!("splitbrain check {path}")));
-    lines.extend(page::command("  how often     ", &format!("splitbrain replay {path} -n 20")));
-    lines
+
+    let mut lines = Vec::new();
+    for parts in report.offer.parts.chunk_by(|one, other| one.dimension == other.dimension) {
+        let tried: Vec<String> = parts.iter().filter_map(describe).collect();
+        if !tried.is_empty() {
+            lines
+                .extend(table::wrapped(&format!("  {:11}", parts[0].dimension), &tried.join(", ")));
+        }
+    }
+    section("COVERAGE  the complete plans with each part", lines)
+}
+
+fn not_tried(report: &ExploreReport) -> Vec<String> {
+    let mut by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for part in &report.offer.parts {
+        let reason = match (&part.obstacle, report.coverage[&part.name]) {
+            (Some(Obstacle::Machine(why)), _) => format!("not possible on this machine: {why}"),
+            (Some(Obstacle::Failover(why) | Obstacle::Target(why)), _) => why.clone(),
+            (None, PartCoverage { plans: 0, .. }) => "the search ended first".to_string(),
+            (None, PartCoverage { passed: 0, failed: 0, .. }) => "no plan was complete".to_string(),
+            (None, _) => continue,
+        };
+        by_reason.entry(reason).or_default().push(&part.name);
+    }
+
+    let line = |(reason, names): (String, Vec<&str>)| {
+        table::wrapped("  - ", &format!("{}: {reason}", names.join(", ")))
+    };
+    section("NOT TRIED", by_reason.into_iter().flat_map(line).collect())
+}
+
+fn undecided(report: &ExploreReport) -> Vec<String> {
+    let line = |run: &KeptRun| {
+        table::wrapped(&format!("  {}  ", run.name), run.why.lines().next().unwrap_or_default())
+    };
+    section(
+        "WITHOUT A RESULT  these runs are kept",
+        report.undecided_runs.iter().flat_map(line).collect(),
+    )
+}
+
+fn section(title: &str, lines: Vec<String>) -> Vec<String> {
+    if lines.is_empty() { lines } else { [vec![String::new(), title.to_string()], lines].concat() }
 }
 
 fn duration(seconds: f64) -> String {

@@ -15,6 +15,7 @@ mod crash_points;
 mod explore;
 mod failure_rate;
 mod faults;
+mod finding;
 mod findings;
 mod gates;
 mod history_report;
@@ -45,9 +46,11 @@ use crate::record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 pub use crash_points::{PointRow, SweepReport, Trial, TrialOutcome, sweep, sweep_step};
 pub use explore::{
-    ExploreReport, ExploreStep, Finding, FindingStatus, ShapeCoverage, explore, explore_step,
+    ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, Waiver,
+    explore, explore_step,
 };
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
+pub use finding::{FINDING_FILE, Finding, FindingStatus, finding_page, finding_title};
 pub use history_report::{HistoryReport, history_report};
 pub use model_report::{ModelReport, model_report};
 pub use page::{fitted, of_width};

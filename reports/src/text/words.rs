@@ -7,8 +7,8 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 pub(crate) use crate::judge::wording::{anomalies, fault, found, row, still_held};
 use crate::record::{
-    CheckEnd, Effect, Expectation, FaultRecord, Purpose, RunRecord, RunResult, SuiteRecord,
-    TargetRecord, process_name,
+    CheckEnd, Effect, Expectation, FaultRecord, GateOutcome, Purpose, RunRecord, RunResult,
+    SuiteRecord, TargetRecord, process_name,
 };
 use crate::units;
 
@@ -169,7 +169,10 @@ pub(crate) fn finding(run: &RunRecord) -> String {
     }
     match (run.verdict, &found[..]) {
         (Verdict::Unknown, []) => "undecided".to_string(),
-        (_, []) => "nothing".to_string(),
+        (_, []) => match run.gates.iter().find(|gate| gate.outcome == GateOutcome::Broken) {
+            Some(gate) if run.result == RunResult::Fail => format!("broken gate {}", gate.name),
+            _ => "nothing".to_string(),
+        },
         (_, [(kind, number)]) => anomalies(*number, *kind),
         (_, [(kind, number), others @ ..]) => {
             format!(

@@ -265,3 +265,8 @@ when:
         --client-listen {client} --peer-listen {peer}
         --profile {profile} [--bug {bug}] [--segment-bytes {segment-bytes}] [--set={set}...]
         [--peer={others.node}={others.dial}...] --lock-service http://{locks.dial}
+
+explore:
+  promises:
+    # All workloads but `log`, whose messages expire with each snapshot.
+    - workloads: [register, set, append, counter, bank, queue, lock, sessions, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]

@@ -60,3 +60,7 @@ conformance:
 when:
   lwt:
     "true": { can: [compare-and-set, delete, local-read] }
+
+explore:
+  set: { reads: quorum, writes: quorum, timestamps: client, sync: batch }
+  promises: [{ nodes: [3], consistency: regular }]

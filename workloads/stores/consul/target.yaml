@@ -48,3 +48,16 @@ conformance:
   - { set: { lock-delay: 0s }, loads: [deletes, set, fencing] }
   - { set: { reads: consistent, session-checks: none, tokens: ignored, lock-delay: 0s }, loads: [lock] }
   - { set: { reads: stale }, loads: [compare-and-set] }
+
+tasks:
+  snapshot:
+    steps: ["curl -fsS -m 5 -o /dev/null http://{client}/v1/snapshot?stale"]
+    observe: { GET: /v1/agent/self, value: /Stats/raft/last_snapshot_index }
+explore:
+  set: { reads: consistent }
+  promises:
+    # A session lasts at least 10 s, which is longer than most plans.
+    - workloads: [register, set, deletes]
+      except:
+        disk-flip: the log has no checksums
+        wipe: a Raft member must not come back under its old name without its data

@@ -29,3 +29,6 @@ files:
     seedlist = {all.node}@{all.client.host},...
     reconnect_interval_sec = 1
 vars: { DIR: "{folder}", NODE: "{node}" }
+
+explore:
+  set: { accepted: unknown }

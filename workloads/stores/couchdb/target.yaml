@@ -48,3 +48,7 @@ vars:
   CLIENT: "{client}"
   SERVERS: "{all.client}..."
   SOURCES: "{others.dial}..."
+
+explore:
+  set: { conflicts: resolve }
+  promises: [{ nodes: [3], consistency: eventual=siblings, workloads: [siblings, set] }]

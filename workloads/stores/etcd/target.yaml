@@ -9,6 +9,7 @@ set:
     default: caught-up
     values: [caught-up, as-is]
     about: whether the member that is backed up must have caught up first
+  election-timeout: { about: "the election timeout in milliseconds, from 250; heartbeats are then sent every 50" }
   snapshot-count: { about: "the number of entries after which a member saves a snapshot" }
   spares: { values: ["1", "2"], about: "number of spare nodes that the fault `membership` can add" }
 run: >-
@@ -16,8 +17,8 @@ run: >-
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
   --listen-client-urls http://{client} --advertise-client-urls http://{client}
   --initial-cluster {all.node}=http://{all.advertised}
-  --initial-cluster-token {cluster} --initial-cluster-state new --logger zap [{options}...]
-  [--snapshot-count={snapshot-count}]
+  --initial-cluster-token {cluster} --initial-cluster-state new --logger zap
+  [--heartbeat-interval=50 --election-timeout={election-timeout}] [{options}...] [--snapshot-count={snapshot-count}]
 spare: >-
   sh {folder}/members.sh start {program} --name {node} --data-dir {data}
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
@@ -29,13 +30,13 @@ install: >-
 progress: true
 on-disk: { log: "member/wal/*.wal", data: member/snap/db, snapshot: "member/snap/*.snap" }
 # A leader keeps the 5000 entries before its snapshot in memory, but not across a restart.
-snapshots: { set: { snapshot-count: "50" }, restart-others: true }
+snapshots: { set: { snapshot-count: "50" }, behind: 120, restart-others: true }
 refuses:
   wipe: a member that has lost its data does not start again; it must be replaced by a new one
   promote: in etcd only the leader can hand over its leadership; no other member can be told to lead
 
 backup: sh {folder}/backup.sh
-include: [backup.sh, members.sh]
+include: [backup.sh, compact.sh, members.sh]
 vars:
   DIR: "{folder}"
   DATA: "{data}"
@@ -122,3 +123,14 @@ ok: { /header: "*" }
 fails:
   - { /error: "etcdserver: too many requests" }
   - { /error: "etcdserver: requested lease not found" }
+
+# "Maintenance" in the manual.
+tasks:
+  compact: { steps: ["sh {folder}/compact.sh run"], observe: "sh {folder}/compact.sh show" }
+  defragment:
+    steps: [{ POST: /v3/maintenance/defragment, body: {} }]
+    observe: stat -c "%i %w" {data}/member/snap/db
+explore:
+  set: { election-timeout: 300 }
+  promises:
+    - except: { disk-flip: the database file has no checksums }

@@ -41,3 +41,12 @@ conformance:
 
 include: [prepare.sh, start.sh, my.cnf, init.sql]
 vars: { DIR: "{folder}", NODE: "{node}", MEMBERS: "{all.peer}" }
+
+explore:
+  set: { sync-wait: 1, transaction-reads: for-update }
+  promises:
+    # Locks are local to a node, so transactions at different nodes are not serializable.
+    - nodes: [3]
+      workloads: [register, set, deletes, counter, unique-ids]
+      except:
+        "* of majority": an operator has to restart a cluster that has lost its majority

@@ -41,3 +41,7 @@ fails:
   - { /error: leadership transfer in progress }
   - { /error: timed out enqueuing operation }
 redirect: /leader
+
+explore:
+  promises:
+    - except: { disk-flip: the log has no checksums }

@@ -57,3 +57,6 @@ conformance:
   - nodes: 2
     set: { acks: "1", retries: "false", idempotence: "false", unclean-election: "true" }
     loads: [log]
+
+explore:
+  set: { min-in-sync: 2, flush-messages: 1 }

@@ -51,3 +51,8 @@ when:
   writers:
     # With many leaders, both gates ask every server to take writes.
     n1: { progress: false, final-write: false }
+
+explore:
+  # With several writers, the servers diverge by design.
+  set: { writers: n1, options: --sync-binlog=1 }
+  promises: [{ nodes: [3] }]

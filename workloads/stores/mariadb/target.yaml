@@ -58,3 +58,12 @@ vars:
   BACKUP_OF: "{backup-of}"
   REPLICA_HOST: "{n2.client.host}"
   REPLICA_PORT: "{n2.client.port}"
+
+explore:
+  set: { transaction-reads: for-update }
+  promises:
+    - name: semi-synchronous
+      nodes: [3]
+      set: { semi-sync: 1, semi-sync-timeout: 3600000 }
+      except: { disk-flip: an operator has to copy a damaged replica again }
+    - { name: alone, nodes: [1] }

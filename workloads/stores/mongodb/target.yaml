@@ -85,3 +85,9 @@ when:
       version: "{installed}/mongodb-4.2/bin/mongod --version"
   read-preference:
     nearest: { routing: stay, redirect: driver }
+
+explore:
+  set: { write-concern: majority, journal: true, read-concern: linearizable, election-timeout: 2000 }
+  promises:
+    - { name: documents, nodes: [3, 1], workloads: [register, deletes, counter, unique-ids] }
+    - { name: snapshot-isolation, nodes: [3, 1], consistency: snapshot-isolation, workloads: [append] }

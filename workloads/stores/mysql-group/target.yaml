@@ -39,3 +39,11 @@ conformance:
 include: [member.sh, replication.cnf]
 files: { operator.sh: null, check.sh: null, lead.sql: null }
 vars: { NODES: "{nodes}", PEERS: null, SEMI_SYNC: null, REPLICA_DELAY: null }
+
+explore:
+  set: { consistency-level: BEFORE }
+  promises:
+    - nodes: [3]
+      except:
+        "* of majority": an operator has to restart a group that has lost its majority
+        disk-flip: an operator has to copy a damaged member again

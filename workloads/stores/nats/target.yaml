@@ -31,3 +31,15 @@ conformance:
   # The bucket has three replicas. Version 2.9 loses compare-and-sets itself (nats-compare-and-set).
   - { nodes: 3, set: { program: nats-2.10, reads: leader }, loads: [compare-and-set, deletes] }
   - { nodes: 3, set: { program: nats-2.10 }, consistency: read-committed, loads: [register] }
+
+explore:
+  set: { reads: leader }
+  # A deposed leader still answers reads, so they can be stale.
+  promises:
+    - name: periodic-sync
+      nodes: [3]
+      consistency: serializable
+      except:
+        disk-loss of majority: &unsynced files are synced only every two minutes
+        disk-torn of majority: *unsynced
+    - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }

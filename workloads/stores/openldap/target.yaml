@@ -37,3 +37,10 @@ can: [delete, atomic-list, local-read]
 conformance:
   - { nodes: 1 }
   - { set: { sets: values }, loads: [set] }
+
+explore:
+  promises:
+    # Concurrent changes of one entry can diverge even without a fault (README.md).
+    - consistency: eventual=last-writer-wins
+      workloads: [set]
+      except: { "clock-*": providers need synchronized clocks }

@@ -74,3 +74,12 @@ vars:
   AGENT: "{agent.client}"
   ETCD: "{etcd.client}"
   SYNCHRONOUS_MODE: "{synchronous-mode}"
+
+explore:
+  set: { synchronous-mode: true, synchronous-mode-strict: true }
+  promises:
+    # A deposed primary still answers reads, and transactions run at read committed.
+    - nodes: [3]
+      consistency: read-committed
+      workloads: [append]
+      except: { disk-flip: an operator has to copy a damaged standby again }

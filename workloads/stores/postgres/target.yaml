@@ -18,8 +18,12 @@ set:
     default: read-committed
     values: [serializable, repeatable-read, read-committed]
     about: the isolation level of transactions
+  clients:
+    values: [stay]
+    about: "with `stay`, no client moves to the primary, so standbys get their share of the transactions that only read"
   options: { about: "more options for the servers, such as `-c fsync=off`" }
 run: sh {folder}/operator.sh start [{options}...]
+when: { clients: { stay: { routing: stay } } }
 one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
 after: ["sh {folder}/operator.sh tables"]
@@ -67,3 +71,20 @@ vars:
   PEERS: "{others.node}={others.dial}..."
   SYNCHRONOUS: "{synchronous}"
   RETURN: "{return}"
+
+tasks:
+  vacuum-full: { steps: ["sh {folder}/operator.sh vacuum"], observe: "sh {folder}/operator.sh files" }
+explore:
+  set: { synchronous: "ANY 1 (n1, n2, n3)", isolation: serializable, options: -c deadlock_timeout=20ms }
+  promises:
+    - name: serializable
+      nodes: [3]
+      except: &repair
+        disk-flip: an operator has to copy a damaged standby again
+    - { name: serializable-alone, nodes: [1], set: { synchronous: "" } }
+    - name: snapshots-at-standbys
+      nodes: [2]
+      set: { isolation: repeatable-read, clients: stay, synchronous: "ANY 1 (n1, n2)" }
+      consistency: snapshot-isolation
+      workloads: [append]
+      except: *repair

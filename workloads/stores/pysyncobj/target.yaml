@@ -40,3 +40,7 @@ http:
     value: /value
     create: {}
 consistency: { linearizable: false, local: true }
+
+explore:
+  promises:
+    - except: { "disk-*": the journal is a mapped file without syncs or checksums }

@@ -43,3 +43,6 @@ conformance:
 include: [prepare.sh, server.sh, joined.sh, version.sh, rabbitmq.conf]
 files: { plugins: "[]." }
 vars: { DIR: "{folder}", COOKIE: "{cluster.password}" }
+
+explore:
+  promises: [{ nodes: [3] }]

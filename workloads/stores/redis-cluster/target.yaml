@@ -60,3 +60,11 @@ can: [compare-and-set, delete, local-read, increment, list-append, log]
 conformance:
   - { nodes: 6 }
   - { nodes: 6, set: { wait: "1" }, loads: [compare-and-set] }
+
+explore:
+  set: { appendonly: "yes", sync: always }
+  promises:
+    - except:
+        "[!t]* of leader": any failover can lose writes, also with WAIT
+        disk-torn: &torn a damaged log needs redis-check-aof
+        disk-flip: *torn

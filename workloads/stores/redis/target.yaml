@@ -58,3 +58,23 @@ can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment,
 conformance:
   - { nodes: 1 }
   - { nodes: 2, set: { wait: "1" }, loads: [compare-and-set] }
+
+tasks:
+  save:
+    steps: ["env REDISCLI_AUTH={cluster.password} {program}-cli -h {client.host} -p {client.port} bgsave schedule"]
+    observe: sh -c "stat -c %y {data}/dump.rdb || echo none"
+explore:
+  set: { appendonly: "yes", sync: always }
+  promises:
+    - name: alone
+      nodes: [1]
+      except:
+        disk-torn: &torn a damaged log needs redis-check-aof
+    - name: replicated
+      nodes: [3]
+      set: { wait: 1 }
+      except:
+        "* of leader": any failover can lose writes, also with WAIT
+        promote: any failover can lose writes, also with WAIT
+        disk-torn: *torn
+        disk-flip: *torn

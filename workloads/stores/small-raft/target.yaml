@@ -37,3 +37,7 @@ http:
 consistency: { linearizable: false, local: true }
 fails: [{ /error: not the leader }]
 redirect: /leader
+
+explore:
+  promises:
+    - except: { "disk-*": it is an example of the protocol and has no careful storage }

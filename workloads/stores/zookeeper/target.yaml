@@ -36,3 +36,9 @@ can: [compare-and-set, local-read]
 conformance:
   - { set: { reads: sync }, loads: [compare-and-set] }
   - { consistency: sequential, loads: [register] }
+
+explore:
+  set: { reads: sync }
+  promises:
+    # `sync` is no quorum operation, so a deposed leader can still answer with old data ("ZooKeeper Internals").
+    - consistency: serializable

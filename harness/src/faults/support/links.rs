@@ -41,6 +41,9 @@ pub enum Scope {
     /// Links between nodes, and links between the victims and their clients.
     #[serde(rename = "peers+clients")]
     PeersAndClients,
+    /// Links between nodes, and links between the victims and the services that all nodes share.
+    #[serde(rename = "peers+services")]
+    PeersAndServices,
     /// Only links between the victims and their clients.
     #[serde(rename = "clients")]
     Clients,
@@ -48,7 +51,13 @@ pub enum Scope {
 
 impl Scope {
     pub(crate) fn has_clients(self) -> bool {
-        self != Scope::Peers
+        matches!(self, Scope::PeersAndClients | Scope::Clients)
+    }
+
+    /// Returns the processes whose links to the victims can be affected.
+    pub(crate) fn peers(self, view: &ClusterView) -> Vec<NodeId> {
+        let services = if self == Scope::PeersAndServices { &view.services[..] } else { &[] };
+        [&view.nodes, services].concat()
     }
 
     /// Returns the suffix that this scope adds to the description of a fault.
@@ -56,6 +65,7 @@ impl Scope {
         match self {
             Scope::Peers => "",
             Scope::PeersAndClients => ", clients too",
+            Scope::PeersAndServices => ", services too",
             Scope::Clients => ", clients only",
         }
     }
@@ -135,7 +145,13 @@ impl<'a> LinkSelection<'a> {
         };
         let victims = node.pick(view, rng)?;
         let has_victim = |from, to| victims.contains(&from) || victims.contains(&to);
-        let links = select_links(&view.nodes, &victims, self.direction, self.scope, &has_victim);
+        let links = select_links(
+            &self.scope.peers(view),
+            &victims,
+            self.direction,
+            self.scope,
+            &has_victim,
+        );
         Ok((victims, links))
     }
 }

@@ -22,7 +22,7 @@ use super::job::Job;
 use super::pool::{FinishedJob, Pool};
 use super::recording::Listener;
 use super::setup;
-use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::results::directory::SuiteDirectory;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::micros;
 
@@ -118,7 +118,7 @@ impl Batch<'_> {
     ) -> anyhow::Result<SuiteRecord> {
         progress.batch_begins(plans);
         let (first, planned) = (earlier.len(), earlier.len() + plans.len());
-        let mut summary = self.save(earlier.clone(), planned)?;
+        self.save(earlier.clone(), planned)?;
         let mut waiting = (1..).zip(plans);
         let mut source = || {
             let (number, plan) = waiting.next()?;
@@ -140,8 +140,15 @@ impl Batch<'_> {
             };
             progress.run_ends(&record, took);
             records.insert(first + index, record);
-            summary = self.save(records.values().cloned().collect(), planned)?;
+            self.save(records.values().cloned().collect(), planned)?;
         }
+        self.conclude(records.into_values().collect(), planned)
+    }
+
+    /// Like [`Batch::save`], for the last summary of a command.
+    pub fn conclude(&self, runs: Vec<RunRecord>, planned: usize) -> anyhow::Result<SuiteRecord> {
+        let mut summary = self.save(runs, planned)?;
+
         // The last line of the report must show the code with which the process exits.
         let code = self.pool.signals.exit_code(ExitCode::of(summary.result));
         if code as u8 != summary.exit_code {
@@ -150,31 +157,6 @@ impl Batch<'_> {
             self.directory.write_summary(&summary)?;
         }
         Ok(summary)
-    }
-
-    /// Executes `plan` repeatedly in `parent`, as `LABEL-1`, `LABEL-2` and so on.
-    ///
-    /// Starts runs while `may_start` returns true. `observe` gets each finished run, may remove its
-    /// directory, and returns true to cancel the rest.
-    pub fn repeat(
-        &self,
-        plan: &PlannedRun,
-        (parent, label): (&SuiteDirectory, &str),
-        may_start: &mut dyn FnMut() -> bool,
-        observe: &mut dyn FnMut(RunRecord, RunDirectory) -> anyhow::Result<bool>,
-    ) -> anyhow::Result<()> {
-        let mut names = (1..).map(|number| format!("{label}-{number}"));
-        let mut source = || {
-            let name = may_start().then(|| names.next())??;
-            Some(self.job(PlannedRun { name, ..plan.clone() }, parent))
-        };
-        let mut queue = self.pool.queue();
-        while let Some(job) = queue.next_complete(&mut source)? {
-            if observe(job.record?, job.directory)? {
-                break;
-            }
-        }
-        queue.cancel()
     }
 
     /// Summarizes the finished `runs` out of `planned`, and writes the summary.

@@ -5,32 +5,32 @@
 
 mod phases;
 mod plans;
+mod runs;
 mod sites;
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::ValueEnum as _;
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{EventRecord, FaultRecord, GateRecord, RunRecord, RunResult};
-use splitbrain_reports::text::{PointRow, SweepReport, Trial, TrialOutcome};
+use splitbrain_reports::record::{EventRecord, RunResult};
+use splitbrain_reports::text::{PointRow, SweepReport, Trial, Waiver};
+use splitbrain_workloads::seed::Seed;
 
+pub use self::phases::Phase;
+use self::plans::{Crash, Planner};
+use self::runs::{Planned, Runs};
+use self::sites::{Call, Point};
+use super::campaign::log::{Header, Kind};
+use super::campaign::{Campaign, Proposal};
+use super::findings;
+use super::subject::Subject;
 use crate::config::usage::usage;
-use crate::run::batch::Batch;
 use crate::run::batch::selection::Part;
 use crate::run::evaluate::read_events;
-use crate::store::description::Description;
 use crate::store::disk;
 use crate::suite::plan::PlannedRun;
-use crate::testbed::clock::micros;
 use crate::testbed::host::local::intercept;
-pub use phases::Phase;
-use plans::{Crash, Planner};
-use sites::{Call, Point, Site};
-
-/// How often a run is tried that decides nothing. Threads race, so a point can be missed once.
-const ATTEMPTS: u32 = 2;
 
 /// The extent of a sweep.
 pub struct Scope {
@@ -40,14 +40,17 @@ pub struct Scope {
     pub depth: u32,
     /// The share of the points that this machine tries.
     pub part: Option<Part>,
-    /// The time after which no further run starts.
+    /// The time after which the sweep ends.
     pub budget: Duration,
     /// Whether the first failure ends the sweep.
     pub until_failure: bool,
+    /// The obstacles that do not prevent a pass.
+    pub waived: Vec<Waiver>,
 }
 
 /// A sweep that is ready to run.
 pub struct Sweep<'a> {
+    subject: &'a Subject,
     planner: Planner<'a>,
     scope: Scope,
     phases: Vec<Phase>,
@@ -55,37 +58,60 @@ pub struct Sweep<'a> {
     recordings: Vec<(Phase, PlannedRun)>,
 }
 
-/// A run of the sweep. A trial has the site at which it must crash.
-struct Task {
-    plan: PlannedRun,
-    site: Option<Site>,
+/// A point of the sweep.
+struct Row {
+    number: u32,
+    phase: Phase,
+    point: Point,
 }
 
-/// The last attempt of each task that has ended, by name.
-type Results = BTreeMap<String, (Trial, RunRecord)>;
+impl Row {
+    /// Returns the name of its trial with this crash, if there is one.
+    fn trial_name(&self, crash: Crash) -> Option<String> {
+        let name = format!("{}-{}-{}", self.number, self.phase.name(), crash.legend().0);
+        crash.fits(self.phase, &self.point).then_some(name)
+    }
+
+    /// The call after a site differs between recordings, so it belongs to the part of that site.
+    fn is_in(&self, part: Part) -> bool {
+        let site = self.point.title.rsplit(" after ").next().unwrap_or_default();
+        part.has_name(&format!("{} {site}", self.phase.name()))
+    }
+}
+
+/// What a sweep did not cover.
+#[derive(Default)]
+struct Gaps {
+    notes: Vec<String>,
+    /// Whether one of them prevents a pass.
+    is_serious: bool,
+}
 
 impl<'a> Sweep<'a> {
-    /// Prepares a sweep of the target of `plan`.
-    pub fn new(plan: PlannedRun, scope: Scope, kinds: &'a [Description]) -> anyhow::Result<Self> {
-        let planner = Planner::new(plan, kinds)?;
+    /// Prepares a sweep of the first promise of a store.
+    pub fn new(subject: &'a Subject, scope: Scope) -> anyhow::Result<Self> {
+        let planner = Planner::new(subject);
         if let Some(why) = intercept::unavailable() {
             anyhow::bail!("cannot intercept system calls: {why}");
         }
+
         let mut phases = Phase::value_variants().to_vec();
-        phases.retain(|phase| phase.exists_in(&planner.subject));
+        phases.retain(|phase| phase.exists_in(&planner.traits));
         if let Some(missing) = scope.phases.iter().find(|phase| !phases.contains(phase)) {
             let names: Vec<&str> = phases.iter().map(|phase| phase.name()).collect();
-            let (missing, names) = (missing.name(), names.join(", "));
             return Err(usage(format!(
-                "--phase: this target has no phase `{missing}`\n  = help: expected one of {names}"
+                "--phase: this target has no phase `{}`\n  = help: expected one of {}",
+                missing.name(),
+                names.join(", ")
             )));
         }
         phases.retain(|phase| scope.phases.is_empty() || scope.phases.contains(phase));
+
         let needed = phases.iter().flat_map(|phase| phase.includes().iter().chain([phase]));
         let recorded: BTreeSet<Phase> = needed.map(|phase| phase.recorded_with()).collect();
         let recording = |phase| Ok((phase, planner.recording(phase)?));
         let recordings = recorded.into_iter().map(recording).collect::<anyhow::Result<_>>()?;
-        Ok(Sweep { planner, scope, phases, recordings })
+        Ok(Sweep { subject, planner, scope, phases, recordings })
     }
 
     /// Returns a plan with the target of all runs.
@@ -93,216 +119,176 @@ impl<'a> Sweep<'a> {
         &self.recordings[0].1
     }
 
+    /// Returns the header of its log.
+    pub fn header(&self, seed: Seed) -> Header {
+        let fingerprint =
+            self.subject.fingerprint(&format!("{:?} {}", self.phases, self.scope.depth));
+        Header::new(Kind::Sweep, self.base().target.to_string(), fingerprint, seed)
+            .with_part(self.scope.part)
+    }
+
     /// Records the phases, and tries their points. `progress` gets each finished run, with the number of
     /// runs that are left.
     pub fn run(
         &self,
-        batch: &Batch<'_>,
+        mut campaign: Campaign<'_>,
         progress: &dyn Fn(&Trial, usize),
-    ) -> anyhow::Result<(SweepReport, ExitCode)> {
+    ) -> anyhow::Result<SweepReport> {
+        let Scope { budget, until_failure, .. } = self.scope;
+        let known = &self.subject.known;
+        let batch = campaign.batch;
         // `report` needs a summary even if this process is killed.
-        batch.save(Vec::new(), 1)?;
-        let mut results = Results::new();
-        let recordings = self.recordings.iter().map(|(_, plan)| plan.clone());
-        let recordings = recordings.map(|plan| Task { plan, site: None }).collect();
-        self.execute(batch, recordings, &mut results, progress)?;
+        batch.save(campaign.records.clone(), campaign.records.len() + 1)?;
 
-        let mut notes = Vec::new();
-        let crashes = self.crashes(&mut notes);
-        let (mut tasks, mut rows) = (Vec::new(), Vec::new());
-        let points = self.points(batch, &results, &mut notes)?;
-        // Without a point nothing was tested, so one trial counts as missing.
-        let missing = usize::from(points.is_empty());
-        for (number, (phase, point)) in (1..).zip(points) {
-            // The call after a site differs between recordings, so it goes where that site goes.
-            let id =
-                format!("{} {}", phase.name(), point.title.rsplit(" after ").next().unwrap_or(""));
-            if self.scope.part.is_some_and(|part| !part.has_name(&id)) {
-                continue;
-            }
-            let name = |crash: &Crash| format!("{number}-{}-{}", phase.name(), crash.legend().0);
-            let names: Vec<Option<String>> = crashes
-                .iter()
-                .map(|crash| crash.fits(phase, &point).then(|| name(crash)))
-                .collect();
-            for crash in crashes.iter().filter(|crash| crash.fits(phase, &point)) {
-                let plan = self.planner.trial(name(crash), (phase, &point), *crash)?;
-                tasks.push(Task { plan, site: Some(point.site.clone()) });
-            }
-            rows.push((number, phase, point.title, names));
-        }
-        let planned = self.recordings.len() + tasks.len() + missing;
-        self.execute(batch, tasks, &mut results, progress)?;
+        let recordings = self.planned_recordings();
+        campaign
+            .run(&mut Runs { all: &recordings, known, until_failure: false, progress }, budget)?;
 
-        let summary =
-            batch.save(results.values().map(|(_, run)| run.clone()).collect(), planned)?;
-        let code = batch.pool.signals.exit_code(ExitCode::of(summary.result));
-        let trial = |name: &String| match results.get(name) {
-            Some((trial, _)) => trial.clone(),
-            None => Trial::not_run(name.clone()),
+        let mut gaps = Gaps::default();
+        let crashes = self.crashes(&mut gaps);
+        let rows = self.rows(&campaign, &mut gaps)?;
+        let trials = self.planned_trials(&rows, &crashes)?;
+        campaign.run(&mut Runs { all: &trials, known, until_failure, progress }, budget)?;
+
+        // A serious gap counts as one run that is missing.
+        let planned = recordings.len() + trials.len() + usize::from(gaps.is_serious);
+        let summary = batch.conclude(campaign.records.clone(), planned)?;
+        let findings = findings::of(&campaign.log, &batch.directory);
+        findings::write_pages(&findings, &summary.runs, &batch.directory);
+
+        let outcome = |name: &str| runs::outcome(&campaign.log, name);
+        let point = |row: &Row| PointRow {
+            number: row.number,
+            phase: row.phase.name(),
+            call: row.point.title.clone(),
+            trials: crashes.iter().map(|crash| Some(outcome(&row.trial_name(*crash)?))).collect(),
         };
-        let row = |(number, phase, call, names): (u32, Phase, String, Vec<Option<String>>)| {
-            let trials = names.iter().map(|name| name.as_ref().map(trial)).collect();
-            PointRow { number, phase: phase.name(), call, trials }
-        };
-        notes
-            .extend(self.scope.part.map(|part| format!("This is only part {part} of the points.")));
-        let report = SweepReport {
+        Ok(SweepReport {
             target: self.base().target.to_string(),
             crashes: crashes.iter().map(|crash| crash.legend()).collect(),
-            recordings: self.recordings.iter().map(|(_, plan)| trial(&plan.name)).collect(),
-            points: rows.into_iter().map(row).collect(),
-            notes,
+            recordings: self.recordings.iter().map(|(_, plan)| outcome(&plan.name)).collect(),
+            points: rows.iter().map(point).collect(),
+            notes: gaps.notes,
+            findings,
             took: summary.took,
             directory: summary.directory,
-            exit: code,
+            exit: batch.pool.signals.exit_code(ExitCode::of(summary.result)),
+        })
+    }
+
+    fn planned_recordings(&self) -> Vec<Planned> {
+        let planned = |(phase, plan): &(Phase, PlannedRun)| Planned {
+            proposal: Proposal { plan: plan.clone(), parts: vec![phase.name().to_string()] },
+            site: None,
         };
-        Ok((report, code))
+        self.recordings.iter().map(planned).collect()
+    }
+
+    /// Returns the trials, first those that find the most: a loss of power around renames and deletions.
+    fn planned_trials(&self, rows: &[Row], crashes: &[Crash]) -> anyhow::Result<Vec<Planned>> {
+        let mut pairs: Vec<(&Row, Crash)> =
+            rows.iter().flat_map(|row| crashes.iter().map(move |crash| (row, *crash))).collect();
+        pairs.sort_by_key(|(row, crash)| {
+            (!row.point.changes_names(), row.point.events.len(), *crash != Crash::Power)
+        });
+
+        let mut trials = Vec::new();
+        for (row, crash) in pairs {
+            let Some(name) = row.trial_name(crash) else { continue };
+            let plan = self.planner.trial(name, (row.phase, &row.point), crash)?;
+            let parts = vec![format!("{} before the {}", crash.legend().0, row.point.title)];
+            trials.push(Planned {
+                proposal: Proposal { plan, parts },
+                site: Some(row.point.site.clone()),
+            });
+        }
+        Ok(trials)
     }
 
     /// Returns the kinds of crash that this target allows on this machine.
-    fn crashes(&self, notes: &mut Vec<String>) -> Vec<Crash> {
-        let description = &self.planner.description;
-        let refused = ["disk-loss", "disk-torn"].map(|kind| description.refuses.get(kind));
-        let refused = refused.into_iter().flatten().next().map(String::as_str);
-        let why_not = refused.or_else(|| description.disk.is_none().then(disk::cannot_mount)?);
-        notes.extend(why_not.map(|why| format!("Loss of power was not tried: {why}.")));
-        if description.snapshots.is_none() {
-            notes.push(
-                "The description has no `snapshots`, so the store may not have made or sent one."
-                    .to_string(),
-            );
+    fn crashes(&self, gaps: &mut Gaps) -> Vec<Crash> {
+        let variant = &self.subject.variants[0];
+        let description = &variant.description;
+        let mut crashes = Crash::ALL.to_vec();
+
+        let refused =
+            ["disk-loss", "disk-torn"].into_iter().find_map(|kind| description.refuses.get(kind));
+        if let Some(why) = refused {
+            gaps.notes.push(format!("Loss of power was not tried: {why}."));
+            crashes.retain(|crash| !crash.needs_file_layer());
         }
-        let is_possible = |crash: &Crash| why_not.is_none() || !crash.needs_file_layer();
-        Crash::ALL.into_iter().filter(is_possible).collect()
+
+        crashes.retain(|crash| {
+            let Err(why) = crash.check_promised(variant) else { return true };
+            gaps.notes
+                .push(format!("The crash `{}` was not tried, as it is {why}.", crash.legend().0));
+            false
+        });
+
+        let needs_mount =
+            description.disk.is_none() && crashes.iter().any(|crash| crash.needs_file_layer());
+        if needs_mount && let Some(why) = disk::cannot_mount() {
+            gaps.notes.push(format!("Loss of power is not possible on this machine: {why}. `--waive machine` accepts that."));
+            gaps.is_serious |= !self.scope.waived.contains(&Waiver::Machine);
+            crashes.retain(|crash| !crash.needs_file_layer());
+        }
+
+        gaps.is_serious |= crashes.is_empty();
+        crashes
     }
 
     /// Returns the points of all phases whose recording passed. After any other recording, a trial could
     /// not tell what its crash has caused.
-    fn points(
-        &self,
-        batch: &Batch<'_>,
-        results: &Results,
-        notes: &mut Vec<String>,
-    ) -> anyhow::Result<Vec<(Phase, Point)>> {
+    fn rows(&self, campaign: &Campaign<'_>, gaps: &mut Gaps) -> anyhow::Result<Vec<Row>> {
         let mut recorded: BTreeMap<Phase, Vec<EventRecord>> = BTreeMap::new();
         for (phase, plan) in &self.recordings {
-            if results.get(&plan.name).is_some_and(|(_, run)| run.result == RunResult::Pass) {
-                recorded.insert(*phase, read_events(&batch.directory.run(&plan.name).events())?);
+            if let Some(run) =
+                campaign.log.runs_of(&plan.name).find(|run| run.result == RunResult::Pass)
+            {
+                recorded.insert(*phase, read_events(&campaign.runs.run(&run.name).events())?);
             }
         }
         let calls = |phase: &Phase| {
-            Some(phase.calls(&self.planner.subject, recorded.get(&phase.recorded_with())?))
+            Some(phase.calls(&self.planner.traits, recorded.get(&phase.recorded_with())?))
         };
-        let mut points = Vec::new();
-        for phase in &self.phases {
-            let Some(own) = calls(phase) else {
-                notes.push(format!("{} was not swept: its recording did not pass.", phase.name()));
+
+        let mut rows = Vec::new();
+        for &phase in &self.phases {
+            let Some(own) = calls(&phase) else {
+                gaps.notes
+                    .push(format!("{} was not swept: its recording did not pass.", phase.name()));
                 continue;
             };
             let included: Vec<Call> = phase.includes().iter().filter_map(calls).flatten().collect();
             // In an election the candidate writes first, and then a voter.
-            let depth = self.scope.depth * if *phase == Phase::Election { 2 } else { 1 };
-            let found = sites::points(&own, depth, &included.iter().map(Call::site).collect());
-            if found.is_empty() {
-                notes.push(format!("{} has no file operation of its own.", phase.name()));
-            }
-            points.extend(found.into_iter().map(|point| (*phase, point)));
-        }
-        Ok(points)
-    }
+            let depth = self.scope.depth * if phase == Phase::Election { 2 } else { 1 };
 
-    /// Runs the tasks while the scope allows it, and repeats those that decide nothing.
-    fn execute(
-        &self,
-        batch: &Batch<'_>,
-        tasks: Vec<Task>,
-        results: &mut Results,
-        progress: &dyn Fn(&Trial, usize),
-    ) -> anyhow::Result<()> {
-        let waiting = RefCell::new(VecDeque::from_iter(&tasks));
-        let mut attempts: BTreeMap<&str, u32> = BTreeMap::new();
-        let mut source = || {
-            let is_in_time = batch.began.elapsed() < self.scope.budget;
-            let task = waiting.borrow_mut().pop_front().filter(|_| is_in_time)?;
-            Some(batch.job(task.plan.clone(), &batch.directory))
-        };
-        let mut queue = batch.pool.queue();
-        while let Some(job) = queue.next_complete(&mut source)? {
-            let task = tasks.iter().find(|task| task.plan.name == job.plan.name);
-            let task = task.expect("every job comes from a task");
-            let (outcome, record) = judge(job.record?, task.site.as_ref());
-            let attempt = attempts.entry(&task.plan.name).or_default();
-            *attempt += 1;
-            if record.result == RunResult::Undecided && *attempt < ATTEMPTS {
-                job.directory.remove()?;
-                waiting.borrow_mut().push_front(task);
-                continue;
-            }
-            let (name, why) = (record.name.clone(), reason(&record));
-            let trial = Trial { name, outcome, why, ended: micros(batch.began.elapsed()) };
-            progress(&trial, waiting.borrow().len());
-            let is_over = self.scope.until_failure && record.result == RunResult::Fail;
-            results.insert(trial.name.clone(), (trial, record));
-            if is_over && task.site.is_some() {
-                break;
+            let points = sites::points(&own, depth, &included.iter().map(Call::site).collect());
+            gaps.note_points(phase, &points);
+            for point in points {
+                rows.push(Row { number: rows.len() as u32 + 1, phase, point });
             }
         }
-        queue.cancel()
-    }
-}
 
-/// Returns the reason for the result of a run, without the rule of a broken gate.
-fn reason(run: &RunRecord) -> String {
-    let without_rule = |why: String, gate: &GateRecord| {
-        why.replacen(&format!(": required {}, measured ", gate.rule), ": ", 1)
-    };
-    run.gates.iter().fold(run.why.clone(), without_rule)
-}
-
-/// Returns the outcome of a run. A trial that did not crash at its `site` never passes.
-fn judge(run: RunRecord, site: Option<&Site>) -> (TrialOutcome, RunRecord) {
-    let missed = site.and_then(|site| miss(&run.faults, site));
-    match (run.result, missed) {
-        (RunResult::Pass | RunResult::Undecided, Some(why)) => {
-            (TrialOutcome::NotReached, RunRecord { result: RunResult::Undecided, why, ..run })
+        gaps.is_serious |= rows.is_empty();
+        if let Some(part) = self.scope.part {
+            gaps.notes.push(format!("This is only part {part} of the points."));
+            rows.retain(|row| row.is_in(part));
         }
-        (result @ RunResult::Fail, Some(missed)) => {
-            let why = format!("{}; but {missed}", run.why);
-            (TrialOutcome::Ended(result), RunRecord { why, ..run })
+        Ok(rows)
+    }
+}
+
+impl Gaps {
+    fn note_points(&mut self, phase: Phase, points: &[Point]) {
+        if points.is_empty() {
+            self.notes.push(format!("{} has no file operation of its own.", phase.name()));
+            // The data of the clients is then somewhere else, and no crash has met it.
+            self.is_serious |= phase == Phase::Load;
+        } else if phase == Phase::Load && !points.iter().any(Point::changes_names) {
+            let note = "load renamed and deleted no file, so the store may not have made a snapshot. \
+                        `snapshots` in the description can make that frequent.";
+            self.notes.push(note.to_string());
         }
-        (result, _) => (TrialOutcome::Ended(result), run),
-    }
-}
-
-/// Returns what happened instead, unless one of the faults crashed a node at `site`.
-fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
-    match faults.iter().find_map(|fault| fault.trigger.as_ref()) {
-        Some(fired) if site.is_described_by(&fired.what) => None,
-        Some(fired) => Some(format!("{} crashed when it {} instead", fired.node, fired.what)),
-        None => Some("no node made this call in time".to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_reports::record::{FaultId, TriggerRecord};
-    use splitbrain_workloads::history::Micros;
-    use splitbrain_workloads::operation::NodeId;
-
-    use super::*;
-    use crate::testbed::FileCall;
-
-    #[test]
-    fn a_trial_reaches_its_point_only_by_a_crash_at_its_site() {
-        let (at, node) = (Micros(0), NodeId(1));
-        let site = Call { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
-        let fault = |what: Option<&str>| FaultRecord {
-            trigger: what.map(|what| TriggerRecord { node, what: what.into(), at }),
-            ..FaultRecord::pending(FaultId(1), "kill")
-        };
-        assert_eq!(miss(&[fault(None), fault(Some("began the sync of wal/2"))], &site), None);
-        assert!(miss(&[fault(Some("began the sync of wal/2.tmp"))], &site).is_some());
-        assert!(miss(&[fault(None)], &site).is_some());
     }
 }

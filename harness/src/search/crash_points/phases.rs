@@ -48,10 +48,12 @@ pub enum Phase {
     CatchUp,
     /// The leader was killed
     Election,
+    /// An operator runs the tasks of the description, one after the other
+    Task,
 }
 
 /// The properties of a target that decide which phases it has.
-pub(super) struct Subject {
+pub(super) struct Traits {
     pub nodes: u16,
     /// Whether it has several nodes, and reports which of them leads.
     pub has_roles: bool,
@@ -59,17 +61,20 @@ pub(super) struct Subject {
     pub behind: u32,
     /// Whether the other nodes are restarted meanwhile.
     pub restarts_others: bool,
+    /// The names of its tasks.
+    pub tasks: Vec<String>,
 }
 
-impl Subject {
-    pub(super) fn new(description: &Description, nodes: u16) -> Subject {
+impl Traits {
+    pub(super) fn new(description: &Description, nodes: u16) -> Traits {
         let has_one_leader = description.leaders.is_one() && !description.is_sharded();
         let snapshots = description.snapshots.clone().unwrap_or_default();
-        Subject {
+        Traits {
             nodes,
             has_roles: nodes > 1 && has_one_leader && description.reports_leader(),
             behind: snapshots.behind.unwrap_or(BEHIND),
             restarts_others: snapshots.restart_others,
+            tasks: description.tasks.keys().cloned().collect(),
         }
     }
 }
@@ -77,16 +82,25 @@ impl Subject {
 impl Phase {
     /// Returns the name in reports and on the command line.
     pub(super) fn name(self) -> &'static str {
-        ["first-start", "first-writes", "load", "follower", "restart", "catch-up", "election"]
-            [self as usize]
+        [
+            "first-start",
+            "first-writes",
+            "load",
+            "follower",
+            "restart",
+            "catch-up",
+            "election",
+            "task",
+        ][self as usize]
     }
 
-    pub(super) fn exists_in(self, subject: &Subject) -> bool {
+    pub(super) fn exists_in(self, traits: &Traits) -> bool {
         match self {
             Phase::FirstStart | Phase::FirstWrites | Phase::Load | Phase::Restart => true,
-            Phase::Follower => subject.has_roles,
-            Phase::CatchUp => subject.nodes > 2 || subject.has_roles,
-            Phase::Election => subject.nodes > 2 && subject.has_roles,
+            Phase::Follower => traits.has_roles,
+            Phase::Task => !traits.tasks.is_empty(),
+            Phase::CatchUp => traits.nodes > 2 || traits.has_roles,
+            Phase::Election => traits.nodes > 2 && traits.has_roles,
         }
     }
 
@@ -103,28 +117,30 @@ impl Phase {
         match self {
             Phase::FirstWrites => &[Phase::FirstStart],
             Phase::CatchUp => &[Phase::Load, Phase::Follower, Phase::Restart],
+            Phase::Task => &[Phase::Load, Phase::Follower],
             _ => &[],
         }
     }
 
     /// Returns the faults that bring the phase about, as in a suite. The first one kills the node that then
     /// restarts or catches up, or the leader. `limit` is the length of the load.
-    pub(super) fn causes(self, subject: &Subject, limit: Time) -> Vec<Json> {
+    pub(super) fn causes(self, traits: &Traits, limit: Time) -> Vec<Json> {
         let kill = |node: Selector, writes: u32, (key, end): (&str, Json)| {
             let when = json!({ "acknowledged": writes });
             let at = Time::ZERO;
             json!({ "kill": { "node": node, "at": at, "when": when, key: end, "at_most": limit } })
         };
         let briefly = || ("for", json!(DOWN));
-        let behind = ("until", json!({ "acknowledged": subject.behind }));
-        let last = Selector::Node(NodeId(subject.nodes));
-        let node = if subject.has_roles { Selector::Follower } else { last.clone() };
+        let behind = ("until", json!({ "acknowledged": traits.behind }));
+        let last = Selector::Node(NodeId(traits.nodes));
+        let node = if traits.has_roles { Selector::Follower } else { last.clone() };
         match self {
             Phase::FirstStart | Phase::FirstWrites | Phase::Load | Phase::Follower => Vec::new(),
+            Phase::Task => tasks_in_turn(&traits.tasks, limit),
             Phase::Restart => vec![kill(node, BEFORE_KILL, briefly())],
-            Phase::CatchUp if subject.restarts_others => {
-                let halfway = BEFORE_KILL + subject.behind / 2;
-                let others = NodeId::first(subject.nodes - 1).map(Selector::Node);
+            Phase::CatchUp if traits.restarts_others => {
+                let halfway = BEFORE_KILL + traits.behind / 2;
+                let others = NodeId::first(traits.nodes - 1).map(Selector::Node);
                 let others = others.map(|other| kill(other, halfway, briefly()));
                 [kill(last, BEFORE_KILL, behind)].into_iter().chain(others).collect()
             }
@@ -140,13 +156,16 @@ impl Phase {
     }
 
     /// Returns the trigger on these calls of the phase, and the time from which it counts.
-    pub(super) fn trigger(self, subject: &Subject, mut events: Vec<Awaited>) -> (Trigger, Time) {
+    pub(super) fn trigger(self, traits: &Traits, mut events: Vec<Awaited>) -> (Trigger, Time) {
         let kill =
             Awaited { pattern: Some("kill".into()), ..Awaited::first(EventKind::FaultActive) };
         let (cause, node, from) = match self {
             Phase::FirstStart | Phase::FirstWrites => (None, None, Time::ZERO),
-            Phase::Load => (None, subject.has_roles.then_some(Selector::Leader), LEAD_IN),
+            Phase::Load => (None, traits.has_roles.then_some(Selector::Leader), LEAD_IN),
             Phase::Follower => (None, Some(Selector::Follower), LEAD_IN),
+            Phase::Task => {
+                (Some(Awaited::first(EventKind::FaultActive)), Some(Selector::Source), Time::ZERO)
+            }
             Phase::Restart | Phase::CatchUp => (Some(kill), Some(Selector::Source), Time::ZERO),
             Phase::Election => {
                 (Some(Awaited { delay: Some(LAST_ENTRIES), ..kill }), None, Time::ZERO)
@@ -160,7 +179,7 @@ impl Phase {
 
     /// Returns the calls of a recording that [`Phase::trigger`] would count. Their times count from the
     /// start of the load.
-    pub(super) fn calls(self, subject: &Subject, events: &[EventRecord]) -> Vec<Call> {
+    pub(super) fn calls(self, traits: &Traits, events: &[EventRecord]) -> Vec<Call> {
         let (mut load, mut killed, mut is_healing, mut is_healed) = (None, None, false, false);
         let (mut victims, mut roles, mut calls) = (&[][..], BTreeMap::new(), Vec::new());
         for EventRecord { us, event } in events {
@@ -183,10 +202,10 @@ impl Phase {
                     let is_in_phase = match self {
                         Phase::FirstStart => load.is_none(),
                         Phase::FirstWrites => load.is_some() && !is_after(load, LEAD_IN),
-                        Phase::Load => is_after(load, LEAD_IN) && (leads || !subject.has_roles),
+                        Phase::Load => is_after(load, LEAD_IN) && (leads || !traits.has_roles),
                         Phase::Follower => is_after(load, LEAD_IN) && !leads,
                         Phase::Restart => killed.is_some() && victims.contains(node) && !is_healed,
-                        Phase::CatchUp => killed.is_some() && victims.contains(node),
+                        Phase::CatchUp | Phase::Task => killed.is_some() && victims.contains(node),
                         Phase::Election => is_after(killed, LAST_ENTRIES) && !is_healing,
                     };
                     // A crash cannot depend on a file that has no name any more.
@@ -202,4 +221,16 @@ impl Phase {
         }
         calls
     }
+}
+
+/// Returns faults that run the tasks at the first node. Each begins when the one before it is done.
+fn tasks_in_turn(names: &[String], limit: Time) -> Vec<Json> {
+    let task = |(earlier, name): (usize, &String)| {
+        let (key, start) = match earlier {
+            0 => ("when", json!({ "acknowledged": BEFORE_KILL })),
+            _ => ("trigger", json!({ "event": "fault-healed", "match": "task", "nth": earlier })),
+        };
+        json!({ "task": { "name": name, "at": Time::ZERO, key: start, "at_most": limit, "for": limit } })
+    };
+    names.iter().enumerate().map(task).collect()
 }

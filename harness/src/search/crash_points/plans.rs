@@ -1,17 +1,17 @@
 //! The plans of a sweep: a recording for each phase, and a trial for each point and kind of crash.
 
 use serde_json::{Value as Json, json};
-use splitbrain_reports::record::{Expectation, Purpose};
+use splitbrain_workloads::workload::WorkloadSpec;
 
-use super::phases::{DOWN, Phase, Subject};
+use super::phases::{DOWN, Phase, Traits};
 use super::sites::Point;
 use crate::config::from_json;
 use crate::config::units::{Rate, Time};
 use crate::config::usage::usage;
+use crate::faults::AnyFault;
 use crate::faults::trigger::EventKind;
-use crate::search::from_yaml;
-use crate::store::description::Description;
-use crate::suite::gates::Gates;
+use crate::search::subject::{Subject, Variant};
+use crate::search::{exception, from_yaml};
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 use crate::suite::{self, limits};
@@ -73,6 +73,13 @@ impl Crash {
         }
     }
 
+    /// Checks that the promise of the store holds under this crash.
+    pub(super) fn check_promised(self, variant: &Variant) -> Result<(), String> {
+        let (kind, parameters) = self.fault();
+        let fault = AnyFault::read(kind, parameters).and_then(Result::ok).expect("this is a fault");
+        exception::check(&variant.exceptions, &[&fault])
+    }
+
     /// Returns the kind of fault and its parameters, as in a suite.
     fn fault(self) -> (&'static str, Json) {
         let cut = |node: &str| json!({ "node": node, "down": Time::ZERO });
@@ -93,44 +100,28 @@ impl Crash {
 /// Builds the plans for one target.
 pub(super) struct Planner<'a> {
     base: PlannedRun,
-    kinds: &'a [Description],
-    /// The description with the settings applied.
-    pub description: Description,
-    pub subject: Subject,
+    subject: &'a Subject,
+    pub traits: Traits,
 }
 
 impl<'a> Planner<'a> {
-    /// Takes the target, the consistency, the timeout and the checks of `plan`. The description's settings
-    /// for frequent snapshots apply unless the plan has its own.
-    pub(super) fn new(mut plan: PlannedRun, kinds: &'a [Description]) -> anyhow::Result<Self> {
-        let kind = plan.target.kind_in(kinds).expect("a planned run has a known target").clone();
-        let given = plan.target.all_settings();
-        let frequent = kind.snapshots.iter().flat_map(|snapshots| snapshots.set.clone());
-        plan.target.set.extend(frequent.filter(|(name, _)| !given.contains_key(name)));
-        plan.target.sort_settings(&kind);
-        let description = kind.with(&plan.target.all_settings()).map_err(usage)?;
-        let base = PlannedRun {
-            purpose: Purpose::Test,
-            gates: Gates::default(),
-            backup: None,
-            known: Vec::new(),
-            expect: Expectation::Pass,
-            control: None,
-            ..plan
-        };
-        let subject = Subject::new(&description, base.target.nodes);
-        Ok(Planner { base, kinds, description, subject })
+    /// Takes the first promise of the store, with frequent snapshots.
+    pub(super) fn new(subject: &'a Subject) -> Self {
+        let variant = &subject.variants[0];
+        let base = PlannedRun { target: subject.with_snapshots(variant), ..variant.base.clone() };
+        let traits = Traits::new(&variant.description, base.target.nodes);
+        Planner { base, subject, traits }
     }
 
     /// Returns the run that records the calls of a phase.
     pub(super) fn recording(&self, phase: Phase) -> anyhow::Result<PlannedRun> {
-        let causes = phase.causes(&self.subject, RECORDING_MAX);
+        let causes = phase.causes(&self.traits, RECORDING_MAX);
         let (duration, stop) = match causes.is_empty() {
             false => (RECORDING_MAX, Stop::AfterFaults),
             true => (STEADY, Stop::AtEnd),
         };
         let name = format!("record-{}", phase.name());
-        let plan = self.plan(name, duration, causes)?;
+        let plan = self.plan(name, phase, duration, causes)?;
         Ok(PlannedRun { traces_files: true, stop, ..plan })
     }
 
@@ -143,25 +134,46 @@ impl<'a> Planner<'a> {
     ) -> anyhow::Result<PlannedRun> {
         let seconds = u32::try_from((3 * point.at.0).div_ceil(1_000_000))?;
         let duration = Time::from_secs(seconds).plus(MARGIN).min(limits::DURATION_MAX);
-        let (mut trigger, from) = phase.trigger(&self.subject, point.events.clone());
+        let (mut trigger, from) = phase.trigger(&self.traits, point.events.clone());
         trigger.delay = matches!(crash, Crash::Hold | Crash::Outage).then_some(HOLD);
         let (kind, mut fault) = crash.fault();
         (fault["trigger"], fault["at"], fault["for"]) = (json!(trigger), json!(from), json!(DOWN));
-        let faults = phase.causes(&self.subject, duration).into_iter();
-        self.plan(name, duration, faults.chain([json!({ kind: fault })]).collect())
+        let faults = phase.causes(&self.traits, duration).into_iter();
+        self.plan(name, phase, duration, faults.chain([json!({ kind: fault })]).collect())
+    }
+
+    /// Returns the first workload that the store supports. A task may make a node apply entries twice, which
+    /// does not show in a set.
+    fn workload(&self, phase: Phase) -> WorkloadSpec {
+        let variant = &self.subject.variants[0];
+        let has_few_keys =
+            variant.description.snapshots.as_ref().is_some_and(|snapshots| snapshots.few_keys);
+        let append = json!({ "append": { "reads": 25 } });
+        let set = json!({ "set": { "lists": 0 } });
+
+        let preferred = if phase == Phase::Task || has_few_keys {
+            json!([append, { "watch": { "watchers": 2 } }, "log", set])
+        } else {
+            json!([set, append, "log"])
+        };
+        let preferred: Vec<WorkloadSpec> = from_json(&preferred).expect("these are workloads");
+        let supported =
+            preferred.into_iter().find(|workload| variant.check_workload(workload).is_ok());
+        supported.unwrap_or_else(|| self.base.workload.clone())
     }
 
     /// Plans a run through its text, so that it is validated like any suite.
-    fn plan(&self, name: String, duration: Time, faults: Vec<Json>) -> anyhow::Result<PlannedRun> {
-        let snapshots = self.description.snapshots.as_ref();
-        let workload = match snapshots.is_some_and(|snapshots| snapshots.few_keys) {
-            true => json!({ "append": { "reads": 25 } }),
-            false => json!({ "set": { "lists": 0 } }),
-        };
+    fn plan(
+        &self,
+        name: String,
+        phase: Phase,
+        duration: Time,
+        faults: Vec<Json>,
+    ) -> anyhow::Result<PlannedRun> {
         let plan = PlannedRun {
             seed: self.base.seed.child(&name),
             name,
-            workload: from_json(&workload).map_err(usage)?,
+            workload: self.workload(phase),
             clients: CLIENTS,
             rate: RATE,
             duration: duration.max(self.base.timeout),
@@ -175,6 +187,6 @@ impl<'a> Planner<'a> {
         let kills = run.faults.iter().filter(|spec| spec.fault.kind() == "kill").count();
         let require = (kills > 1).then(|| json!({ "fault": "kill", "at_least": kills }));
         run.require = from_json(&json!(Vec::from_iter(require))).map_err(usage)?;
-        from_yaml(&plan.name, &suite::write(&suite, &[]), self.kinds)
+        from_yaml(&plan.name, &suite::write(&suite, &[]), &self.subject.kinds)
     }
 }

@@ -99,6 +99,15 @@ pub(super) struct Point {
     pub at: Micros,
 }
 
+impl Point {
+    /// Returns whether it is just before or after a rename or a deletion.
+    pub(super) fn changes_names(&self) -> bool {
+        self.events
+            .iter()
+            .any(|one| matches!(one.event, EventKind::FileRename | EventKind::FileUnlink))
+    }
+}
+
 /// Returns a point before each of the first `depth` calls of every site that is not `known`. After the first, the
 /// node's next call, if it has another site, is a point too: a crash there shows the state that the call leaves.
 pub(super) fn points(calls: &[Call], depth: u32, known: &BTreeSet<Site>) -> Vec<Point> {

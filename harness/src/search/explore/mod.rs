@@ -1,353 +1,244 @@
-//! Searches for plans under which a store breaks a promise.
+//! Searches for plans under which a store breaks a promise. Nothing here knows a particular store.
 //!
 //! ```text
-//! shapes.yaml -> draw a plan -> run it -> explore.jsonl -> findings, coverage
-//!                    ^                        |
-//!                    +-- election time, ------+
-//!                        shapes without effect, plans to confirm
+//! parts.yaml  -> catalog -> composer -> space -> campaign -> log -> findings, coverage
+//! shapes.yaml                  ^          ^                   |
+//!                              +- planner +--- calibration ---+
 //! ```
-//!
-//! The first run measures how long an election takes, and all later plans are scaled to that time.
-//! Then the shapes take turns. Nothing here knows a particular store.
 
-mod findings;
-mod log;
-pub mod merge;
-mod outcome;
+mod calibration;
+mod catalog;
+mod composer;
+pub mod outcome;
+mod planner;
 mod random;
-mod shapes;
 mod space;
+mod survey;
+mod template;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{Effect, Event, RunRecord, RunResult};
-use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding};
+use splitbrain_reports::judge::{ExitCode, FAULTS_TOOK_EFFECT, WAITS_MET};
+use splitbrain_reports::record::{FaultRecord, GateRecord, RunRecord, RunResult};
+use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
 use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::verdict::Verdict;
 
-use super::to_yaml;
+use self::calibration::{Cause, Failover};
+use self::catalog::Catalog;
+use self::planner::{Planner, Situation};
+pub use self::random::NAME as RANDOM;
+use self::space::Space;
+use super::campaign::log::{Header, Kind, Log};
+use super::campaign::trial::Trial;
+use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
+use super::subject::Subject;
+use super::{findings, from_yaml};
 use crate::config::units::Time;
 use crate::config::usage::usage;
-use crate::run::batch::Batch;
 use crate::run::batch::selection::Part;
-use crate::run::evaluate::read_events;
-use crate::run::pool::FinishedJob;
-use crate::suite::plan::{End, PlannedRun};
-use log::{Header, Log, Trial};
-use shapes::{FAILOVER, Shape};
-use space::Refusal;
-pub use space::Space;
+use crate::suite::plan::PlannedRun;
 
-/// The pattern of shapes that selects only random faults.
-pub const RANDOM: &str = shapes::RANDOM;
+/// The evidence that a correct store may lack because of the faults that were drawn.
+const ABOUT_FAULTS: [&str; 4] =
+    [FAULTS_TOOK_EFFECT, "traffic-into-faults", "served-around-faults", WAITS_MET];
 
-/// The election time of a store in which none was measured.
-const ELECTION_ASSUMED: Time = Time::from_millis(500);
-
-/// The least election time. Faults with shorter times would depend on the scheduler of the machine.
-const ELECTION_MIN: Time = Time::from_millis(200);
-
-/// The number of runs after which a shape that never completed, or a cluster size that never
-/// started, is given up.
-const TRIES: usize = 5;
-
-/// The conditions that end a search.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// The most plans.
-    pub plans: u64,
-    /// The time after which no new plan begins.
+/// What the user asks of a search.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Patterns of the names of the parts to use; empty for all.
+    pub shapes: Vec<String>,
+    /// A file with further parts.
+    pub parts_file: Option<PathBuf>,
+    /// The names of the workloads to use; empty for all.
+    pub workloads: Vec<String>,
+    /// The failover time, if it is not to be measured.
+    pub election: Option<Time>,
+    /// The obstacles that do not prevent a pass.
+    pub waived: Vec<Waiver>,
+    /// The share of the plans that this machine runs.
+    pub part: Option<Part>,
+    /// The most plans, not counting those that measure the failover.
+    pub plans: Option<u32>,
+    /// The time after which the search ends.
     pub budget: Duration,
-    /// Whether the first finding ends the search.
+    /// Whether the first finding ends it.
     pub first: bool,
 }
 
 /// A search that is ready to start or to resume.
-pub struct Explorer {
-    /// The plans that it can run.
-    pub space: Space,
-    /// The seed of all plans.
-    pub seed: Seed,
-    log: Log,
-    /// The shapes of one round, each as often as its weight says.
-    round: Vec<Shape>,
-    /// The shape that measures the election time, if the search needs that and the target has it.
-    failover: Option<Shape>,
-    /// The shapes that the target does not support, each with the reason.
-    unsupported: Vec<(String, String)>,
-    /// The number of the next plan.
-    next: u64,
-    /// The plans that are to be run again.
-    reruns: VecDeque<(String, u64, PlannedRun)>,
-    /// For each job that was started: its shape, the number of its plan, and whether it is a rerun.
-    started: Vec<(String, u64, bool)>,
-    /// The number of jobs that have not ended.
-    running: usize,
-    /// The records for the summary: those of the runs that are kept, and the last that passed.
-    records: Vec<RunRecord>,
+pub struct Explorer<'a> {
+    planner: Planner,
+    options: Options,
+    progress: &'a dyn Fn(&ExploreStep<'_>),
+    /// The number of plans of this session that count towards the limit.
+    started: u32,
+    /// The plans that have failed, and may be repeated.
+    failed: Vec<Proposal>,
 }
 
-impl Explorer {
-    /// Prepares a search with the shapes of `file`, or the built-in ones, whose names match the glob
-    /// pattern `shapes`. With `resume` it continues the search in that directory, with its seed.
+impl<'a> Explorer<'a> {
+    /// Prepares a search, and returns it with its log. With `resume` it continues the search in that directory.
     pub fn new(
-        space: Space,
-        (file, shapes): (Option<&Path>, &str),
-        (seed, part): (Seed, Option<Part>),
+        subject: Subject,
+        options: Options,
+        seed: Seed,
         resume: Option<&Path>,
-    ) -> anyhow::Result<Explorer> {
-        let level = space.base.consistency.map_or(String::new(), |level| format!(", {level}"));
-        let header = Header {
-            version: log::VERSION,
-            target: format!("{}{level}", space.base.target),
-            description: space.fingerprint(),
-            shapes: shapes.to_string(),
-            seed: seed.to_string(),
-            part: part.map_or((1, 1), |Part { number, of }| (number as u64, of as u64)),
-            command: None,
-        };
-        let log = match resume {
-            Some(directory) => resumed(directory, &header)?,
-            None => Log { header, trials: Vec::new() },
-        };
-        let seed = log.header.seed.parse().map_err(|error| usage(format!("seed: {error}")))?;
+        progress: &'a dyn Fn(&ExploreStep<'_>),
+    ) -> anyhow::Result<(Explorer<'a>, Log)> {
+        let fingerprint =
+            subject.fingerprint(&format!("{:?} {:?}", options.shapes, options.workloads));
+        let header = Header::new(Kind::Explore, subject.variants[0].describe(), fingerprint, seed);
+        let log = Log::open(header.with_part(options.part), resume)?;
 
-        let all = shapes::load(file)?;
-        let pattern = glob::Pattern::new(shapes).unwrap_or_default();
-        let check =
-            |shape: &Shape| space.draw((shape, 0), (seed, 0), ELECTION_ASSUMED, &[]).map(drop);
-        let (mut supported, mut unsupported) = (Vec::new(), Vec::new());
-        for shape in all.iter().filter(|shape| pattern.matches(&shape.name)) {
-            match check(shape) {
-                Ok(()) => supported.push(shape),
-                Err(Refusal::Unsupported(why)) => unsupported.push((shape.name.clone(), why)),
-                Err(Refusal::Malformed(why)) => {
-                    return Err(usage(format!("the shape {} is wrong: {why}", shape.name)));
-                }
-            }
+        let catalog = Catalog::load(&subject, options.parts_file.as_deref())?;
+        let space = Space { subject, catalog, workloads: options.workloads.clone() };
+        for variant in &space.subject.variants {
+            let checked = space.check(&PlannedRun { consistency: None, ..variant.base.clone() });
+            checked.map_err(|why| {
+                usage(format!("with `explore` of the description, {}: {why}", variant.describe()))
+            })?;
         }
-        let passes = 0..supported.iter().map(|shape| shape.weight).max().unwrap_or(0);
-        let round = passes
-            .flat_map(|pass| supported.iter().copied().filter(move |shape| shape.weight > pass));
-        let round: Vec<Shape> = round.cloned().collect();
-        if round.is_empty() {
-            let names: Vec<&str> = all.iter().map(|shape| shape.name.as_str()).collect();
-            return Err(usage(match unsupported.first() {
-                Some((name, why)) => format!("the target does not support the shape {name}: {why}"),
-                None => format!("--shape: expected one of {}, got `{shapes}`", names.join(", ")),
-            }));
-        }
-        let failover = all.iter().find(|shape| shape.name == FAILOVER);
-        let failover = failover.filter(|shape| shapes != RANDOM && check(shape).is_ok()).cloned();
-        let (number, of) = log.header.part;
-        let next = log.plans().map(|trial| trial.number + of).max().unwrap_or(number);
-        let (reruns, started, running, records) = Default::default();
-        Ok(Explorer {
-            space,
-            seed,
-            log,
-            round,
-            failover,
-            unsupported,
-            next,
-            reruns,
-            started,
-            running,
-            records,
-        })
+
+        let failed = unrepeated_plans(&log, &space)?;
+        let planner =
+            Planner::new(space, &log, &options.shapes, options.election.map(Failover::Given))?;
+        Ok((Explorer { planner, options, progress, started: 0, failed }, log))
     }
 
-    /// Runs plans until a limit is reached. A finding is confirmed even after that.
-    pub fn run(
-        mut self,
-        batch: &Batch<'_>,
-        limits: Limits,
-        progress: &dyn Fn(&ExploreStep<'_>),
-    ) -> anyhow::Result<(ExploreReport, ExitCode)> {
-        let (directory, signals) = (&batch.directory, &batch.pool.signals);
-        if directory.summary().exists() {
-            self.records = directory.read_summary()?.runs;
-        }
-        self.log.header.command.get_or_insert_with(|| batch.origin.command.clone());
-        self.log.write(directory.path())?;
-        let conclude = |search: &Explorer, doubt: Option<&str>| {
-            let (mut report, result) =
-                outcome::report(&search.log, directory, &search.unsupported, doubt);
-            let code = signals.exit_code(ExitCode::of(result));
-            report.exit.0 = code as u8;
-            outcome::save(&report, result, batch.summarize(search.records.clone(), 0), directory)?;
-            anyhow::Ok((report, code))
-        };
-        // The files must be usable even if this process is killed.
-        let unfinished = Some("the search has not ended");
-        conclude(&self, unfinished)?;
-
-        let (earlier, mut left) = (self.log.seconds(), limits.plans);
-        let mut queue = batch.pool.queue();
-        loop {
-            let mut source = || {
-                let plan = self.next_rerun().or_else(|| {
-                    let may_begin = left > 0 && batch.began.elapsed() < limits.budget;
-                    may_begin.then(|| self.next_plan())?.inspect(|_| left -= 1)
-                })?;
-                self.running += 1;
-                Some(batch.job(plan, directory))
-            };
-            let Some(job) = queue.next_complete(&mut source)? else { break };
-            self.running -= 1;
-            self.learn(job, batch, earlier + batch.began.elapsed().as_secs_f64())?;
-            let (report, _) = conclude(&self, unfinished)?;
-            let trial = self.log.trials.last().expect("a run was added");
-            progress(&ExploreStep {
-                number: trial.number,
-                shape: if trial.is_rerun { "(again)" } else { &trial.shape },
-                nodes: trial.nodes,
-                workload: &trial.workload,
-                result: trial.result,
-                why: &trial.why,
-                seconds: trial.seconds,
-            });
-            let is_enough = limits.first && report.findings.iter().any(Finding::counts);
-            if is_enough || outcome::stopped_by(&self.log).is_some() {
-                break;
-            }
-        }
-        queue.cancel()?;
-        conclude(&self, signals.is_interrupted().then_some("the search was interrupted"))
+    /// Returns a plan for each target that the search may start.
+    pub fn targets(&self) -> Vec<PlannedRun> {
+        let failed = self.failed.iter().map(|proposal| proposal.plan.clone());
+        self.planner.space.targets().into_iter().chain(failed).collect()
     }
 
-    fn next_rerun(&mut self) -> Option<PlannedRun> {
-        let (shape, number, plan) = self.reruns.pop_front()?;
-        self.started.push((shape, number, true));
-        let count = self.log.reruns(number).count() + 1;
-        Some(PlannedRun { name: format!("{}-again-{count}", space::name(number)), ..plan })
+    /// Runs plans until a limit is reached.
+    pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<(ExploreReport, ExitCode)> {
+        self.save_offer(&mut campaign)?;
+        outcome::save_unfinished(&campaign)?;
+
+        let budget = self.options.budget;
+        campaign.run(&mut self, budget)?;
+
+        self.save_offer(&mut campaign)?;
+        let is_interrupted = campaign.batch.pool.signals.is_interrupted();
+        outcome::save(&campaign, is_interrupted.then_some("the search was interrupted"))
     }
 
-    /// Returns the next new plan, or `None` if it must wait for the election time or if no shape is
-    /// left.
-    fn next_plan(&mut self) -> Option<PlannedRun> {
-        let plans = self.log.plans();
-        let has_started = |trial: &Trial| trial.result != RunResult::Environment;
-        let is_measured = plans.clone().any(has_started);
-        let failover = self.failover.as_ref().filter(|_| !is_measured);
-        if failover.is_some() && self.running > 0 {
+    fn save_offer(&self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
+        campaign.log.header.offer =
+            Offer { waived: self.options.waived.clone(), ..self.planner.offer() };
+        campaign.log.write(campaign.batch.directory.path())
+    }
+
+    fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        let running = campaign.running().map(|proposal| proposal.plan.name.as_str()).collect();
+        let plans = findings::to_repeat(&campaign.log, &running);
+        self.failed.iter().find(|failed| plans.contains(&failed.plan.name.as_str())).cloned()
+    }
+
+    fn new_plan(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        let Options { plans, budget, .. } = self.options;
+        let time_left = budget.saturating_sub(campaign.elapsed());
+        let would_be_cut_short = self.started > 0 && time_left < usual_duration(&campaign.log) / 2;
+        if would_be_cut_short || plans.is_some_and(|plans| self.started >= plans) {
             return None;
         }
-        let is_given_up = |is_tried: &dyn Fn(&&Trial) -> bool, works: &dyn Fn(&Trial) -> bool| {
-            let mut tried = plans.clone().filter(|trial| is_tried(trial));
-            tried.clone().count() >= TRIES && !tried.any(works)
-        };
-        let sizes: BTreeSet<u16> = plans.clone().map(|trial| trial.nodes).collect();
-        let is_broken = |size: &u16| is_given_up(&|trial| trial.nodes == *size, &has_started);
-        let broken: Vec<u16> = sizes.into_iter().filter(is_broken).collect();
-        let election = self.log.election().unwrap_or(ELECTION_ASSUMED);
-        let parts = self.log.header.part.1;
-        for _ in 0..self.round.len() {
-            let number = self.next;
-            self.next += parts;
-            let (shape, turn) = failover.map_or_else(|| self.shape_of(number), |shape| (shape, 0));
-            let is_useful = |trial: &Trial| trial.is_complete || trial.result == RunResult::Fail;
-            if shape.name != RANDOM && is_given_up(&|trial| trial.shape == shape.name, &is_useful) {
-                continue;
-            }
-            if let Ok(plan) = self.space.draw((shape, turn), (self.seed, number), election, &broken)
-            {
-                self.started.push((shape.name.clone(), number, false));
-                return Some(plan);
-            }
+
+        let by_time = campaign.elapsed().div_duration_f64(budget);
+        let by_plans = plans.map_or(0.0, |plans| f64::from(self.started + 1) / f64::from(plans));
+        let proposal = self.planner.next(&Situation {
+            log: &campaign.log,
+            running: campaign.running().flat_map(|one| &one.parts).map(String::as_str).collect(),
+            progress: by_time.max(by_plans),
+            // With a limit on their number, the user expects short plans.
+            time_left: if plans.is_some() { Duration::ZERO } else { time_left },
+        })?;
+
+        self.started += u32::from(Cause::of(&proposal.parts).is_none());
+        Some(proposal)
+    }
+}
+
+impl Strategy for Explorer<'_> {
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        self.repetition(campaign).or_else(|| self.new_plan(campaign))
+    }
+
+    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
+        if run.record.result == RunResult::Undecided && lacks_only_faults(&run.record) {
+            run.trial.result = RunResult::Pass;
         }
-        None
+        if let Some(cause) = Cause::of(&run.trial.parts) {
+            run.trial.failover = cause.measure(&run.record);
+            // That no other node took over is a result too.
+            run.trial.is_complete = run.record.faults.iter().any(FaultRecord::took_effect);
+        }
+        findings::diagnose(run, log, &self.planner.space.subject.known);
+
+        if run.trial.failure.is_some() && !run.trial.is_repetition() {
+            self.failed.push(Proposal { plan: run.plan.clone(), parts: run.trial.parts.clone() });
+        }
+        if findings::is_new(log, &run.trial) { Files::Keep } else { Files::Remove }
     }
 
-    /// Returns the shape of a plan, and the number of earlier plans with that shape in all parts.
-    fn shape_of(&self, number: u64) -> (&Shape, u64) {
-        let measuring = if self.failover.is_some() { self.log.header.part.1 } else { 0 };
-        let (index, length) = (number.saturating_sub(1 + measuring), self.round.len() as u64);
-        let (before, rest) = self.round.split_at((index % length) as usize);
-        let earlier = before.iter().filter(|shape| shape.name == rest[0].name).count() as u64;
-        (&rest[0], index / length * rest[0].weight + earlier)
-    }
-
-    /// Logs a finished run, and keeps its directory if the report may refer to it.
-    fn learn(&mut self, job: FinishedJob, batch: &Batch<'_>, seconds: f64) -> anyhow::Result<()> {
-        let (shape, number, is_rerun) = self.started[job.index].clone();
-        let (record, events) = (job.record?, read_events(&job.directory.events()));
-        // A run that could not begin has no events.
-        let events = events.unwrap_or_default();
-        let (record, symptoms) = findings::assess(record, &events);
-        let known: BTreeSet<&String> = self.log.trials.iter().flat_map(|one| &one.states).collect();
-        let states = events.into_iter().filter_map(|record| match record.event {
-            Event::State(state) if !known.contains(&state) => Some(state),
-            _ => None,
+    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+        (self.progress)(&ExploreStep {
+            name: &trial.name,
+            parts: &trial.parts,
+            result: trial.result,
+            why: &trial.why,
+            seconds: trial.seconds,
         });
-        let mut effects = record.faults.iter().map(|fault| &fault.effect);
-        let trial = Trial {
-            number,
-            name: job.plan.name.clone(),
-            is_rerun,
-            shape: shape.clone(),
-            nodes: job.plan.target.nodes,
-            workload: record.workload.clone(),
-            seconds,
-            result: record.result,
-            why: record.why.clone(),
-            symptoms,
-            is_complete: effects.clone().any(|effect| matches!(effect, Effect::Seen(_)))
-                && !effects.any(|effect| matches!(effect, Effect::Skipped(_))),
-            election: (shape == FAILOVER).then(|| election_time(&job.plan, &record)).flatten(),
-            states: states.collect(),
-            plan: to_yaml(&job.plan),
-        };
-        self.log.append(batch.directory.path(), trial)?;
 
-        let needs_rerun = findings::needs_rerun(&self.log, number);
-        let trial = self.log.trials.last().expect("a run was added");
-        let is_shown = if is_rerun { findings::is_finding(&self.log, trial) } else { needs_rerun };
-        if is_shown || outcome::stopped_by(&self.log).is_some() {
-            self.records.push(record);
-        } else {
-            job.directory.remove()?;
-            if record.result == RunResult::Pass {
-                self.records.retain(|record| record.result != RunResult::Pass);
-                self.records.push(record);
+        if !trial.is_repetition() {
+            self.planner.coverage.finish(trial);
+            self.planner.learn_failover(&campaign.log);
+        }
+
+        // The files must be usable even if this process is killed.
+        if trial.result != RunResult::Pass {
+            let report = outcome::save_unfinished(campaign)?;
+            if self.options.first && report.findings.iter().any(Finding::counts) {
+                return Ok(Next::Stop);
             }
         }
-        self.reruns.extend(needs_rerun.then_some((shape, number, job.plan)));
-        Ok(())
+        Ok(if outcome::stopped_by(&campaign.log).is_some() { Next::Stop } else { Next::Continue })
     }
 }
 
-/// Reads the log of the search to resume, which must be the one that `header` describes.
-fn resumed(directory: &Path, header: &Header) -> anyhow::Result<Log> {
-    let log = Log::read(directory)?;
-    let Header { part, command, .. } = &log.header;
-    if (log.header.search(), part) == (header.search(), &header.part) {
-        return Ok(log);
+/// Returns the failed plans that an earlier session had no time to repeat.
+fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
+    let names = findings::to_repeat(log, &BTreeSet::new());
+
+    let mut proposals = Vec::new();
+    for trial in log.plans().filter(|trial| names.contains(&trial.plan.as_str())) {
+        if let Some(failure) = &trial.failure {
+            let plan = from_yaml(&trial.plan, &failure.suite, &space.subject.kinds)?;
+            proposals.push(Proposal { plan, parts: trial.parts.clone() });
+        }
     }
-    Err(usage(format!(
-        "{} holds another search: part {}/{} with {}\n  = help: add \
-         --resume to {}",
-        directory.display(),
-        part.0,
-        part.1,
-        log.header.search(),
-        command.as_deref().unwrap_or("the same arguments as before")
-    )))
+    Ok(proposals)
 }
 
-/// Returns the shortest time for which a leader had to be cut off until another node led. Longer
-/// ones may include a split vote.
-fn election_time(plan: &PlannedRun, record: &RunRecord) -> Option<Time> {
-    let times = plan.faults.iter().zip(&record.faults).filter_map(|(planned, fault)| {
-        let End::Until { at_most, .. } = planned.end else { return None };
-        let micros = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
-        let time = Time::from_millis(u32::try_from(micros / 1000).ok()?);
-        // If the limit has ended the fault, no other node was elected.
-        (time.plus(ELECTION_MIN) < at_most && fault.took_effect()).then_some(time)
-    });
-    times.min().map(|time| time.max(ELECTION_MIN))
+/// Returns the median duration of the runs so far.
+fn usual_duration(log: &Log) -> Duration {
+    let mut durations: Vec<u64> = log.trials.iter().map(|trial| trial.took.0).collect();
+    durations.sort_unstable();
+    Duration::from_micros(durations.get(durations.len() / 2).copied().unwrap_or(0))
+}
+
+/// Returns whether a run is undecided only because some of its faults did too little. That is normal for
+/// drawn faults; one that took effect is enough.
+fn lacks_only_faults(record: &RunRecord) -> bool {
+    let mut missed = record.evidence.iter().filter(|evidence| evidence.is_missed()).peekable();
+    record.verdict == Verdict::Pass
+        && record.faults.iter().any(FaultRecord::took_effect)
+        && !record.gates.iter().any(GateRecord::is_missed)
+        && missed.peek().is_some()
+        && missed.all(|missed| ABOUT_FAULTS.contains(&missed.name.as_str()))
 }

@@ -1,105 +1,73 @@
-//! The result of a search, and the files that hold it: `summary.json` and `findings.json`.
+//! The result of a search, and the files that hold it: `summary.json`, `findings.json` and each `finding.md`.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{RunResult, SuiteRecord};
-use splitbrain_reports::text::{ExploreReport, Finding, ShapeCoverage};
+use splitbrain_reports::text::{ExploreReport, Finding, KeptRun, Obstacle, Offer, PartCoverage};
 use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::seed::Seed;
 
-use super::findings::findings;
-use super::log::{Log, Trial};
-use super::shapes::RANDOM;
+use super::calibration::Cause;
+use super::catalog::Dimension;
+use super::planner::NO_FAULTS;
 use crate::results::directory::{self, SuiteDirectory};
+use crate::search::campaign::Campaign;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::merge::Results;
+use crate::search::campaign::trial::Trial;
+use crate::search::findings;
 
 /// The version of `findings.json`.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
-/// The number of consecutive errors of the environment after which the search gives up.
-const ENVIRONMENT_ERRORS_MAX: usize = 4;
+/// The number of consecutive errors of the environment after which the search gives up: at its start, and later.
+const FIRST_ERRORS_MAX: usize = 4;
+const LATER_ERRORS_MAX: usize = 12;
 
 /// Returns the run because of which the search cannot continue, if there is one.
 pub(super) fn stopped_by(log: &Log) -> Option<&Trial> {
-    let errors = log.trials.iter().rev().take_while(|trial| trial.result == RunResult::Environment);
-    let is_hopeless = errors.count() >= ENVIRONMENT_ERRORS_MAX;
-    log.trials.last().filter(|trial| is_hopeless || trial.result == RunResult::HarnessBug)
-}
-
-/// Decides the result of a search. `doubt` is a reason outside the log why it cannot pass.
-fn result(log: &Log, findings: &[Finding], doubt: Option<&str>) -> (RunResult, String) {
-    let passed = log.plans().filter(|trial| trial.result == RunResult::Pass).count();
-    let counted = findings.iter().filter(|finding| finding.counts());
-    let kinds: Vec<&str> = counted.map(|finding| finding.kind.as_str()).collect();
-    if !kinds.is_empty() {
-        return (RunResult::Fail, format!("found {}", kinds.join(", ")));
+    let errors =
+        log.trials.iter().rev().take_while(|trial| trial.result == RunResult::Environment).count();
+    if errors == log.trials.len() && errors >= FIRST_ERRORS_MAX {
+        return log.trials.first();
     }
-    let harness_bug = log.trials.iter().find(|trial| trial.result == RunResult::HarnessBug);
-    let never_started = log.trials.iter().all(|trial| trial.result == RunResult::Environment);
-    let last_error = log.trials.last().filter(|_| never_started);
-    if let Some(trial) = harness_bug.or(stopped_by(log)).or(last_error) {
-        return (trial.result, format!("run {}: {}", trial.number, trial.why));
-    }
-    // The plan that measures the election time runs even if its shape is not selected.
-    let selected = glob::Pattern::new(&log.header.shapes).unwrap_or_default();
-    let is_tested = log.plans().any(|trial| trial.is_complete && selected.matches(&trial.shape));
-    let doubt = match doubt {
-        Some(doubt) => doubt,
-        None if !findings.is_empty() => "a time limit was missed, but not when the plan ran again",
-        None if passed * 2 <= log.plans().count() => "most plans did not test enough",
-        None if !is_tested => "in no plan of the selected shapes did all faults begin",
-        None => return (RunResult::Pass, "no plan broke a promise".to_string()),
-    };
-    (RunResult::Undecided, doubt.to_string())
+    log.trials
+        .last()
+        .filter(|trial| errors >= LATER_ERRORS_MAX || trial.result == RunResult::HarnessBug)
 }
 
-/// Returns the report and the result of a search. `unsupported` has the reason for each shape that the
-/// target does not support.
-pub(super) fn report(
-    log: &Log,
-    directory: &SuiteDirectory,
-    unsupported: &[(String, String)],
-    doubt: Option<&str>,
-) -> (ExploreReport, RunResult) {
-    let findings = findings(log, directory);
-    let (result, reason) = result(log, &findings, doubt);
-    let coverage = |name: &String| {
-        let trials = log.plans().filter(|trial| trial.shape == *name);
-        ShapeCoverage {
-            name: name.clone(),
-            runs: trials.clone().count(),
-            complete: trials.clone().filter(|trial| trial.is_complete).count(),
-            failed: trials.filter(|trial| trial.result == RunResult::Fail).count(),
-        }
-    };
-    let shapes: BTreeSet<&String> = log.plans().map(|trial| &trial.shape).collect();
-    let states: BTreeSet<&String> = log.trials.iter().flat_map(|trial| &trial.states).collect();
-    let is_decided = |trial: &&Trial| matches!(trial.result, RunResult::Pass | RunResult::Fail);
-    let workloads = log.plans().filter_map(|trial| trial.workload.split(',').next());
-    let report = ExploreReport {
-        version: VERSION,
-        target: log.header.target.clone(),
-        strategy: if log.header.shapes == RANDOM { RANDOM } else { "shapes" },
-        seed: log.header.seed.clone(),
-        part: Some(log.header.part).filter(|(_, of)| *of > 1),
-        runs: log.plans().count(),
-        undecided: log.plans().filter(|trial| !is_decided(trial)).count(),
-        seconds: log.seconds(),
-        election_ms: log.election().map(|time| time.as_millis()),
-        states: states.len(),
-        nodes: log.plans().map(|trial| trial.nodes).collect(),
-        workloads: workloads.map(str::to_string).collect(),
-        shapes: shapes.into_iter().map(coverage).collect(),
-        unsupported: unsupported.iter().cloned().collect(),
-        findings,
-        command: log.header.command.clone(),
-        directory: directory.path().display().to_string(),
-        exit: (ExitCode::of(result) as u8, reason),
-    };
-    (report, result)
+/// Writes the files of a search that goes on.
+pub(super) fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<ExploreReport> {
+    Ok(save(campaign, Some("the search has not ended"))?.0)
 }
 
-/// Writes `findings.json`, and `summary` with the result of the search.
+/// Writes the files of a search. `doubt` is a reason outside the log why it cannot pass.
 pub(super) fn save(
+    campaign: &Campaign<'_>,
+    doubt: Option<&str>,
+) -> anyhow::Result<(ExploreReport, ExitCode)> {
+    let batch = campaign.batch;
+    let (mut report, result) = report(&campaign.log, &batch.directory, doubt);
+    let code = batch.pool.signals.exit_code(ExitCode::of(result));
+    report.exit.0 = code as u8;
+    report.cut_short = campaign.cut_short;
+
+    write(&report, result, batch.summarize(campaign.records.clone(), 0), &batch.directory)?;
+    Ok((report, code))
+}
+
+/// Writes the files of a search whose parts were merged.
+pub fn save_merged(whole: &Results) -> anyhow::Result<(ExploreReport, ExitCode)> {
+    let Results { directory, summary, log } = whole;
+    let doubt = (summary.result != RunResult::Pass).then_some(summary.exit_reason.as_str());
+    let (report, result) = report(log, directory, doubt);
+
+    write(&report, result, summary.clone(), directory)?;
+    Ok((report, ExitCode::of(result)))
+}
+
+fn write(
     report: &ExploreReport,
     result: RunResult,
     mut summary: SuiteRecord,
@@ -108,6 +76,8 @@ pub(super) fn save(
     summary.result = result;
     (summary.exit_code, summary.exit_reason) = report.exit.clone();
     summary.took = Micros((report.seconds * 1e6) as u64);
+    findings::write_pages(&report.findings, &summary.runs, directory);
+
     let json = serde_json::to_string_pretty(report)? + "\n";
     let written = directory::write(&directory.path().join("findings.json"), json);
     match written.and_then(|()| directory.write_summary(&summary)) {
@@ -116,4 +86,142 @@ pub(super) fn save(
         written => written?,
     }
     Ok(())
+}
+
+/// Returns the report and the result of a search.
+pub(super) fn report(
+    log: &Log,
+    directory: &SuiteDirectory,
+    doubt: Option<&str>,
+) -> (ExploreReport, RunResult) {
+    let findings = findings::of(log, directory);
+    let offer = with_observed_obstacles(log);
+    let (result, reason) = result(log, &offer, &findings, doubt);
+
+    let mut known: BTreeMap<String, usize> = BTreeMap::new();
+    for issue in log.plans().flat_map(|trial| &trial.known) {
+        *known.entry(issue.clone()).or_default() += 1;
+    }
+
+    let is_undecided = |trial: &&Trial| !matches!(trial.result, RunResult::Pass | RunResult::Fail);
+    let undecided = log.plans().filter(is_undecided).filter(|trial| trial.known.is_empty());
+    let kept = undecided.clone().filter(|trial| directory.run(&trial.name).path().exists());
+
+    let report = ExploreReport {
+        version: VERSION,
+        seed: Seed(log.header.seed).to_string(),
+        part: Some(log.header.part).filter(|(_, of)| *of > 1),
+        runs: log.plans().count(),
+        undecided: undecided.count(),
+        incomplete: log
+            .plans()
+            .filter(|trial| trial.result == RunResult::Pass && !trial.is_complete)
+            .count(),
+        cut_short: 0,
+        seconds: log.seconds(),
+        coverage: offer
+            .parts
+            .iter()
+            .map(|part| (part.name.clone(), coverage(log, &part.name)))
+            .collect(),
+        offer,
+        findings,
+        known,
+        undecided_runs: kept
+            .map(|trial| KeptRun { name: trial.name.clone(), why: trial.why.clone() })
+            .collect(),
+        command: log.header.command.clone(),
+        directory: directory.path().display().to_string(),
+        exit: (ExitCode::of(result) as u8, reason),
+    };
+    (report, result)
+}
+
+fn coverage(log: &Log, part: &str) -> PartCoverage {
+    let plans = log.plans().filter(|trial| trial.has_part(part));
+    PartCoverage {
+        plans: plans.clone().count(),
+        passed: plans
+            .clone()
+            .filter(|trial| trial.is_complete && trial.result == RunResult::Pass)
+            .count(),
+        failed: plans.filter(|trial| trial.result == RunResult::Fail).count(),
+    }
+}
+
+/// Adds the parts with which several runs could not start, and none could.
+fn with_observed_obstacles(log: &Log) -> Offer {
+    let mut offer = log.header.offer.clone();
+    let mut plans: Vec<&Trial> = log.plans().collect();
+
+    // Sizes and promises come last, and explain the errors of the parts that were combined with them.
+    for part in offer.parts.iter_mut().rev() {
+        let own: Vec<&Trial> =
+            plans.iter().copied().filter(|trial| trial.has_part(&part.name)).collect();
+        if own.len() < 2 || own.iter().any(|trial| trial.result != RunResult::Environment) {
+            continue;
+        }
+
+        let why = format!("no such run started: {}", own[0].why.lines().next().unwrap_or_default());
+        let is_optional = part.dimension == Dimension::Size.to_string();
+        part.obstacle =
+            Some(if is_optional { Obstacle::Target(why) } else { Obstacle::Machine(why) });
+        plans.retain(|trial| !trial.has_part(&part.name));
+    }
+    offer
+}
+
+fn result(
+    log: &Log,
+    offer: &Offer,
+    findings: &[Finding],
+    doubt: Option<&str>,
+) -> (RunResult, String) {
+    let counted: Vec<String> =
+        findings.iter().filter(|finding| finding.counts()).map(Finding::title).collect();
+    if !counted.is_empty() {
+        return (RunResult::Fail, format!("found {}", counted.join("; ")));
+    }
+
+    let harness_bug = log.trials.iter().find(|trial| trial.result == RunResult::HarnessBug);
+    let has_started = log.trials.iter().any(|trial| trial.result != RunResult::Environment);
+    let first_error = if has_started { None } else { log.trials.first() };
+    if let Some(trial) = harness_bug.or(stopped_by(log)).or(first_error) {
+        return (trial.result, format!("{}: {}", trial.name, trial.why));
+    }
+
+    match doubt.or_else(|| lack_of_evidence(log, offer, findings)) {
+        Some(doubt) => (RunResult::Undecided, doubt.to_string()),
+        None if log.trials.iter().all(|trial| trial.known.is_empty()) => {
+            (RunResult::Pass, "no plan broke a promise".to_string())
+        }
+        None => (RunResult::Pass, "only known bugs were found".to_string()),
+    }
+}
+
+fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'static str> {
+    if !findings.is_empty() {
+        return Some("a time limit was missed, and no repetition confirmed that");
+    }
+
+    // A known crash leaves its runs undecided.
+    let passed = log.plans().filter(|trial| trial.result == RunResult::Pass);
+    let others =
+        log.plans().filter(|trial| trial.result != RunResult::Pass && trial.known.is_empty());
+    if passed.clone().count() <= others.count() {
+        return Some("most plans did not test enough");
+    }
+
+    let mut shapes =
+        offer.parts.iter().filter(|part| part.dimension == Dimension::Shape.to_string());
+    let needs_faults = shapes.any(|shape| shape.name != NO_FAULTS);
+    let is_test = |trial: &Trial| {
+        Cause::of(&trial.parts).is_none() && !(needs_faults && trial.has_part(NO_FAULTS))
+    };
+    if !passed.into_iter().any(|trial| trial.is_complete && is_test(trial)) {
+        return Some("no plan with the selected faults was complete");
+    }
+
+    let mut needed = offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver());
+    needed.find(|waiver| !offer.waived.contains(waiver)).map(|waiver| waiver.request())
 }

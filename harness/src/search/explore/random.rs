@@ -11,6 +11,9 @@ use crate::faults::{AnyFault, KINDS};
 use crate::store::description::Description;
 use crate::suite::fault::FaultSpec;
 
+/// The name of the shape whose faults are random.
+pub const NAME: &str = "random";
+
 /// The most faults in a plan.
 const FAULTS_MAX: usize = 5;
 
@@ -50,8 +53,7 @@ pub(super) fn candidates(kind: &Description, nodes: u16) -> Vec<AnyFault> {
 }
 
 /// Draws the faults of one plan. Returns none if there are no candidates.
-pub(super) fn draw(kind: &Description, nodes: u16, rng: &mut Stream) -> Vec<FaultSpec> {
-    let candidates = candidates(kind, nodes);
+pub(super) fn draw(candidates: &[AnyFault], nodes: u16, rng: &mut Stream) -> Vec<FaultSpec> {
     let mut faults = Vec::new();
     for _ in 0..rng.random_range(1..=FAULTS_MAX) {
         let Some(fault) = candidates.choose(rng).cloned() else { break };
@@ -110,8 +112,9 @@ mod tests {
 
     #[test]
     fn a_fault_that_destroys_data_is_drawn_alone() {
-        let (kind, rng) = (&kinds()[0], &mut Seed(1).stream("test"));
-        let plans = (0..300).map(|_| draw(kind, 3, rng));
+        let candidates = candidates(&kinds()[0], 3);
+        let rng = &mut Seed(1).stream("test");
+        let plans = (0..300).map(|_| draw(&candidates, 3, rng));
         let destroys = |spec: &FaultSpec| ALONE.contains(&spec.fault.kind());
         let sizes = plans.filter(|plan| plan.iter().any(destroys)).map(|plan| plan.len());
         assert_eq!(sizes.max(), Some(1));

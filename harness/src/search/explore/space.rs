@@ -1,34 +1,26 @@
-//! The plans that a search can run on one target. A plan depends only on the seed, its number, its
-//! shape and the election time, so that several machines can share a search.
+//! Turns a choice of parts into a plan for one store, or says why there is none.
 
-use std::collections::BTreeMap;
-
-use anyhow::Context as _;
 use serde::de::DeserializeOwned;
-use serde_json::Value as Json;
-use sha2::{Digest as _, Sha256};
-use splitbrain_reports::record::{Expectation, Purpose};
-use splitbrain_workloads::history::level::Conflicts;
-use splitbrain_workloads::seed::Seed;
+use serde_json::{Value as Json, json};
+use splitbrain_reports::record::Leaders;
+use splitbrain_workloads::seed::{Seed, Stream};
 use splitbrain_workloads::workload::WorkloadSpec;
 
+use super::calibration::{Calibration, Cause};
+use super::catalog::{Catalog, Need, Part};
 use super::random;
-use super::shapes::{Draw, RANDOM, Shape};
+use super::template::{Choices, Draw};
 use crate::config::from_json;
 use crate::config::units::Time;
-use crate::faults::Resource;
-use crate::results::hash::hexadecimal;
-use crate::run::machine;
-use crate::store::description::Description;
-use crate::store::spec::{DEFAULT_NODES, SPARES, TargetSpec};
+use crate::faults::{AnyFault, Feature, Resource, Selector};
+use crate::search::exception;
+use crate::search::subject::{Subject, Variant};
+use crate::store::spec::{SPARES, TargetSpec};
 use crate::suite::fault::FaultSpec;
-use crate::suite::gates::Gates;
+use crate::suite::mix::Mix;
 use crate::suite::plan::{self, PlannedRun};
-use crate::suite::stop::Stop;
 use crate::suite::{Run, limits, validate};
-
-/// How often a plan is drawn again if the target does not support it.
-const ATTEMPTS: u32 = 200;
+use crate::testbed::host::local::intercept;
 
 /// The start of a fault that names none. The clients have written some data by then.
 const START: Time = Time::from_millis(600);
@@ -36,22 +28,27 @@ const START: Time = Time::from_millis(600);
 /// The time from which the events of a trigger count: before any other fault begins.
 const TRIGGERS_FROM: Time = Time::from_millis(200);
 
-/// The number of writes that a follower must miss to need a snapshot, if the description has none.
+/// The writes that a follower must miss to need a snapshot, if the description does not say.
 const BEHIND: u32 = 200;
 
-/// The most elements of a set that is read key by key. Every node is asked for each of them, which
-/// would otherwise take much longer than the faults.
-const ELEMENTS_BY_KEY: u32 = 600;
+/// The range of the time for which a follower misses writes.
+const LAG_MIN: Time = Time::from_millis(1500);
+const LAG_MAX: Time = Time::from_secs(12);
 
-/// The most clients of any shape.
+/// The most clients of any plan.
 const CLIENTS_MAX: u16 = 60;
 
-/// The reason why a shape gives no plan.
-#[derive(Debug)]
+/// A client waits for at least this many times the median latency.
+const TIMEOUT_IN_LATENCIES: u64 = 20;
+
+/// The reason why a choice of parts gives no plan.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Refusal {
-    /// The target or the machine lacks something.
+    /// The target lacks something, or does not promise it.
     Unsupported(String),
-    /// The shape is not valid for any target.
+    /// The target supports the plan, but this machine does not.
+    Machine(String),
+    /// A part is not valid for any target.
     Malformed(String),
 }
 
@@ -61,244 +58,328 @@ impl From<String> for Refusal {
     }
 }
 
-/// A target, and what a search may vary about it.
-pub struct Space {
-    /// The plan without faults from which all plans derive.
-    pub(super) base: PlannedRun,
-    /// Whether the user has chosen the workload.
-    has_own_workload: bool,
-    /// The cluster sizes, the first of which is that of `base`.
-    sizes: Vec<u16>,
-    description: Description,
-    kinds: Vec<Description>,
+/// The plans that a search can run.
+pub(super) struct Space {
+    pub subject: Subject,
+    pub catalog: Catalog,
+    /// The names of the workloads that the user has selected; empty for all.
+    pub workloads: Vec<String>,
 }
 
 impl Space {
-    /// Returns the space around the target, the consistency level and the checks of `plan`. Its
-    /// workload and its number of nodes are kept only if the user has chosen them.
-    pub fn new(
-        plan: PlannedRun,
-        (has_own_workload, has_own_size): (bool, bool),
-        kinds: &[Description],
-    ) -> anyhow::Result<Space> {
-        let base = PlannedRun {
-            purpose: Purpose::Test,
-            faults: Vec::new(),
-            in_order: false,
-            // These limits were chosen for other faults.
-            gates: Gates::default(),
-            liveness: None,
-            backup: None,
-            require: Vec::new(),
-            known: Vec::new(),
-            stop: Stop::AfterFaults,
-            expect: Expectation::Pass,
-            control: None,
-            ..plan
-        };
-        let kind = base.target.kind_in(kinds).context("a planned run has a known target")?;
-        let description = kind.with(&base.target.all_settings()).map_err(anyhow::Error::msg)?;
-        let is_resizable = !has_own_size
-            && description.has_own_processes()
-            && description.kinds.is_empty()
-            && !description.is_sharded();
-        // A description that names its size may assume a quorum that is too small for more nodes.
-        let largest = description.size().unwrap_or(u16::MAX);
-        let own = base.target.nodes;
-        let others = [DEFAULT_NODES, 4, 5].into_iter();
-        let others = others.filter(|size| is_resizable && *size <= largest && *size != own);
-        let sizes = std::iter::once(own).chain(others).collect();
-        Ok(Space { base, has_own_workload, sizes, description, kinds: kinds.to_vec() })
-    }
-
-    /// Returns a short hash of the description, and of the workload if the user has chosen one.
-    pub(super) fn fingerprint(&self) -> String {
-        let workload = self.has_own_workload.then_some(&self.base.workload);
-        let json =
-            serde_json::to_vec(&(&self.description, workload)).expect("these are plain data");
-        hexadecimal(&Sha256::digest(json)[..6])
-    }
-
     /// Returns a plan for each target that the search may start, with the most clients.
-    pub fn targets(&self) -> Vec<PlannedRun> {
-        let mut plans = Vec::new();
-        for &nodes in &self.sizes {
-            for (spare, snapshots) in [(false, false), (false, true), (true, false), (true, true)] {
-                let Ok(target) = self.target(nodes, spare, snapshots) else { continue };
-                let plan = PlannedRun { target, clients: CLIENTS_MAX, ..self.base.clone() };
-                let is_valid = || self.validated(plan.to_suite(&plan.name).runs.remove(0)).is_ok();
-                if plans.is_empty() || (!plans.contains(&plan) && is_valid()) {
-                    plans.push(plan);
+    pub(super) fn targets(&self) -> Vec<PlannedRun> {
+        let mut plans: Vec<PlannedRun> = Vec::new();
+        for variant in &self.subject.variants {
+            for &nodes in &variant.sizes {
+                for (spare, snapshots) in
+                    [(false, false), (false, true), (true, false), (true, true)]
+                {
+                    let Ok(target) = self.target(variant, nodes, spare, snapshots) else {
+                        continue;
+                    };
+                    let plan = PlannedRun {
+                        target,
+                        clients: CLIENTS_MAX,
+                        consistency: None,
+                        ..variant.base.clone()
+                    };
+                    if !plans.contains(&plan) && self.check(&plan).is_ok() {
+                        plans.push(plan);
+                    }
                 }
             }
         }
         plans
     }
 
-    /// Returns the target with this many nodes, a spare node, and frequent snapshots.
-    fn target(&self, nodes: u16, spare: bool, snapshots: bool) -> Result<TargetSpec, String> {
-        let mut change = TargetSpec { nodes, ..TargetSpec::of_kind("") };
-        if spare && self.base.target.spares() == 0 {
-            if self.description.spare.is_none() || !self.description.set.contains_key(SPARES) {
+    /// Validates a plan like any suite.
+    pub(super) fn check(&self, plan: &PlannedRun) -> Result<(), String> {
+        self.plan(plan.to_suite(&plan.name).runs.remove(0)).map(drop)
+    }
+
+    /// Validates and plans a run.
+    pub(super) fn plan(&self, run: Run) -> Result<PlannedRun, String> {
+        let kinds = &self.subject.kinds;
+        let mut suite = self.subject.variants[0].base.to_suite(&run.name);
+        suite.consistency = None;
+        suite.runs = vec![run];
+        if let Some(problem) = validate::validate(&suite, kinds).first() {
+            return Err(problem.message.clone());
+        }
+
+        let plans = plan::expand(&suite, kinds, Seed(0), None);
+        Ok(plans.map_err(|error| error.to_string())?.remove(0))
+    }
+
+    /// Fills in the templates of `parts`, which are in the order of their dimensions. It makes only the checks
+    /// that are fast; [`Space::plan`] makes the others.
+    pub(super) fn draft(
+        &self,
+        parts: &[&Part],
+        calibration: Calibration,
+        rng: &mut Stream,
+    ) -> Result<Run, Refusal> {
+        let variant = &self.subject.variants[constant::<usize>(parts, "promise")?];
+        let nodes: u16 = constant(parts, "nodes")?;
+        for need in parts.iter().flat_map(|part| &part.needs) {
+            check_need(*need, variant, calibration)?;
+        }
+
+        let facts = variables_of(variant, nodes, calibration);
+        let scopes = parts.iter().map(|part| &part.choose).chain([&self.catalog.defaults, &facts]);
+        let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
+
+        let workload = self.workload(variant, value(draw, "workload")?)?;
+        let target =
+            self.target(variant, nodes, value(draw, "spare")?, value(draw, "snapshots")?)?;
+        let duration = value::<Time>(draw, "duration")?.min(limits::DURATION_MAX);
+        let context = FaultContext { variant, nodes, workload: &workload, duration };
+
+        let mut faults = Vec::new();
+        for template in parts.iter().flat_map(|part| &part.faults) {
+            match draw.fill(template)? {
+                Json::Null => {}
+                several @ Json::Array(_) => faults.extend(read::<Vec<FaultSpec>>(&several)?),
+                one => faults.push(read(&one)?),
+            }
+        }
+        if parts[0].name == random::NAME {
+            faults = context.random_faults(calibration, draw.rng)?;
+        }
+        context.complete(&mut faults)?;
+        let mix = value::<Option<Mix>>(draw, "mix")?
+            .map(|mix| context.usable_part_of(mix))
+            .transpose()?;
+
+        let least_timeout =
+            Time::from_millis((calibration.latency.0 * TIMEOUT_IN_LATENCIES / 1000) as u32);
+        let timeout = value::<Time>(draw, "timeout")?.max(least_timeout);
+        Ok(Run {
+            target: Some(target),
+            clients: Some(value::<u16>(draw, "clients")?.min(CLIENTS_MAX)),
+            rate: Some(value(draw, "rate")?),
+            duration: Some(duration),
+            timeout: Some(timeout.min(duration).min(limits::TIMEOUT_MAX)),
+            stop: value(draw, "stop")?,
+            consistency: variant.base.consistency,
+            workload,
+            faults,
+            mix,
+            ..variant.base.to_suite(&variant.base.name).runs.remove(0)
+        })
+    }
+
+    fn workload(&self, variant: &Variant, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
+        if !self.workloads.is_empty() && !self.workloads.iter().any(|name| name == workload.name())
+        {
+            return Err("--workload names another".to_string());
+        }
+        if !self.subject.given.is_suite {
+            variant.check_workload(&workload)?;
+        }
+        Ok(workload)
+    }
+
+    /// Returns the target with this many nodes, and perhaps a spare node and frequent snapshots.
+    fn target(
+        &self,
+        variant: &Variant,
+        nodes: u16,
+        spare: bool,
+        snapshots: bool,
+    ) -> Result<TargetSpec, String> {
+        let mut target = if snapshots {
+            self.subject.with_snapshots(variant)
+        } else {
+            variant.base.target.clone()
+        };
+        target.nodes = nodes;
+
+        if spare && target.spares() == 0 {
+            if variant.description.spare.is_none() || !variant.description.set.contains_key(SPARES)
+            {
                 return Err("the target has no spare node".to_string());
             }
-            change.set.insert(SPARES.to_string(), "1".to_string());
+            target.settings.insert(SPARES.to_string(), "1".to_string());
         }
-        // A setting that the user has changed stays.
-        let given = self.base.target.all_settings();
-        let is_free = |name: &String| {
-            let default = self.description.set.get(name).map(|setting| &setting.default);
-            given.get(name).is_none_or(|value| Some(value) == default)
-        };
-        let frequent = self.description.snapshots.iter().flat_map(|frequent| frequent.set.clone());
-        change.set.extend(frequent.filter(|(name, _)| snapshots && is_free(name)));
-        Ok(change.over(&self.base.target, &self.kinds))
+        Ok(target)
     }
+}
 
-    /// Draws the plan with this `number`, which is the `turn`-th of its shape. The cluster has none of
-    /// the sizes in `broken`.
-    ///
-    /// # Errors
-    ///
-    /// Why the target supports no plan of this shape.
-    pub(super) fn draw(
-        &self,
-        (shape, turn): (&Shape, u64),
-        (seed, number): (Seed, u64),
-        election: Time,
-        broken: &[u16],
-    ) -> Result<PlannedRun, Refusal> {
-        if !shape.leaders.is_empty() && !shape.leaders.contains(&self.description.leaders) {
-            return Err(
-                format!("the target has `leaders: {}`", self.description.leaders.name()).into()
-            );
-        }
-        let mut choices = shape.choose.clone();
-        let tasks = self.description.tasks.keys().map(|name| name.as_str().into());
-        choices.insert("task".to_string(), tasks.collect());
-        let behind = self.description.snapshots.as_ref().and_then(|snapshots| snapshots.behind);
-        choices.insert("behind".to_string(), vec![behind.unwrap_or(BEHIND).into()]);
-        let sizes = choices.entry("nodes".to_string()).or_default();
-        let is_possible = |size: &u16| self.sizes.contains(size) && !broken.contains(size);
-        sizes.retain(|size| from_json(size).is_ok_and(|size| is_possible(&size)));
-        if sizes.is_empty() {
-            sizes.push(self.sizes[0].into());
-        }
+/// What decides whether a plan can have a fault.
+struct FaultContext<'a> {
+    variant: &'a Variant,
+    nodes: u16,
+    workload: &'a WorkloadSpec,
+    duration: Time,
+}
 
-        let name = name(number);
-        let rng = &mut seed.child(&name).stream("explore");
-        let mut first_error = None;
-        for attempt in 0..ATTEMPTS {
-            let turn = (attempt == 0).then(|| (seed.child(&shape.name), turn));
-            let draw =
-                &mut Draw { choices: &choices, election, rng, turn, values: BTreeMap::new() };
-            let run = self.run(shape, draw).and_then(|run| {
-                Ok(self.validated(Run {
-                    name: name.clone(),
-                    seed: Some(seed.child(&name)),
-                    ..run
-                })?)
-            });
-            match run {
-                Ok(plan) => return Ok(plan),
-                Err(error) => first_error.get_or_insert(error),
-            };
-        }
-        Err(first_error.expect("there was an attempt"))
-    }
-
-    /// Fills in a shape. Makes the checks that need no other process, as validation may.
-    fn run(&self, shape: &Shape, draw: &mut Draw<'_>) -> Result<Run, Refusal> {
-        let nodes = read(&draw.value("nodes")?)?;
-        let (spare, snapshots) = (read(&draw.value("spare")?)?, read(&draw.value("snapshots")?)?);
-        let target = self.target(nodes, spare, snapshots)?;
-        let duration: Time = read(&draw.fill(&shape.duration)?)?;
-        let mut faults: Vec<FaultSpec> = match shape.name.as_str() {
-            RANDOM => random::draw(&self.description, nodes, draw.rng),
-            _ => read(&draw.fill(&shape.faults)?)?,
-        };
-        if faults.is_empty() {
-            return Err("the target supports no fault".to_string().into());
-        }
-        for FaultSpec { fault, schedule } in &mut faults {
+impl FaultContext<'_> {
+    /// Adds the defaults of the templates to the faults, and checks them.
+    fn complete(&self, faults: &mut [FaultSpec]) -> Result<(), Refusal> {
+        for FaultSpec { schedule, .. } in faults.iter_mut() {
             schedule.at.get_or_insert(if schedule.trigger.is_some() {
                 TRIGGERS_FROM
             } else {
                 START
             });
             if schedule.until.is_some() || schedule.when.is_some() {
-                schedule.at_most.get_or_insert(duration);
+                schedule.at_most.get_or_insert(self.duration);
             }
             // The store may never do what a trigger waits for.
             schedule.drawn = true;
-            if let Some(refusal) = fault.refusal(schedule, &self.description) {
-                return Err(format!("{}: {}", fault.kind(), refusal.reason).into());
-            }
-            if let Some(problem) = fault.problems(nodes).first() {
-                return Err(format!("{}: {}", fault.kind(), problem.message).into());
-            }
-            if nodes == 1 && fault.needs().links.is_some() {
-                return Err("a single node has no links to other nodes".to_string().into());
-            }
         }
-        let workload = match self.has_own_workload {
-            true => self.base.workload.clone(),
-            false => self.supported(read(&draw.value("workload")?)?)?,
+
+        faults.iter().try_for_each(|spec| self.check_target(spec))?;
+        exception::check(
+            &self.variant.exceptions,
+            &Vec::from_iter(faults.iter().map(|spec| &spec.fault)),
+        )?;
+        faults.iter().try_for_each(|spec| self.check_machine(spec))
+    }
+
+    /// Keeps the faults of a mix that can be injected any number of times.
+    fn usable_part_of(&self, mut mix: Mix) -> Result<Mix, String> {
+        mix.faults.retain(|spec| {
+            self.check_target(spec).is_ok()
+                && exception::check(&self.variant.exceptions, &[&spec.fault; 2]).is_ok()
+                && self.check_machine(spec).is_ok()
+        });
+        if mix.faults.is_empty() {
+            Err("the target supports none of its faults".to_string())
+        } else {
+            Ok(mix)
+        }
+    }
+
+    fn random_faults(
+        &self,
+        calibration: Calibration,
+        rng: &mut Stream,
+    ) -> Result<Vec<FaultSpec>, String> {
+        // Without elections, nothing stops the old leader when another node is promoted.
+        let is_allowed = |fault: &AnyFault| {
+            (calibration.fails_over_by(Cause::Kill) || !fault.needs().has(Feature::Promote))
+                && exception::check(&self.variant.exceptions, &[fault]).is_ok()
         };
-        let changes_clocks = |spec: &FaultSpec| spec.fault.needs().resource() == Resource::Clock;
-        if ["lock", "jobs"].contains(&workload.name()) && faults.iter().any(changes_clocks) {
-            return Err("the leases of this workload need correct clocks".to_string().into());
+        let mut candidates = random::candidates(&self.variant.description, self.nodes);
+        candidates.retain(is_allowed);
+
+        if candidates.is_empty() {
+            return Err("the target supports no fault".to_string());
         }
-        let timeout: Time = read(&draw.value("timeout")?)?;
-        let mut rate = draw.value("rate")?;
-        let adapted = workload.adapted(&self.description.capabilities());
-        if matches!(adapted, WorkloadSpec::Set(set) if set.by_key) {
-            let most =
-                u64::from(ELEMENTS_BY_KEY * 1000).div_ceil(duration.as_millis().max(1).into());
-            rate = rate.as_u64().map_or(most, |rate| rate.min(most)).into();
-        }
-        Ok(Run {
-            target: Some(target),
-            workload,
-            clients: Some(read::<u16>(&draw.value("clients")?)?.min(CLIENTS_MAX)),
-            rate: Some(read(&rate)?),
-            duration: Some(duration),
-            timeout: Some(timeout.min(duration).min(limits::TIMEOUT_MAX)),
-            faults,
-            ..self.base.to_suite(&self.base.name).runs.remove(0)
-        })
+        Ok(random::draw(&candidates, self.nodes, rng))
     }
 
-    /// Returns the workload if the target can run it, and its promise can be checked with it.
-    fn supported(&self, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
-        let (level, can) = (self.base.consistency, self.description.capabilities());
-        let adapted = workload.adapted(&can);
-        let keeps_siblings = level.and_then(|level| level.conflicts()) == Some(Conflicts::Siblings);
-        let is_supported = adapted.needs().iter().all(|need| can.contains(need))
-            && level.is_none_or(|level| adapted.supports(level))
-            && (workload.name() != "siblings" || keeps_siblings);
-        is_supported.then_some(workload).ok_or_else(|| "the target lacks its workload".to_string())
-    }
+    fn check_target(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), String> {
+        let description = &self.variant.description;
+        if let Some(refusal) = fault.refusal(schedule, description) {
+            return Err(refusal.reason);
+        }
 
-    /// Validates and plans a run.
-    fn validated(&self, run: Run) -> Result<PlannedRun, String> {
-        let mut suite = self.base.to_suite(&run.name);
-        suite.runs = vec![run];
-        if let Some(problem) = validate::validate(&suite, &self.kinds).first() {
+        // Services are numbered after the nodes.
+        let last = match fault.selector() {
+            Some(Selector::Node(node)) => self.nodes.max(node.0),
+            _ => self.nodes,
+        };
+        if let Some(problem) = fault.problems(last).first() {
             return Err(problem.message.clone());
         }
-        let plans = plan::expand(&suite, &self.kinds, Seed(0), None);
-        let plan = plans.map_err(|error| error.to_string())?.remove(0);
-        match machine::obstacle(&plan, &self.description) {
-            Some(obstacle) => Err(obstacle.what),
-            None => Ok(plan),
+        if self.nodes == 1 && schedule.needs_leader() {
+            return Err("a cluster of one node has no other leader".to_string());
         }
+        if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
+            return Err("no event singles out a node".to_string());
+        }
+
+        let has_leases = matches!(self.workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_));
+        if has_leases && fault.needs().resource() == Resource::Clock {
+            return Err("the leases of this workload need correct clocks".to_string());
+        }
+        Ok(())
+    }
+
+    fn check_machine(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
+        if !self.variant.base.hosts.is_empty() {
+            return Ok(());
+        }
+
+        let awaits_call =
+            schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
+        if awaits_call && let Some(why) = intercept::unavailable() {
+            return Err(Refusal::Machine(why.to_string()));
+        }
+        fault
+            .needs()
+            .unavailable_here(&self.variant.description)
+            .map_or(Ok(()), |why| Err(Refusal::Machine(why)))
     }
 }
 
-/// Returns the name of a run, and of its directory.
-pub(super) fn name(number: u64) -> String {
-    format!("explored-{number:04}")
+fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result<(), String> {
+    let has_leader = variant.description.reports_leader();
+    let (is_met, otherwise) = match need {
+        Need::NoSingleLeader => {
+            (variant.description.leaders != Leaders::One, "the target has one leader")
+        }
+        Need::NoKnownLeader => (!has_leader, "the target has one leader"),
+        _ if !has_leader => (false, "the target names no leader"),
+        Need::KnownLeader => return Ok(()),
+        Need::Failover => (calibration.fails_over_by(Cause::Kill), "no node took over by itself"),
+        Need::FailoverByCut => {
+            (calibration.fails_over_by(Cause::Cut), "no node took over after a cut")
+        }
+        Need::ManualFailover => {
+            (calibration.fails_over_by(Cause::Promotion), "no failover needed `promote`")
+        }
+    };
+    if is_met { Ok(()) } else { Err(otherwise.to_string()) }
+}
+
+/// Returns the variables that come from the description.
+fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choices {
+    let description = &variant.description;
+    let tasks = description.tasks.keys().map(|name| json!(name)).collect();
+
+    let others = description.numbered_sidecars(nodes + variant.base.target.spares());
+    let services = others.iter().filter(|(_, process)| process.of.is_none());
+    let services: Vec<Json> = services.map(|(node, _)| json!(node.to_string())).collect();
+    let mut scopes = vec![json!("peers")];
+    if !services.is_empty() {
+        scopes.extend([json!("peers+services"), json!("peers+services")]);
+    }
+
+    // The parts that use this time send `2R` operations a second, of which about half are writes.
+    let snapshots = description.snapshots.as_ref();
+    let behind = snapshots.map_or(0, |snapshots| snapshots.behind.unwrap_or(BEHIND));
+    let lag = Time::from_millis(behind.saturating_mul(1000) / calibration.units().rate)
+        .clamp(LAG_MIN, LAG_MAX);
+    let restarts_others = snapshots.is_some_and(|snapshots| snapshots.restart_others);
+
+    let replica = if description.reports_leader() && nodes > 1 { "follower" } else { "random" };
+    let variables = [
+        ("task", tasks),
+        ("service", services),
+        ("scope", scopes),
+        ("lag", vec![json!(lag)]),
+        (
+            "drop-old-entries",
+            vec![if restarts_others { json!("$restart-others") } else { Json::Null }],
+        ),
+        ("replica", vec![json!(replica)]),
+    ];
+    variables.into_iter().map(|(name, options)| (name.to_string(), options)).collect()
+}
+
+/// Returns the only option of a variable that one of the parts defines.
+fn constant<T: DeserializeOwned>(parts: &[&Part], name: &str) -> Result<T, Refusal> {
+    let option = parts.iter().rev().find_map(|part| part.choose.get(name)?.first());
+    read(option.expect("every plan has a promise and a size"))
+}
+
+fn value<T: DeserializeOwned>(draw: &mut Draw<'_>, name: &str) -> Result<T, Refusal> {
+    read(&draw.value(name)?)
 }
 
 fn read<T: DeserializeOwned>(json: &Json) -> Result<T, Refusal> {

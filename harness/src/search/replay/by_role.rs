@@ -30,7 +30,10 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
             Some(FaultTiming { requested: Some(began), victims, .. }) => {
                 faults.push((*began, as_recorded(fault, *began, victims)));
             }
-            _ if fault.drawn => notes.push(format!("{skipped} and is left out")),
+            // Other faults may refer to a label.
+            _ if fault.drawn && fault.label.is_none() => {
+                notes.push(format!("{skipped} and is left out"))
+            }
             _ => {
                 faults.push((micros(fault.start.earliest().duration()), fault.clone()));
                 notes.push(format!("{skipped} and is tried as planned"));

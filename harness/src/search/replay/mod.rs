@@ -6,6 +6,7 @@
 
 mod by_role;
 mod recorded;
+mod repeat;
 
 use splitbrain_reports::measure::rate::{self};
 use splitbrain_reports::measure::schedule;
@@ -14,6 +15,7 @@ use splitbrain_reports::text::ReplayedFault;
 use splitbrain_workloads::history::Micros;
 
 pub use recorded::RecordedRun;
+pub use repeat::Repetitions;
 
 use crate::results::directory::RunDirectory;
 use crate::run::batch::selection::numbered_names;

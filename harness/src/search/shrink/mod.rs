@@ -2,18 +2,18 @@
 //!
 //! The [`Minimizer`] proposes smaller plans and is pure. This module runs each of them until a
 //! sequential test decides whether it fails. The smallest plan so far is always in `shrunk.yaml`,
-//! and the checkpoint log lets an interrupted search continue.
+//! and the log of the campaign lets an interrupted search continue.
 
 mod bisect;
 mod ddmin;
 mod hints;
 mod minimizer;
 mod reduce;
+mod sample;
 mod sequential_test;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -22,9 +22,10 @@ use splitbrain_reports::measure::rate::HitRate;
 use splitbrain_reports::record::Symptom;
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 
-use super::checkpoint::{Checkpoint, Entry, OTHER_RUN};
+use super::campaign::Campaign;
+use super::campaign::log::{Header, Kind};
 use super::replay::RecordedRun;
-use super::to_yaml;
+use super::{fingerprint, to_yaml};
 use crate::config::usage::usage;
 use crate::results::directory::{self, RunDirectory};
 use crate::run::batch::Batch;
@@ -35,10 +36,8 @@ use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 use crate::testbed::clock::micros;
 use minimizer::{Candidate, Minimizer};
+use sample::Sample;
 use sequential_test::SequentialTest;
-
-/// The name of the checkpoint log.
-const LOG: &str = "shrink.jsonl";
 
 /// The number of failures of the original plan that suffice to estimate its failure rate.
 const ORIGINAL_FAILURES: u64 = 3;
@@ -52,9 +51,6 @@ const RESULT_RUNS: u64 = 10;
 /// The share of the budget for the search. The rest is for measuring the result.
 const SEARCH_SHARE: f64 = 0.8;
 
-/// The number of consecutive undecided runs after which a plan is given up.
-const UNDECIDED_MAX: u32 = 3;
-
 /// A recorded failure to shrink.
 pub struct RecordedFailure {
     recorded: RecordedRun,
@@ -62,8 +58,6 @@ pub struct RecordedFailure {
     pub symptom: Symptom,
     /// The recorded plan, without the checks that do not concern the symptom.
     pub plan: PlannedRun,
-    /// The log of an earlier search, if that is resumed.
-    earlier: Option<Vec<Entry>>,
 }
 
 /// A step of the search, to be shown to the user.
@@ -103,8 +97,8 @@ impl End {
 }
 
 impl RecordedFailure {
-    /// Prepares to shrink a run, or to continue the search in `resume`. Refuses a run that passed.
-    pub fn new(recorded: RecordedRun, resume: Option<&Path>) -> anyhow::Result<RecordedFailure> {
+    /// Prepares to shrink a run. Refuses a run that passed.
+    pub fn new(recorded: RecordedRun) -> anyhow::Result<RecordedFailure> {
         let symptom = recorded.symptom();
         // A plan with fewer faults cannot meet the coverage requirements.
         let mut plan = PlannedRun { require: Vec::new(), ..recorded.plan.clone() };
@@ -123,29 +117,36 @@ impl RecordedFailure {
                 )));
             }
         }
-        let load = |directory: &Path| {
-            let log = Checkpoint(directory.join(LOG));
-            let (seed, entries) = log.load(&plan)?;
-            if seed == plan.seed { Ok(entries) } else { Err(log.refuse(&OTHER_RUN)) }
-        };
-        let earlier = resume.map(load).transpose()?;
-        Ok(RecordedFailure { recorded, symptom, plan, earlier })
+        Ok(RecordedFailure { recorded, symptom, plan })
+    }
+
+    /// Returns the header of the log.
+    pub fn header(&self) -> Header {
+        let subject = format!("shrinking {}", self.plan.name);
+        Header::new(Kind::Shrink, subject, fingerprint(&to_yaml(&self.plan)), self.plan.seed)
     }
 
     /// Searches for a smaller plan. No run but the first starts after `budget`.
     pub fn shrink(
         &self,
-        batch: &Batch<'_>,
+        mut campaign: Campaign<'_>,
         kinds: &[Description],
         budget: Duration,
         progress: &dyn Fn(Progress<'_>),
     ) -> anyhow::Result<Outcome> {
-        let log = Checkpoint(batch.directory.path().join(LOG));
-        if self.earlier.is_none() {
-            log.start(&self.plan, self.plan.seed)?;
+        let batch = campaign.batch;
+        campaign.runs = batch.directory.attempts();
+        Shrinker {
+            failure: self,
+            batch,
+            campaign,
+            kinds,
+            budget,
+            progress,
+            steps: 0,
+            example: None,
         }
-        let (steps, runs, example) = (0, 0, None);
-        Shrinker { failure: self, batch, kinds, budget, progress, log, steps, runs, example }.run()
+        .run()
     }
 }
 
@@ -153,34 +154,19 @@ impl RecordedFailure {
 struct Shrinker<'a> {
     failure: &'a RecordedFailure,
     batch: &'a Batch<'a>,
+    campaign: Campaign<'a>,
     kinds: &'a [Description],
     budget: Duration,
     progress: &'a dyn Fn(Progress<'_>),
-    log: Checkpoint,
     steps: u64,
-    runs: u64,
     /// A failed run of the smallest plan so far. All other runs are removed.
     example: Option<RunDirectory>,
 }
 
-/// The results of several runs of one plan.
-#[derive(Default)]
-struct Sample {
-    failures: HitRate,
-    /// The first run that failed.
-    example: Option<RunDirectory>,
-    /// The reason of the last run, if the plan was given up after too many undecided runs.
-    given_up: Option<String>,
-}
-
 impl Shrinker<'_> {
     fn run(mut self) -> anyhow::Result<Outcome> {
-        let RecordedFailure { recorded, symptom, plan: original, earlier } = self.failure;
-        let mut earlier = earlier.iter().flatten();
-        let before = match earlier.next() {
-            Some(&Entry::Original { failed, of }) => HitRate { hits: failed, of },
-            _ => self.measure_original()?,
-        };
+        let RecordedFailure { recorded, symptom, plan: original } = self.failure;
+        let before = self.measure_original()?;
         let Some(rate) = before.fraction().filter(|_| before.hits > 0) else {
             return Ok(Outcome::NotReproduced(before.of));
         };
@@ -189,22 +175,10 @@ impl Shrinker<'_> {
         let mut accepted = Vec::new();
         let end = loop {
             let Some(candidate) = minimizer.propose() else { break End::Minimal };
-            // The minimizer is deterministic, so the logged answers lead it to the same plans.
-            let fails = match earlier.next() {
-                Some(Entry::Step { plan, fails, runs }) if *plan == to_yaml(&candidate.plan) => {
-                    self.runs += runs;
-                    *fails
-                }
-                Some(_) => {
-                    let line = self.steps + 3;
-                    let problem = format!("line {line}: the search continues differently now");
-                    return Err(self.log.refuse(&problem));
-                }
-                None => match self.test(&candidate, rate, &minimizer.best())? {
-                    Some(fails) => fails,
-                    None if self.batch.pool.signals.is_interrupted() => break End::Interrupted,
-                    None => break End::OutOfTime,
-                },
+            let fails = match self.test(&candidate, rate, &minimizer.best())? {
+                Some(fails) => fails,
+                None if self.batch.pool.signals.is_interrupted() => break End::Interrupted,
+                None => break End::OutOfTime,
             };
             self.steps += 1;
             minimizer.answer(fails);
@@ -228,7 +202,7 @@ impl Shrinker<'_> {
             symptom: symptom.clone(),
             ended: end.describe(),
             steps: self.steps,
-            runs: self.runs,
+            runs: self.campaign.log.trials.len() as u64,
             took: micros(self.batch.began.elapsed()),
             dimensions: compare(original, &best),
             faults: faults
@@ -248,13 +222,10 @@ impl Shrinker<'_> {
     fn measure_original(&mut self) -> anyhow::Result<HitRate> {
         let mut enough =
             |share: HitRate, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
-        let Sample { failures, example, given_up } =
+        let Sample { failures, example, given_up, .. } =
             self.sample("recorded", &self.failure.plan, self.budget, &mut enough)?;
         let why = given_up.as_deref().unwrap_or_default();
         ensure!(given_up.is_none(), "every run of the recorded plan was undecided: {why}");
-        if !self.batch.pool.signals.is_interrupted() {
-            self.log.append(&Entry::Original { failed: failures.hits, of: failures.of })?;
-        }
         (self.progress)(Progress::Original(failures));
         self.example = example;
         Ok(failures)
@@ -271,7 +242,6 @@ impl Shrinker<'_> {
         let yaml = to_yaml(plan);
         if suite::parse("shrunk.yaml", &yaml, self.kinds).is_err() {
             // The result must be a valid suite.
-            self.log.append(&Entry::Step { plan: yaml, fails: false, runs: 0 })?;
             return Ok(Some(false));
         }
         let (mut test, mut decision) = (SequentialTest::new(rate), None);
@@ -282,7 +252,6 @@ impl Shrinker<'_> {
         })?;
         let answer = decision.or(sample.given_up.map(|_| false));
         if let Some(fails) = answer {
-            self.log.append(&Entry::Step { plan: yaml, fails, runs: sample.failures.of })?;
             match sample.example {
                 Some(example) if !fails => example.remove()?,
                 example => self.replace_example(example)?,
@@ -318,8 +287,6 @@ impl Shrinker<'_> {
         Ok(None)
     }
 
-    /// Runs a plan until `enough` returns true or `deadline` has passed. After each decided run,
-    /// `enough` gets the failures so far and whether that run failed.
     fn sample(
         &mut self,
         label: &str,
@@ -327,30 +294,8 @@ impl Shrinker<'_> {
         deadline: Duration,
         enough: &mut dyn FnMut(HitRate, bool) -> bool,
     ) -> anyhow::Result<Sample> {
-        let (batch, mut sample, mut undecided) = (self.batch, Sample::default(), 0);
-        // Without any run, a short budget would say that the failure does not repeat.
-        let mut is_first = self.runs == 0;
-        let mut may_start = || std::mem::take(&mut is_first) || batch.began.elapsed() < deadline;
-        let attempts = batch.directory.attempts();
-        batch.repeat(plan, (&attempts, label), &mut may_start, &mut |record, directory| {
-            self.runs += 1;
-            // A plan that has become too small to test anything has lost the failure.
-            let failed = self.failure.symptom.was_observed(&record);
-            if failed == Some(true) && sample.example.is_none() {
-                sample.example = Some(directory);
-            } else {
-                directory.remove()?;
-            }
-            let Some(failed) = failed else {
-                undecided += 1;
-                sample.given_up = (undecided >= UNDECIDED_MAX).then_some(record.why);
-                return Ok(sample.given_up.is_some());
-            };
-            undecided = 0;
-            sample.failures.add(failed);
-            Ok(enough(sample.failures, failed))
-        })?;
-        Ok(sample)
+        let plan = PlannedRun { name: label.to_string(), ..plan.clone() };
+        sample::take(&mut self.campaign, plan, &self.failure.symptom, deadline, enough)
     }
 
     fn replace_example(&mut self, example: Option<RunDirectory>) -> anyhow::Result<()> {

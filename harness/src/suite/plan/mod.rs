@@ -32,6 +32,7 @@ use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 use crate::testbed::cluster::ClusterSpec;
 use crate::testbed::ssh::HostName;
+use crate::testbed::status::Polling;
 use crate::testbed::{FileCall, Instrument};
 
 pub use crate::faults::schedule::{End, PlannedFault, Start};
@@ -91,13 +92,24 @@ pub struct PlannedRun {
 }
 
 impl PlannedRun {
+    fn polling(&self) -> Polling {
+        if self.faults.iter().any(PlannedFault::awaits_role) {
+            return Polling::Fast;
+        }
+
+        let needs_times = self.stop != Stop::AfterFaults
+            || !self.gates.is_empty()
+            || self.faults.iter().any(PlannedFault::ends_on_role);
+        if needs_times { Polling::Normal } else { Polling::Slow }
+    }
+
     /// Returns the parts of the plan that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
         let awaited = self.faults.iter().flat_map(|planned| planned.start.calls());
         let calls = awaited.chain(FileCall::ALL.into_iter().filter(|_| self.traces_files));
         let needed = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
         ClusterSpec {
-            awaits_roles: self.faults.iter().any(PlannedFault::awaits_role),
+            polling: self.polling(),
             instruments: needed.chain(calls.map(Instrument::Calls)).collect(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
             hosts: self.hosts.clone(),
@@ -385,15 +397,33 @@ impl PlannedFault {
     fn new(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
         let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
         let (id, end) = (FaultId(0), end(schedule));
-        PlannedFault { id, fault, start, end, before, keep, follow, otherwise, drawn }
+        PlannedFault {
+            id,
+            fault,
+            start,
+            end,
+            before,
+            keep,
+            follow,
+            otherwise,
+            drawn,
+            label: schedule.label.clone(),
+        }
     }
 
     /// Converts the fault back to its form in a suite. A suite has one `at_most` for both
     /// conditions; if the plan has two, that of the end wins.
     fn to_spec(&self) -> FaultSpec {
         let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *self;
-        let mut schedule =
-            Schedule { before, keep, follow, otherwise, drawn, ..Schedule::default() };
+        let mut schedule = Schedule {
+            before,
+            keep,
+            follow,
+            otherwise,
+            drawn,
+            label: self.label.clone(),
+            ..Schedule::default()
+        };
         match &self.start {
             Start::At(at) => schedule.at = Some(*at),
             Start::When { condition, from, at_most } => {

@@ -44,6 +44,7 @@ pub(super) fn check(
         };
         check_parameters(problems, &path, spec, last_node);
         check_before(problems, &path, spec);
+        check_labels(problems, &path, spec, run);
         if spec.schedule.weight.is_some() {
             problems
                 .add(path.name("weight"), "`weight` has no meaning here")
@@ -109,6 +110,23 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
             .add(path.name(key), format!("`{key}` and `trigger` cannot be combined"))
             .label("a trigger fires once")
             .help("write the fault several times, each with its own `at`");
+    }
+}
+
+/// Checks that each label to which the fault refers names one injection.
+fn check_labels(problems: &mut Problems, path: &Path, spec: &FaultSpec, run: &Run) {
+    let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
+    for label in awaited.filter_map(|awaited| awaited.label) {
+        let schedules = run.faults.iter().map(|other| &other.schedule);
+        let named: Vec<_> =
+            schedules.filter(|other| other.label.as_ref() == Some(&label)).collect();
+
+        if !matches!(named[..], [only] if only.every.is_none()) {
+            problems
+                .add(path.clone(), format!("the label `{label}` does not name one fault"))
+                .label("a trigger of this fault refers to it")
+                .help(format!("write `label: {label}` in exactly one fault, which has no `every`"));
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::results::secret;
 use crate::store::clock::{ClockControl, ClockReading};
 use crate::store::disk::DiskReport;
 use crate::store::files::{FilePattern, FileRole};
-use crate::store::request::Request;
+use crate::store::request::{Check, Request};
 use crate::store::task::Task;
 use crate::store::{MemberChange, Members, RequestError, Timeouts};
 use crate::testbed::host::breakpoints::Breakpoints;
@@ -140,8 +140,10 @@ impl Testbed for Cluster {
     }
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
+        // A task proves its success by `observe`, and its answers often lack what those to clients have.
+        let ok = Check::default();
         let answer =
-            self.target.try_step(&self.topology, request, node, self.timeouts().command).await;
+            self.target.try_step(&self.topology, request, &ok, node, self.timeouts().command).await;
         let result = match &answer {
             Ok(text) => format!("succeeded: {text}"),
             Err(why) => format!("failed: {}", String::from(why.clone())),
@@ -280,6 +282,11 @@ impl Testbed for Cluster {
         all.skip(usize::from(self.target.nodes())).collect()
     }
 
+    fn services(&self) -> Vec<NodeId> {
+        let shared = self.target.sidecars().into_iter().filter(|(_, process)| process.of.is_none());
+        shared.map(|(service, _)| service).collect()
+    }
+
     fn owner(&self, process: NodeId) -> NodeId {
         self.topology.owner(process)
     }
@@ -385,7 +392,7 @@ impl Cluster {
         if !self.wait_until_ready(node).await? {
             self.start_node(node).await?;
             if !self.wait_until_ready(node).await? {
-                let tail = self.host.files().log_tail(node).await;
+                let tail = self.latest_output(node).await;
                 bail!(tail.failure(format!("{node} ends again every time it is started"), ""));
             }
         }

@@ -88,7 +88,7 @@ impl Cluster {
         }
 
         Ok(Cluster {
-            poller: StatusPoller::new(spec.awaits_roles, target.description().timeouts().status),
+            poller: StatusPoller::new(spec.polling, target.description().timeouts().status),
             target,
             topology,
             host,

@@ -12,6 +12,7 @@ use crate::store::{ExitsByDesign, faketime};
 use crate::testbed::events::EventLog;
 use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::host::local::process::{Exit, Owner};
+use crate::testbed::host::log_tail::LogTail;
 use crate::testbed::host::{ExitStatus, Instrument, Replacement};
 
 /// The exits of one cluster's nodes.
@@ -63,6 +64,11 @@ impl ExitLog {
 }
 
 impl Cluster {
+    /// Returns the end of what the latest process of a node has logged.
+    pub(super) async fn latest_output(&self, node: NodeId) -> LogTail {
+        self.host.files().log_tail(node, self.topology.nodes[&node].log_offsets()).await
+    }
+
     /// Returns the members that are known to be down. After the last heal, nothing starts them again.
     pub async fn exited_nodes(&self) -> Vec<NodeId> {
         let mut exited = Vec::new();
@@ -99,7 +105,7 @@ impl Cluster {
             Some(Replacement::Copy) => self.directory.copy_of_program(),
             Some(Replacement::File(path)) => path.clone(),
         };
-        let tail = self.host.files().log_tail(node).await;
+        let tail = self.latest_output(node).await;
         let what = match self.target.description().services.nodes().get(usize::from(node.0) - 1) {
             Some(service) => format!("the service {service}"),
             None if self.target.description().compose.is_some() => "a dependency".to_string(),

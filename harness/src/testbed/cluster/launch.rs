@@ -93,14 +93,17 @@ impl Cluster {
             let began = Instant::now();
             loop {
                 let limit = self.attempt_timeout(step, began.elapsed());
-                let (why, is_final) =
-                    match self.target.try_step(&self.topology, step, node, limit).await {
-                        Ok(answer) => {
-                            break append(&log, &format!("{title} succeeded: {answer}"))?;
-                        }
-                        Err(RequestError::Transient(why)) => (why, false),
-                        Err(RequestError::Permanent(why)) => (why, true),
-                    };
+                let (why, is_final) = match self
+                    .target
+                    .try_step(&self.topology, step, &self.target.description().ok, node, limit)
+                    .await
+                {
+                    Ok(answer) => {
+                        break append(&log, &format!("{title} succeeded: {answer}"))?;
+                    }
+                    Err(RequestError::Transient(why)) => (why, false),
+                    Err(RequestError::Permanent(why)) => (why, true),
+                };
                 if why != last {
                     append(&log, &format!("{title} failed: {why}"))?;
                 }
@@ -142,7 +145,7 @@ impl Cluster {
 
     /// Describes the result of a node's readiness check, with the end of its logs.
     pub async fn why_not_ready(&self, node: NodeId) -> String {
-        self.readiness(node).await + &self.host.files().log_tail(node).await.quoted
+        self.readiness(node).await + &self.latest_output(node).await.quoted
     }
 
     async fn readiness(&self, node: NodeId) -> String {
@@ -221,7 +224,7 @@ impl Cluster {
             if Instant::now() >= deadline {
                 let summary = format!("{node} did not answer for {} s", timeout.as_secs());
                 let note = format!("\n  {}", self.readiness(node).await);
-                bail!(self.host.files().log_tail(node).await.failure(summary, &note));
+                bail!(self.latest_output(node).await.failure(summary, &note));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -37,14 +37,15 @@ use crate::results::directory::RunDirectory;
 use crate::results::secret;
 use crate::store::clock::ClockControl;
 use crate::store::{Target, Topology};
+use crate::testbed::status::Polling;
 
 /// The parts of a run's plan that decide how its cluster is set up.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterSpec {
     /// The instrumentation that the planned faults need.
     pub instruments: BTreeSet<Instrument>,
-    /// Whether a fault begins on a change of role, which must then be seen soon.
-    pub awaits_roles: bool,
+    /// How often the nodes are asked for their status.
+    pub polling: Polling,
     /// The permanent latency and bandwidth of the links between regions.
     pub distances: Vec<(Link, LinkProfile)>,
     /// The machines on which the nodes run; none for this one.

@@ -21,7 +21,7 @@ pub trait NodeFiles: Send + Sync {
     async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()>;
 
     /// Returns the end of a node's logs.
-    async fn log_tail(&self, node: NodeId) -> LogTail;
+    async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail;
 
     /// Returns the complete lines that a node has printed since `position`, and advances that. Secrets are
     /// masked.

@@ -28,8 +28,27 @@ const ERROR_MARKERS: [&str; 11] = [
     "denied",
 ];
 
+/// Substrings that mark the message with which a program ends. The frames of its stack have none of them.
+const FATAL_MARKERS: [&str; 7] =
+    ["panic: ", "fatal error: ", "panicked at ", "\"panic\"", "\"fatal\"", "[ftl]", "[fatal]"];
+
+/// The names of the logs in the directory of a node.
+pub const FILES: [&str; 2] = ["stdout.log", "stderr.log"];
+
+/// Returns the last line of `text` with which a program has ended.
+pub(crate) fn fatal_line(text: &str) -> Option<String> {
+    let is_fatal =
+        |line: &&str| FATAL_MARKERS.iter().any(|marker| line.to_lowercase().contains(marker));
+    let lines: Vec<&str> = text.lines().collect();
+    let index = lines.iter().rposition(is_fatal)?;
+
+    // Rust prints the message on the line after its place.
+    let count = if lines[index].ends_with(':') { 2 } else { 1 };
+    Some(lines[index..].iter().take(count).copied().collect::<Vec<_>>().join(" "))
+}
+
 /// Returns whether a line looks like an error message.
-fn is_error(line: &str) -> bool {
+pub(crate) fn is_error(line: &str) -> bool {
     let line = line.to_lowercase();
     ERROR_MARKERS.iter().any(|error| line.contains(error))
 }
@@ -37,7 +56,7 @@ fn is_error(line: &str) -> bool {
 /// Returns the last lines of a log, indented to continue an error message. If none of them looks like an
 /// error, the last earlier line that does is put in front.
 pub fn log_tail(log: &Path) -> String {
-    quote(&last_lines(log))
+    quote(&last_lines(&output_since(log, 0)))
 }
 
 fn quote(lines: &[String]) -> String {
@@ -47,8 +66,13 @@ fn quote(lines: &[String]) -> String {
     }
 }
 
-fn last_lines(log: &Path) -> Vec<String> {
-    let text = crate::results::secret::masked(&tail(log).unwrap_or_default());
+/// Returns the end of what was written to a log from the offset `since` on.
+fn output_since(log: &Path, since: u64) -> String {
+    let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
+    crate::results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
+}
+
+fn last_lines(text: &str) -> Vec<String> {
     let is_shown = |line: &&str| {
         let line = line.trim_start();
         // Skip the frames of stack traces.
@@ -76,9 +100,10 @@ pub struct LogTail {
 impl LogTail {
     /// Reads the logs in a node's directory. Many programs log to standard output and only warn on
     /// standard error, so neither is enough.
-    pub(super) fn read(directory: &Path) -> LogTail {
-        let logs =
-            ["stdout.log", "stderr.log"].map(|name| (name, last_lines(&directory.join(name))));
+    /// `since` has the offsets at which the latest process began.
+    pub(crate) fn read(directory: &Path, since: [u64; 2]) -> LogTail {
+        let texts = [0, 1].map(|index| output_since(&directory.join(FILES[index]), since[index]));
+        let logs = [0, 1].map(|index| (FILES[index], last_lines(&texts[index])));
         let (quoted, help) = match &logs {
             [(_, out), (_, err)] if out.is_empty() && err.is_empty() => {
                 (quote(&[]), directory.display().to_string())
@@ -92,7 +117,9 @@ impl LogTail {
             ),
         };
         let lines = logs.map(|(_, lines)| lines).concat();
-        let error_line = lines.iter().rfind(|line| is_error(line)).or(lines.last()).cloned();
+        let fatal = fatal_line(&texts.join("\n"));
+        let error_line =
+            fatal.or_else(|| lines.iter().rfind(|line| is_error(line)).or(lines.last()).cloned());
         LogTail { error_line, quoted: format!("{quoted}\n  = help: see {help}") }
     }
 
@@ -106,12 +133,13 @@ impl LogTail {
     }
 }
 
-fn tail(log: &Path) -> std::io::Result<String> {
+/// Returns the last `limit` bytes of a file.
+pub(crate) fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
     let mut file = nofollow::open(log, Access::Read)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(BYTES)))?;
+    file.seek(SeekFrom::Start(length.saturating_sub(limit)))?;
     let mut bytes = Vec::new();
-    file.take(BYTES).read_to_end(&mut bytes)?;
+    file.take(limit).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 

@@ -143,9 +143,9 @@ impl NodeFiles for SshHost {
         self.hosts.of(node).call_with::<()>(call, contents).await.map(drop)
     }
 
-    async fn log_tail(&self, node: NodeId) -> LogTail {
+    async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail {
         self.copy_logs(node).await;
-        self.copies.log_tail(node).await
+        self.copies.log_tail(node, since).await
     }
 
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {

@@ -8,7 +8,6 @@ mod lag;
 mod owners;
 mod poller;
 mod response_times;
-pub mod states;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use std::time::Instant;
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::{Key, NodeId};
 
+pub use self::poller::Polling;
 use crate::store::{GroupId, NodeStatus, Position, Replica};
 
 pub use owners::Owners;

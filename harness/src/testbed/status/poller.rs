@@ -14,7 +14,6 @@ use tokio::task::JoinSet;
 use super::invariants::InvariantTracker;
 use super::lag::LagTracker;
 use super::response_times::ResponseTimes;
-use super::states::StateTracker;
 use super::{ClusterStatus, Owners, Sample};
 use crate::store::{GroupId, NodeStatus, Replica, Target, Topology};
 use crate::testbed::events::EventLog;
@@ -23,14 +22,33 @@ use crate::testbed::events::EventLog;
 /// works on a busy machine.
 pub(super) const INTERVAL: Duration = Duration::from_millis(50);
 
-/// The least time between two samples if a fault waits for a role. A node that needs longer to answer
-/// is left alone for as long.
-const INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// How often the nodes are asked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Polling {
+    /// A fault begins on a change of role, which must be seen soon.
+    Fast,
+    /// Often enough for the measures of a report.
+    #[default]
+    Normal,
+    /// Nothing depends on exact times. In a search, frequent polls would cost as much as the load.
+    Slow,
+}
+
+impl Polling {
+    /// Returns the pause after a request that took this long. A slow node is left alone for as long.
+    fn pause(self, took: Duration) -> Duration {
+        match self {
+            Polling::Fast => took.clamp(INTERVAL / 5, INTERVAL),
+            Polling::Normal => INTERVAL,
+            Polling::Slow => INTERVAL * 3,
+        }
+    }
+}
 
 /// The time that a wait for fresh samples allows for killing a status command that has timed out.
 const KILL_GRACE: Duration = Duration::from_secs(4);
 
-/// Polls all nodes, publishes their status, and emits events for changes of role, lag and state.
+/// Polls all nodes, publishes their status, and emits events for changes of role and lag.
 #[derive(Default)]
 pub(crate) struct StatusPoller {
     status: watch::Sender<ClusterStatus>,
@@ -38,16 +56,14 @@ pub(crate) struct StatusPoller {
     refresh: watch::Sender<()>,
     /// One task per node, so that a paused node delays no other sample.
     tasks: tokio::sync::Mutex<JoinSet<()>>,
-    /// Whether a fault waits for a role.
-    awaits_roles: bool,
+    polling: Polling,
     /// The limit of one request.
     timeout: Duration,
 }
 
 impl StatusPoller {
-    /// Returns a poller that asks more often if a fault waits for a role.
-    pub(crate) fn new(awaits_roles: bool, timeout: Duration) -> StatusPoller {
-        StatusPoller { awaits_roles, timeout, ..StatusPoller::default() }
+    pub(crate) fn new(polling: Polling, timeout: Duration) -> StatusPoller {
+        StatusPoller { polling, timeout, ..StatusPoller::default() }
     }
 
     /// Starts polling the members and the spares.
@@ -57,9 +73,8 @@ impl StatusPoller {
         topology: &Arc<Topology>,
         events: &Arc<EventLog>,
     ) {
-        let shortest = if self.awaits_roles { INTERVAL_MIN } else { INTERVAL };
         let mut tasks = self.tasks.lock().await;
-        let trackers = Arc::new(Mutex::new((StateTracker::default(), BTreeMap::new())));
+        let lags = Arc::new(Mutex::new(BTreeMap::new()));
         let silent = |node: NodeId| {
             (
                 node,
@@ -89,14 +104,14 @@ impl StatusPoller {
                 is_spare,
                 events: events.clone(),
                 status: self.status.clone(),
-                trackers: trackers.clone(),
+                lags: lags.clone(),
                 invariants: (!target.invariants().is_empty()).then(|| InvariantTracker::new(node)),
                 response_times: ResponseTimes::default(),
                 last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
                 last_replicas: None,
             };
             let refresh = self.refresh.subscribe();
-            tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, shortest));
+            tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, self.polling));
         }
     }
 
@@ -129,7 +144,7 @@ struct NodePoller {
     is_spare: bool,
     events: Arc<EventLog>,
     status: watch::Sender<ClusterStatus>,
-    trackers: Arc<Mutex<(StateTracker, BTreeMap<GroupId, LagTracker>)>>,
+    lags: Arc<Mutex<BTreeMap<GroupId, LagTracker>>>,
     invariants: Option<InvariantTracker>,
     response_times: ResponseTimes,
     last_role: Option<Event>,
@@ -142,7 +157,7 @@ impl NodePoller {
         target: Arc<Target>,
         topology: Arc<Topology>,
         mut refresh: watch::Receiver<()>,
-        shortest_interval: Duration,
+        polling: Polling,
     ) {
         let timeout = target.description().timeouts().status;
         loop {
@@ -157,7 +172,7 @@ impl NodePoller {
             self.publish(answer, asked, asked_at);
 
             if !self.invariants.as_ref().is_some_and(InvariantTracker::awaits_confirmation) {
-                let interval = asked.elapsed().clamp(shortest_interval, INTERVAL);
+                let interval = polling.pause(asked.elapsed());
                 tokio::time::timeout(interval, refresh.changed()).await.ok();
             }
         }
@@ -211,13 +226,12 @@ impl NodePoller {
             self.last_replicas = replicas;
         }
 
-        let (states, lags) = &mut *self.trackers.lock().expect("no holder of this lock panics");
-        let state = states.observe(status).map(Event::State);
+        let mut lags = self.lags.lock().expect("no holder of this lock panics");
         let lag = groups.iter().filter_map(|&group| {
             let lags = lags.entry(group).or_insert_with(|| LagTracker::of(group));
             lags.observe(status, self.node, asked_at, self.events.now())
         });
-        state.into_iter().chain(lag).for_each(|event| self.events.emit(event));
+        lag.for_each(|event| self.events.emit(event));
     }
 }
 

@@ -243,7 +243,7 @@ impl Fault for Partition {
         let (victims, links, redraw) = if self.form.redrawn() && self.flap.is_some() {
             // Any node may be hit by a later cut, so all count as victims.
             let victims = Selector::All.pick(view, rng)?;
-            let every = Layout::Isolate.links(&view.nodes, &victims, None, self.scope);
+            let every = Layout::Isolate.links(&self.scope.peers(view), &victims, None, self.scope);
             (victims, every, Some(self.redraw(view, rng)))
         } else {
             let (victims, links) = self.choose_cut(view, rng)?;
@@ -276,7 +276,7 @@ impl Partition {
         };
         let (mut victims, layout) = self.form.layout(view, rng)?;
         victims.sort();
-        let links = layout.links(&view.nodes, &victims, direction, self.scope);
+        let links = layout.links(&self.scope.peers(view), &victims, direction, self.scope);
         Ok((victims, links))
     }
 

@@ -1,6 +1,8 @@
 //! Measures how much CPU time other programs use during a run. Latencies are comparable only between
 //! runs with a similar background load.
 
+use std::time::Duration;
+
 use procfs::{CurrentSI as _, KernelStats};
 
 use super::process_table::ProcessTable;
@@ -27,6 +29,18 @@ impl CpuTime {
         let other: u64 = [cpu.irq, cpu.softirq, cpu.steal].into_iter().flatten().sum();
         let idle = cpu.idle + cpu.iowait.unwrap_or(0);
         Some(CpuTime { busy: cpu.user + cpu.nice + cpu.system + other, idle, ours })
+    }
+
+    /// Returns the busy share, from 0 to 1, of the machine or of the `processors` that we may use, whichever
+    /// is higher. `elapsed` is the time since `earlier`.
+    pub fn busy_share_since(&self, earlier: CpuTime, elapsed: Duration, processors: u32) -> f64 {
+        let busy = self.busy.saturating_sub(earlier.busy);
+        let of_machine =
+            busy as f64 / (busy + self.idle.saturating_sub(earlier.idle)).max(1) as f64;
+
+        let ours = self.ours.saturating_sub(earlier.ours).min(busy) as f64
+            / procfs::ticks_per_second() as f64;
+        of_machine.max(ours / elapsed.as_secs_f64() / f64::from(processors)).min(1.0)
     }
 
     /// Returns the share of CPU time that other programs have used since `earlier`, from 0 to 1.

@@ -46,8 +46,8 @@ impl NodeFiles for LocalFiles {
         })
     }
 
-    async fn log_tail(&self, node: NodeId) -> LogTail {
-        LogTail::read(&self.0.node(node))
+    async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail {
+        LogTail::read(&self.0.node(node), since)
     }
 
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {

@@ -1,0 +1,220 @@
+//! `campaign.jsonl`: a header, and a line for each run. `--resume` and `merge` learn from it what a
+//! campaign has done.
+
+use std::io::Write as _;
+use std::path::Path;
+
+use anyhow::Context as _;
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::text::Offer;
+use splitbrain_workloads::seed::Seed;
+
+use super::trial::Trial;
+use crate::config::usage::usage;
+use crate::results::nofollow::{self, Access};
+use crate::run::batch::selection::Part;
+
+/// The name of the file.
+pub(super) const FILE: &str = "campaign.jsonl";
+
+/// The version of its format.
+const VERSION: u32 = 1;
+
+/// The command that a campaign serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// `explore`
+    Explore,
+    /// `explore --crash-points`
+    Sweep,
+    /// `shrink`
+    Shrink,
+    /// `replay -n`
+    Replay,
+}
+
+/// The first line.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    version: u32,
+    /// The command that it serves.
+    pub kind: Kind,
+    /// What is tested, in words.
+    pub subject: String,
+    /// A hash of everything that must be equal for `--resume` and `merge`.
+    pub fingerprint: String,
+    /// The seed of the plans.
+    pub seed: u64,
+    /// The number of this part, and the number of parts.
+    pub part: (u64, u64),
+    /// The command line; `None` for merged parts.
+    pub command: Option<String>,
+    /// What `explore` can and cannot try on this target.
+    pub offer: Offer,
+}
+
+impl Header {
+    /// Returns the header of a new campaign.
+    pub(in crate::search) fn new(
+        kind: Kind,
+        subject: String,
+        fingerprint: String,
+        seed: Seed,
+    ) -> Header {
+        Header {
+            version: VERSION,
+            kind,
+            subject,
+            fingerprint,
+            seed: seed.0,
+            part: (1, 1),
+            command: None,
+            offer: Offer::default(),
+        }
+    }
+
+    /// Limits the campaign to one part.
+    pub(in crate::search) fn with_part(self, part: Option<Part>) -> Header {
+        let part = part.map_or((1, 1), |Part { number, of }| (number as u64, of as u64));
+        Header { part, ..self }
+    }
+
+    /// Returns whether both are parts of the same campaign.
+    pub(super) fn belongs_with(&self, other: &Header) -> bool {
+        self.kind == other.kind
+            && self.fingerprint == other.fingerprint
+            && self.part.1 == other.part.1
+    }
+}
+
+/// The contents of the file.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Log {
+    /// What identifies the campaign.
+    pub header: Header,
+    /// The runs, in the order in which they ended.
+    pub trials: Vec<Trial>,
+}
+
+impl Log {
+    /// Returns an empty log, or the one in `resume`. Refuses to resume another campaign than that of `header`.
+    pub fn open(header: Header, resume: Option<&Path>) -> anyhow::Result<Log> {
+        let Some(directory) = resume else { return Ok(Log { header, trials: Vec::new() }) };
+
+        let log = Log::read(directory)?;
+        if log.header.belongs_with(&header) && log.header.part == header.part {
+            return Ok(log);
+        }
+
+        let Header { subject, part: (number, of), command, .. } = &log.header;
+        Err(usage(format!(
+            "{} holds another search: part {number}/{of} of {subject}\n  = help: add --resume to {}, and do not change the files that it names",
+            directory.display(),
+            command.as_deref().unwrap_or("the same arguments as before")
+        )))
+    }
+
+    /// Reads the log in `directory`.
+    pub(super) fn read(directory: &Path) -> anyhow::Result<Log> {
+        let path = directory.join(FILE);
+        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
+
+        text.and_then(|text| Log::parse(&text)).map_err(|problem| {
+            usage(format!(
+                "{}: {problem}\n  = help: give a directory that this release has written",
+                path.display()
+            ))
+        })
+    }
+
+    /// Ignores an incomplete last line, which a killed campaign can leave.
+    fn parse(text: &str) -> Result<Log, String> {
+        let mut lines = text[..text.rfind('\n').unwrap_or(0)].lines();
+        let header = serde_json::from_str::<Header>(lines.next().unwrap_or_default()).ok();
+        let header = header
+            .filter(|header| {
+                header.version == VERSION && (1..=header.part.1).contains(&header.part.0)
+            })
+            .ok_or_else(|| format!("expected version {VERSION}"))?;
+
+        let mut trials = Vec::new();
+        for (number, line) in (2..).zip(lines) {
+            trials.push(parse_trial(line).map_err(|problem| format!("line {number}: {problem}"))?);
+        }
+        Ok(Log { header, trials })
+    }
+
+    /// Replaces the file in `directory`.
+    pub(in crate::search) fn write(&self, directory: &Path) -> anyhow::Result<()> {
+        let mut text = serde_json::to_string(&self.header)? + "\n";
+        for trial in &self.trials {
+            text += &(serde_json::to_string(trial)? + "\n");
+        }
+        crate::results::directory::write(&directory.join(FILE), text)
+    }
+
+    /// Adds a run, here and in the file.
+    pub(super) fn append(&mut self, directory: &Path, trial: Trial) -> anyhow::Result<()> {
+        let path = directory.join(FILE);
+        let line = serde_json::to_string(&trial)? + "\n";
+        self.trials.push(trial);
+
+        nofollow::open(&path, Access::Append)
+            .and_then(|mut file| file.write_all(line.as_bytes()))
+            .with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// Returns the first run of each plan.
+    pub fn plans(&self) -> impl Iterator<Item = &Trial> + Clone {
+        self.trials.iter().filter(|trial| !trial.is_repetition())
+    }
+
+    /// Returns all runs of a plan.
+    pub fn runs_of<'a>(&'a self, plan: &'a str) -> impl Iterator<Item = &'a Trial> + Clone {
+        self.trials.iter().filter(move |trial| trial.plan == plan)
+    }
+
+    /// Returns the time that the campaign has taken.
+    pub fn seconds(&self) -> f64 {
+        self.trials.iter().map(|trial| trial.seconds).fold(0.0, f64::max)
+    }
+}
+
+fn parse_trial(line: &str) -> Result<Trial, String> {
+    let trial: Trial = serde_json::from_str(line).map_err(|error| error.to_string())?;
+
+    // The name becomes a path.
+    if !trial.name.starts_with(char::is_alphanumeric) || trial.name.contains('/') {
+        return Err("expected the name of a run".to_string());
+    }
+    Ok(trial)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::RunResult;
+
+    use super::*;
+
+    #[test]
+    fn only_the_complete_lines_of_the_same_campaign_are_resumed() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let header = |fingerprint: &str, seed| {
+            Header::new(Kind::Shrink, "a run".into(), fingerprint.into(), Seed(seed))
+        };
+        let mut log = Log::open(header("one", 7), None).unwrap();
+        log.write(path).unwrap();
+        for name in ["a", "b"] {
+            log.append(path, Trial::new(name.into(), RunResult::Pass, String::new())).unwrap();
+        }
+
+        assert_eq!(Log::open(header("one", 8), Some(path)).unwrap(), log);
+        assert!(Log::open(header("two", 7), Some(path)).is_err());
+
+        let text = std::fs::read_to_string(path.join(FILE)).unwrap();
+        assert_eq!(Log::parse(&text[..text.len() - 3]).unwrap().trials, log.trials[..1]);
+        assert!(Log::parse(&text.replace(r#""b""#, r#""../b""#)).unwrap_err().contains("line 3"));
+    }
+}

@@ -1,0 +1,119 @@
+//! Joins the parts of a campaign that ran on several machines.
+
+use std::path::{Path, PathBuf};
+
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::{RunRecord, RunResult, SuiteRecord};
+
+use super::log::{self, Kind, Log};
+use super::trial::Trial;
+use crate::config::usage::usage;
+use crate::results::directory::SuiteDirectory;
+use crate::results::sparse::{Links, copy};
+use crate::results::{abandoned, summary};
+
+/// The results of a campaign, or of a part of it.
+#[derive(Clone)]
+pub struct Results {
+    /// The directory with the kept runs.
+    pub directory: SuiteDirectory,
+    /// Their records, and the result of the whole.
+    pub summary: SuiteRecord,
+    /// All runs.
+    pub log: Log,
+}
+
+/// Returns whether `path` is the directory of a campaign.
+pub fn is_campaign(path: &Path) -> bool {
+    path.join(log::FILE).is_file()
+}
+
+/// Opens the parts and checks that they belong together.
+pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
+    let mut parts = Vec::new();
+    for path in paths {
+        let (directory, summary) = summary::open(path)?;
+        let part = Results { directory, summary, log: Log::read(path)? };
+
+        if let Some(problem) = why_unfit(&part, &parts) {
+            return Err(usage(format!(
+                "{} {problem}\n  = help: give each part of one `explore --part` once, when it has ended",
+                path.display()
+            )));
+        }
+        parts.push(part);
+    }
+    Ok(parts)
+}
+
+fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
+    let header = &part.log.header;
+    for other in earlier {
+        if !header.belongs_with(&other.log.header) {
+            return Some(format!("is of another search than {}", other.directory.path().display()));
+        }
+        if header.part == other.log.header.part {
+            return Some(format!("is part {} again", header.part.0));
+        }
+    }
+
+    let is_running = abandoned::writer(part.directory.path()).is_some_and(|writer| writer.alive);
+    is_running.then(|| "is still running".to_string())
+}
+
+/// Copies the kept runs of all parts to `directory`, and writes their log and summary there. The result is
+/// the worst of the parts, and no pass if one is missing. `parts` must not be empty.
+pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Results> {
+    let worst = parts.iter().max_by_key(|part| part.summary.result).expect("there is a part");
+    let (number, of) = worst.log.header.part;
+
+    let mut whole = Results { directory, ..worst.clone() };
+    whole.log.header.part = (1, 1);
+    whole.log.header.command = None;
+    whole.log.trials.clear();
+    whole.summary.runs.clear();
+    whole.summary.planned = None;
+    whole.summary.directory = whole.directory.path().display().to_string();
+    for part in parts {
+        whole.add(part)?;
+    }
+    whole.log.trials.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
+
+    let summary = &mut whole.summary;
+    if summary.result != RunResult::Pass {
+        summary.exit_reason = format!("part {number}: {}", summary.exit_reason);
+    } else if (parts.len() as u64) < of {
+        summary.result = RunResult::Undecided;
+        summary.exit_reason = format!("only {} of {of} parts were given", parts.len());
+    }
+    summary.exit_code = ExitCode::of(summary.result) as u8;
+
+    whole.log.write(whole.directory.path())?;
+    whole.directory.write_summary(&whole.summary)?;
+    Ok(whole)
+}
+
+impl Results {
+    fn add(&mut self, part: &Results) -> anyhow::Result<()> {
+        // Each part of a sweep makes its own recordings, and numbers the points by them.
+        let rename = |name: &str| match part.log.header.kind {
+            Kind::Sweep => format!("part-{}-{name}", part.log.header.part.0),
+            Kind::Explore | Kind::Shrink | Kind::Replay => name.to_string(),
+        };
+
+        for trial in &part.log.trials {
+            let name = rename(&trial.name);
+            let source = part.directory.run(&trial.name);
+            if source.path().exists() {
+                copy(source.path(), self.directory.run(&name).path(), Links::Skip)?;
+            }
+            self.log.trials.push(Trial { name, plan: rename(&trial.plan), ..trial.clone() });
+        }
+
+        for record in &part.summary.runs {
+            let name = rename(&record.name);
+            self.summary.runs.push(RunRecord { directory: name.clone(), name, ..record.clone() });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,241 @@
+//! The one loop of all commands that choose their runs as they go: `explore`, sweeps, `shrink` and
+//! `replay -n`.
+//!
+//! A [`Strategy`] proposes plans and interprets their results. The campaign runs them, as many at a time as
+//! the machine allows, keeps the budget, and writes the log from which it can be resumed and merged.
+
+pub mod log;
+pub mod merge;
+mod parallelism;
+pub mod trial;
+
+use std::time::Duration;
+
+use splitbrain_reports::record::{EventRecord, RunRecord, RunResult};
+
+use self::log::Log;
+pub use self::parallelism::Parallelism;
+use self::trial::Trial;
+use crate::results::directory::{RunDirectory, SuiteDirectory};
+use crate::run::batch::Batch;
+use crate::run::evaluate::read_events;
+use crate::run::pool::{FinishedJob, Queue};
+use crate::suite::plan::PlannedRun;
+
+/// How often the campaign looks at the clock and at the load of the machine.
+const TICK: Duration = Duration::from_millis(250);
+
+/// Runs are cut short when the budget is exceeded by this part of it. Stopping them takes some more time.
+const OVERTIME_DIVISOR: u32 = 20;
+
+/// Chooses the runs of a campaign.
+pub(super) trait Strategy {
+    /// Returns the next run. `None` ends the campaign if no run is in progress, and else waits for those.
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal>;
+
+    /// Completes the trial of a run before it is logged, and decides about its files.
+    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files;
+
+    /// Reacts to the trial that was just logged.
+    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next>;
+}
+
+/// What happens to the directory of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Files {
+    Keep,
+    Remove,
+}
+
+/// Whether a campaign goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    Continue,
+    /// The runs in progress are discarded.
+    Stop,
+}
+
+/// A run that a strategy asks for.
+#[derive(Clone, Debug)]
+pub(super) struct Proposal {
+    /// The plan. A name that was used before makes the run a repetition of that plan.
+    pub plan: PlannedRun,
+    /// The names of the choices that led to it.
+    pub parts: Vec<String>,
+}
+
+/// A run that has ended, and is not logged yet.
+pub(super) struct FinishedRun {
+    pub trial: Trial,
+    pub plan: PlannedRun,
+    pub record: RunRecord,
+    pub events: Vec<EventRecord>,
+    pub directory: RunDirectory,
+}
+
+/// A campaign in progress.
+pub struct Campaign<'a> {
+    pub(super) batch: &'a Batch<'a>,
+    pub(super) log: Log,
+    /// The records of the runs whose files are kept.
+    pub(super) records: Vec<RunRecord>,
+    /// The parent of the runs' directories.
+    pub(super) runs: SuiteDirectory,
+    /// The number of runs that the budget or a signal has cut short, and that are not in the log.
+    pub(super) cut_short: usize,
+    /// The runs in progress, by the names of their directories.
+    running: Vec<(String, Proposal)>,
+    parallelism: Parallelism,
+    /// The duration of earlier sessions.
+    earlier_seconds: f64,
+    /// The number of their trials.
+    earlier_trials: usize,
+}
+
+impl<'a> Campaign<'a> {
+    /// Begins or resumes the campaign of `log` in the directory of `batch`.
+    pub fn new(
+        batch: &'a Batch<'a>,
+        mut log: Log,
+        parallelism: Parallelism,
+    ) -> anyhow::Result<Self> {
+        let directory = &batch.directory;
+        log.header.command.get_or_insert_with(|| batch.origin.command.clone());
+        log.write(directory.path())?;
+
+        let has_summary = directory.summary().exists();
+        let records = if has_summary { directory.read_summary()?.runs } else { Vec::new() };
+        Ok(Campaign {
+            batch,
+            records,
+            runs: directory.clone(),
+            cut_short: 0,
+            running: Vec::new(),
+            parallelism,
+            earlier_seconds: log.seconds(),
+            earlier_trials: log.trials.len(),
+            log,
+        })
+    }
+
+    /// Runs the plans of `strategy` until it has no more, or `budget` has passed since the start of the
+    /// command. The first run of a command may take as long as it needs.
+    pub(super) fn run(
+        &mut self,
+        strategy: &mut dyn Strategy,
+        budget: Duration,
+    ) -> anyhow::Result<()> {
+        let mut queue = self.batch.pool.queue();
+        loop {
+            while self.may_start(budget)
+                && let Some(proposal) = strategy.propose(self)
+            {
+                self.start(&mut queue, proposal)?;
+            }
+            if self.running.is_empty() {
+                return Ok(());
+            }
+
+            let deadline = budget.saturating_add(budget / OVERTIME_DIVISOR);
+            if self.has_results() && self.elapsed() >= deadline {
+                queue.stop();
+            }
+
+            let Some(job) = queue.wait(TICK)? else { continue };
+            if self.finish(job, queue.is_stopped(), strategy)? == Next::Stop {
+                self.running.clear();
+                return queue.cancel();
+            }
+        }
+    }
+
+    /// Returns the time since the start of the command.
+    pub(super) fn elapsed(&self) -> Duration {
+        self.batch.began.elapsed()
+    }
+
+    /// Returns the runs in progress.
+    pub(super) fn running(&self) -> impl Iterator<Item = &Proposal> {
+        self.running.iter().map(|(_, proposal)| proposal)
+    }
+
+    /// Returns whether a run of this plan is in progress.
+    pub(super) fn is_running(&self, plan: &str) -> bool {
+        self.running().any(|proposal| proposal.plan.name == plan)
+    }
+
+    fn has_results(&self) -> bool {
+        self.log.trials.len() > self.earlier_trials
+    }
+
+    fn may_start(&mut self, budget: Duration) -> bool {
+        let is_first = self.running.is_empty() && !self.has_results();
+        (is_first || self.elapsed() < budget)
+            && !self.batch.pool.signals.is_interrupted()
+            && self.parallelism.allows_another(self.running.len())
+    }
+
+    fn start(&mut self, queue: &mut Queue<'_>, proposal: Proposal) -> anyhow::Result<()> {
+        let name = self.unused_name(&proposal.plan.name);
+
+        // A campaign that was killed leaves the runs that it had not logged.
+        let directory = self.runs.run(&name);
+        if directory.path().exists() {
+            directory.remove()?;
+        }
+
+        let plan = PlannedRun { name: name.clone(), ..proposal.plan.clone() };
+        queue.start(self.batch.job(plan, &self.runs));
+        self.running.push((name, proposal));
+        Ok(())
+    }
+
+    fn unused_name(&self, plan: &str) -> String {
+        let is_used = |name: &String| {
+            self.log.runs_of(plan).any(|trial| trial.name == *name)
+                || self.running.iter().any(|(running, _)| running == name)
+        };
+
+        let repetitions = (1..).map(|number| format!("{plan}-again-{number}"));
+        let mut names = std::iter::once(plan.to_string()).chain(repetitions);
+        names.find(|name| !is_used(name)).expect("the names never end")
+    }
+
+    fn finish(
+        &mut self,
+        job: FinishedJob,
+        is_cut_short: bool,
+        strategy: &mut dyn Strategy,
+    ) -> anyhow::Result<Next> {
+        let index = self.running.iter().position(|(name, _)| *name == job.plan.name);
+        let (_, proposal) = self.running.remove(index.expect("the campaign has started this job"));
+        let record = job.record?;
+
+        // A part of a run can prove a violation or a crash, but nothing else.
+        if is_cut_short && record.result != RunResult::Fail {
+            self.cut_short += 1;
+            job.directory.remove()?;
+            return Ok(Next::Continue);
+        }
+
+        // A run that could not begin has no events.
+        let events = read_events(&job.directory.events()).unwrap_or_default();
+        self.parallelism.learn(&events);
+
+        let trial = Trial {
+            parts: proposal.parts,
+            seconds: self.earlier_seconds + self.elapsed().as_secs_f64(),
+            took: job.took,
+            ..Trial::of(&record, proposal.plan.name)
+        };
+        let mut run =
+            FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
+        match strategy.assess(&self.log, &mut run) {
+            Files::Keep => self.records.push(run.record),
+            Files::Remove => run.directory.remove()?,
+        }
+
+        self.log.append(self.batch.directory.path(), run.trial.clone())?;
+        strategy.observe(self, &run.trial)
+    }
+}

@@ -1,0 +1,126 @@
+//! What a campaign remembers of a run, also after its files are removed.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::record::{Effect, FaultRecord, RunRecord, RunResult, Symptom};
+use splitbrain_workloads::history::Micros;
+
+use crate::config::units::Time;
+use crate::store::exploration::Harm;
+
+/// One run of a campaign.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Trial {
+    /// The name of its directory.
+    pub name: String,
+    /// The name of its plan, which is that of the plan's first run.
+    pub plan: String,
+    /// The names of the choices that led to the plan.
+    pub parts: Vec<String>,
+    /// The time from the start of the campaign to the end of the run.
+    pub seconds: f64,
+    /// The duration of the run, with its start and its judgement.
+    pub took: Micros,
+    /// Its result, as the strategy interprets it.
+    pub result: RunResult,
+    /// The reason for the result.
+    pub why: String,
+    /// Whether it did what its plan says: the load and all faults began, and at least one took effect.
+    pub is_complete: bool,
+    /// The median latency of its operations.
+    pub latency: Option<Micros>,
+    /// The time until another node took over, if the plan measures that.
+    pub failover: Option<Time>,
+    /// What went wrong, apart from known bugs.
+    pub failure: Option<Failure>,
+    /// The known bugs that it showed, by their `issue`.
+    pub known: Vec<String>,
+    /// If it passed: the patterns of the log lines that no passing run had before.
+    pub new_patterns: Vec<LinePattern>,
+}
+
+/// A hash of a log line without its numbers and paths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct LinePattern(pub u64);
+
+/// The facts by which failed runs are grouped and explained.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The anomalies and broken gates, the most severe first. There is at least one.
+    pub symptoms: Vec<Observation>,
+    /// The kinds of harm that the faults of the run did.
+    pub harms: BTreeSet<Harm>,
+    /// The line with which a node crashed.
+    pub fatal_line: Option<String>,
+    /// Whether no node answered the final read of some acknowledged write.
+    pub is_unreadable: bool,
+    /// The log lines that no passing run had until then.
+    pub lines: Vec<LogLine>,
+    /// The plan, as a suite.
+    pub suite: String,
+}
+
+/// A symptom of a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Observation {
+    /// The anomaly or the broken gate.
+    pub symptom: Symptom,
+    /// A sentence that describes it.
+    pub what: String,
+}
+
+/// The lines of a run's logs that have one pattern.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LogLine {
+    /// What they have in common.
+    pub pattern: LinePattern,
+    /// The first of them, after the name of its node.
+    pub example: String,
+    /// Their number.
+    pub count: u64,
+}
+
+impl Trial {
+    /// Returns the first trial of a plan, without any measurement.
+    pub(in crate::search) fn new(plan: String, result: RunResult, why: String) -> Trial {
+        Trial {
+            name: plan.clone(),
+            plan,
+            parts: Vec::new(),
+            seconds: 0.0,
+            took: Micros(0),
+            result,
+            why,
+            is_complete: true,
+            latency: None,
+            failover: None,
+            failure: None,
+            known: Vec::new(),
+            new_patterns: Vec::new(),
+        }
+    }
+
+    pub(super) fn of(record: &RunRecord, plan: String) -> Trial {
+        let faults = &record.faults;
+        let has_effect = faults.is_empty() || faults.iter().any(FaultRecord::took_effect);
+        let has_skipped = faults.iter().any(|fault| matches!(fault.effect, Effect::Skipped(_)));
+
+        Trial {
+            name: record.name.clone(),
+            is_complete: record.load > Micros(0) && has_effect && !has_skipped,
+            latency: record.latency.p50,
+            ..Trial::new(plan, record.result, record.why.clone())
+        }
+    }
+
+    /// Returns whether it repeats an earlier run of its plan.
+    pub fn is_repetition(&self) -> bool {
+        self.name != self.plan
+    }
+
+    /// Returns whether its plan has the part with this name.
+    pub fn has_part(&self, name: &str) -> bool {
+        self.parts.iter().any(|part| part == name)
+    }
+}

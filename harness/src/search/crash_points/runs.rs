@@ -1,0 +1,139 @@
+//! The strategy of a sweep: runs a list of plans, and repeats those that decide nothing.
+
+use splitbrain_reports::record::{FaultRecord, RunResult};
+use splitbrain_reports::text::{self, TrialOutcome};
+use splitbrain_workloads::history::Micros;
+
+use super::sites::Site;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::Trial;
+use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
+use crate::search::findings;
+use crate::store::exploration::KnownFinding;
+
+/// How often a run is tried that decides nothing. Threads race, so a point can be missed once.
+const ATTEMPTS: usize = 2;
+
+/// A run of the sweep.
+pub(super) struct Planned {
+    pub proposal: Proposal,
+    /// The site at which it must crash; `None` for a recording.
+    pub site: Option<Site>,
+}
+
+/// The recordings or the trials of a sweep.
+pub(super) struct Runs<'a> {
+    pub all: &'a [Planned],
+    pub known: &'a [KnownFinding],
+    pub until_failure: bool,
+    /// Gets each finished run, with the number of runs that are left.
+    pub progress: &'a dyn Fn(&text::Trial, usize),
+}
+
+impl Runs<'_> {
+    fn pending(&self, log: &Log) -> impl Iterator<Item = &Proposal> {
+        let proposals = self.all.iter().map(|planned| &planned.proposal);
+        proposals.filter(|proposal| !is_done(log, &proposal.plan.name))
+    }
+}
+
+impl Strategy for Runs<'_> {
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        self.pending(&campaign.log)
+            .find(|proposal| !campaign.is_running(&proposal.plan.name))
+            .cloned()
+    }
+
+    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
+        findings::diagnose(run, log, self.known);
+
+        // A trial that did not crash at its site never passes.
+        let trial = &mut run.trial;
+        let planned = self.all.iter().find(|planned| planned.proposal.plan.name == trial.plan);
+        let missed = planned.and_then(|planned| miss(&run.record.faults, planned.site.as_ref()?));
+        trial.is_complete = missed.is_none();
+        match (trial.result, missed) {
+            (RunResult::Pass | RunResult::Undecided, Some(why)) => {
+                trial.result = RunResult::Undecided;
+                trial.why = why;
+            }
+            (RunResult::Fail, Some(why)) => trial.why += &format!("; but {why}"),
+            // A sweep could never pass if the points of a known crash were undecided.
+            (RunResult::Undecided, None) if !trial.known.is_empty() => {
+                trial.result = RunResult::Pass
+            }
+            _ => {}
+        }
+
+        run.record.result = trial.result;
+        run.record.why.clone_from(&trial.why);
+        let is_repeated =
+            trial.result == RunResult::Undecided && log.runs_of(&trial.plan).count() + 1 < ATTEMPTS;
+        if is_repeated { Files::Remove } else { Files::Keep }
+    }
+
+    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+        // The summary must not pass if this process is killed.
+        campaign.batch.save(campaign.records.clone(), campaign.records.len() + 1)?;
+        if is_done(&campaign.log, &trial.plan) {
+            (self.progress)(
+                &outcome(&campaign.log, &trial.plan),
+                self.pending(&campaign.log).count(),
+            );
+        }
+
+        let is_over = self.until_failure && trial.result == RunResult::Fail;
+        Ok(if is_over { Next::Stop } else { Next::Continue })
+    }
+}
+
+fn is_done(log: &Log, plan: &str) -> bool {
+    let mut runs = log.runs_of(plan);
+    runs.clone().count() >= ATTEMPTS || runs.any(|trial| trial.result != RunResult::Undecided)
+}
+
+/// Returns the last attempt of a plan, for the report.
+pub(super) fn outcome(log: &Log, plan: &str) -> text::Trial {
+    let last = if is_done(log, plan) { log.runs_of(plan).last() } else { None };
+    let Some(trial) = last else { return text::Trial::not_run(plan.to_string()) };
+
+    let outcome = match trial.result {
+        RunResult::Undecided if !trial.is_complete => TrialOutcome::NotReached,
+        RunResult::Pass if !trial.known.is_empty() => TrialOutcome::Known,
+        result => TrialOutcome::Ended(result),
+    };
+    let ended = Micros((trial.seconds * 1e6) as u64);
+    text::Trial { name: trial.name.clone(), outcome, why: trial.why.clone(), ended }
+}
+
+/// Returns what happened instead, unless the last of the faults crashed a node at `site`.
+fn miss(faults: &[FaultRecord], site: &Site) -> Option<String> {
+    match faults.last().and_then(|crash| crash.trigger.as_ref()) {
+        Some(fired) if site.is_described_by(&fired.what) => None,
+        Some(fired) => Some(format!("{} crashed when it {} instead", fired.node, fired.what)),
+        None => Some("no node made this call in time".to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::{FaultId, TriggerRecord};
+    use splitbrain_workloads::operation::NodeId;
+
+    use super::*;
+    use crate::search::crash_points::sites::Call;
+    use crate::testbed::FileCall;
+
+    #[test]
+    fn a_trial_reaches_its_point_only_by_a_crash_at_its_site() {
+        let (at, node) = (Micros(0), NodeId(1));
+        let site = Call { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
+        let fault = |what: Option<&str>| FaultRecord {
+            trigger: what.map(|what| TriggerRecord { node, what: what.into(), at }),
+            ..FaultRecord::pending(FaultId(1), "kill")
+        };
+        assert_eq!(miss(&[fault(None), fault(Some("began the sync of wal/2"))], &site), None);
+        assert!(miss(&[fault(Some("began the sync of wal/2.tmp"))], &site).is_some());
+        assert!(miss(&[fault(None)], &site).is_some());
+    }
+}

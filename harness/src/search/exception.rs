@@ -1,0 +1,105 @@
+//! The faults under which a promise does not hold, and which a search therefore leaves out.
+
+use glob::Pattern;
+
+use crate::faults::{AnyFault, KINDS, Selector};
+
+/// One entry of `except`.
+#[derive(Clone, Debug)]
+pub(super) struct Exception {
+    kinds: Pattern,
+    victims: Victims,
+    why: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Victims {
+    Any,
+    /// Any selection that may include the leader.
+    Leader,
+    /// More than one node, at once or one after the other.
+    Majority,
+}
+
+impl Exception {
+    /// Parses `KIND`, `KIND of leader` or `KIND of majority`.
+    pub(super) fn new(faults: &str, why: &str) -> Result<Exception, String> {
+        let (kinds, victims) = match faults.split_once(" of ") {
+            None => (faults, Victims::Any),
+            Some((kinds, "leader")) => (kinds, Victims::Leader),
+            Some((kinds, "majority")) => (kinds, Victims::Majority),
+            Some((_, other)) => {
+                return Err(format!("expected `leader` or `majority`, got `{other}`"));
+            }
+        };
+
+        let pattern = Pattern::new(kinds).unwrap_or_default();
+        if !KINDS.iter().any(|kind| pattern.matches(kind.name)) {
+            return Err(format!(
+                "`{kinds}` matches no fault\n  = help: `splitbrain list faults` prints them"
+            ));
+        }
+        Ok(Exception { kinds: pattern, victims, why: why.to_string() })
+    }
+}
+
+/// Checks that no exception applies to a plan with these faults.
+pub(super) fn check(exceptions: &[Exception], faults: &[&AnyFault]) -> Result<(), String> {
+    // Whether an earlier fault has already used up the minority.
+    let mut has_hit_minority = false;
+
+    for fault in faults {
+        let mut hits_minority = false;
+        for exception in exceptions.iter().filter(|one| one.kinds.matches(fault.kind())) {
+            let applies = match exception.victims {
+                Victims::Any => true,
+                Victims::Leader => {
+                    !matches!(fault.role(), Some(Selector::Follower | Selector::OtherFollower))
+                }
+                Victims::Majority => {
+                    has_hit_minority || fault.role().is_none_or(|role| role.is_many())
+                }
+            };
+            if applies {
+                return Err(format!("not promised: {}", exception.why));
+            }
+            hits_minority |= exception.victims == Victims::Majority;
+        }
+        has_hit_minority |= hits_minority;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn allows(exception: &str, faults: &[(&str, &str)]) -> bool {
+        let read = |(kind, node): &(&str, &str)| {
+            AnyFault::read(kind, serde_json::json!({ "node": node })).unwrap().unwrap()
+        };
+        let faults: Vec<AnyFault> = faults.iter().map(read).collect();
+        check(&[Exception::new(exception, "why").unwrap()], &Vec::from_iter(&faults)).is_ok()
+    }
+
+    #[test]
+    fn an_exception_for_the_leader_allows_only_followers() {
+        assert!(allows("* of leader", &[("kill", "follower")]));
+        assert!(!allows("* of leader", &[("kill", "random")]));
+    }
+
+    #[test]
+    fn two_faults_of_single_nodes_count_as_a_majority() {
+        let exception = "disk-* of majority";
+
+        assert!(allows(exception, &[("disk-loss", "leader"), ("kill", "all")]));
+        assert!(!allows(exception, &[("disk-loss", "all")]));
+        assert!(!allows(exception, &[("disk-loss", "leader"), ("disk-torn", "follower")]));
+    }
+
+    #[test]
+    fn a_misspelled_exception_is_an_error() {
+        assert!(Exception::new("disk-los", "").is_err());
+        assert!(Exception::new("kill of all", "").is_err());
+    }
+}

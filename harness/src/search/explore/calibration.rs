@@ -1,0 +1,179 @@
+//! Scales plans to the store: how long its failover takes, and how much load it can serve.
+
+use splitbrain_reports::record::{FaultRecord, RunRecord, RunResult, WaitResult};
+use splitbrain_workloads::history::Micros;
+
+use super::template::Units;
+use crate::config::units::Time;
+use crate::search::campaign::log::Log;
+
+/// The failover time of a store in which none was measured.
+const ELECTION_ASSUMED: Time = Time::from_millis(500);
+
+/// The least failover time. Faults with shorter times would depend on the scheduler of the machine.
+const ELECTION_MIN: Time = Time::from_millis(250);
+
+/// The range of the unit `R`. It aims at two open operations at a time.
+const RATE_MIN: u32 = 25;
+const RATE_MAX: u32 = 100;
+
+/// The latency that is assumed for the first plans.
+const LATENCY_ASSUMED: Micros = Micros(40_000);
+
+/// How often a measurement is tried whose faults do not begin.
+const ATTEMPTS: usize = 2;
+
+/// A way to cause a failover. The first that works is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    Cut,
+    Kill,
+    Promotion,
+    /// For a store that names no leader: the pause of all writes when some node is cut off.
+    Outage,
+}
+
+impl Cause {
+    pub(super) const ALL: [Cause; 4] = [Cause::Cut, Cause::Kill, Cause::Promotion, Cause::Outage];
+
+    /// Returns the name of the shape that measures it.
+    pub(super) fn shape(self) -> &'static str {
+        match self {
+            Cause::Cut => "failover-by-cut",
+            Cause::Kill => "failover-by-kill",
+            Cause::Promotion => "failover-by-promotion",
+            Cause::Outage => "outage-by-cut",
+        }
+    }
+
+    pub(super) fn of(parts: &[String]) -> Option<Cause> {
+        Cause::ALL.into_iter().find(|cause| parts.iter().any(|part| part == cause.shape()))
+    }
+
+    /// Returns the failover time in a run of its shape. Longer ones may include a split vote.
+    pub(super) fn measure(self, record: &RunRecord) -> Option<Time> {
+        let until_other_leader = |fault: &FaultRecord| {
+            let time = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
+            (fault.end_wait == Some(WaitResult::Met)).then_some(time)
+        };
+        let micros = match self {
+            Cause::Outage => record.unavailability?.0,
+            _ => record.faults.iter().filter_map(until_other_leader).min()?,
+        };
+        (micros > 0).then(|| Time::from_millis((micros / 1000) as u32).max(ELECTION_MIN))
+    }
+
+    /// Returns whether a run of its shape is still needed.
+    pub(super) fn is_open(self, log: &Log) -> bool {
+        let mut runs = log.plans().filter(|trial| trial.has_part(self.shape()));
+        runs.clone().count() < ATTEMPTS && runs.all(|trial| trial.result == RunResult::Environment)
+    }
+}
+
+/// What is known about the failover of a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Failover {
+    Measured(Cause, Time),
+    /// The user has named the time.
+    Given(Time),
+    /// The store has a leader, but no other node took over.
+    Missing,
+    /// The store names no leader, has one node, or does not promise to survive a failover.
+    NotMeasurable,
+}
+
+impl Failover {
+    /// Returns the result of the first of `causes` that worked; `None` while that is not known yet.
+    pub(super) fn from_log(log: &Log, causes: &[Cause]) -> Option<Failover> {
+        for &cause in causes {
+            let mut runs = log.plans().filter(|trial| trial.has_part(cause.shape()));
+            if let Some(time) = runs.find_map(|trial| trial.failover) {
+                return Some(Failover::Measured(cause, time));
+            }
+            if cause.is_open(log) {
+                return None;
+            }
+        }
+
+        let has_leader = causes.iter().any(|cause| *cause != Cause::Outage);
+        Some(if has_leader { Failover::Missing } else { Failover::NotMeasurable })
+    }
+
+    /// Returns the same kind of failover, with the time that plans are written for.
+    pub(super) fn at_usual_speed(self) -> Failover {
+        match self {
+            Failover::Measured(cause, _) => Failover::Measured(cause, ELECTION_ASSUMED),
+            Failover::Given(_) => Failover::Given(ELECTION_ASSUMED),
+            other => other,
+        }
+    }
+
+    /// Returns a sentence for the report.
+    pub(super) fn describe(self) -> String {
+        match self {
+            Failover::Measured(Cause::Cut, time) => format!("A failover after a cut takes {time}."),
+            Failover::Measured(Cause::Kill, time) => {
+                format!("A failover takes {time} after a kill; a cut between nodes caused none.")
+            }
+            Failover::Measured(Cause::Promotion, time) => {
+                format!("A failover needs `promote`, and takes {time}.")
+            }
+            Failover::Measured(Cause::Outage, time) => {
+                format!("Writes pause for {time} when a node is cut off.")
+            }
+            Failover::Given(time) => format!("A failover takes {time}, as --election says."),
+            Failover::Missing => format!(
+                "No other node took over from the leader, so faults are scaled to {ELECTION_ASSUMED}; --election changes that."
+            ),
+            Failover::NotMeasurable => format!(
+                "There is no failover to measure, so faults are scaled to {ELECTION_ASSUMED}; --election changes that."
+            ),
+        }
+    }
+}
+
+/// The measurements to which a plan is scaled.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Calibration {
+    /// `None` until it is known. Every kind of failover then counts as possible.
+    pub failover: Option<Failover>,
+    pub latency: Micros,
+}
+
+impl Calibration {
+    /// Before any run.
+    pub(super) const ASSUMED: Calibration =
+        Calibration { failover: None, latency: LATENCY_ASSUMED };
+
+    /// Takes the lowest decile of the latencies so far, because faults and other clusters raise them.
+    pub(super) fn new(failover: Option<Failover>, log: &Log) -> Calibration {
+        let mut latencies: Vec<Micros> =
+            log.trials.iter().filter_map(|trial| trial.latency).collect();
+        latencies.sort_unstable();
+        Calibration {
+            failover,
+            latency: latencies.get(latencies.len() / 10).copied().unwrap_or(LATENCY_ASSUMED),
+        }
+    }
+
+    pub(super) fn units(self) -> Units {
+        let election = match self.failover {
+            Some(Failover::Measured(_, time) | Failover::Given(time)) => time.max(ELECTION_MIN),
+            Some(Failover::Missing | Failover::NotMeasurable) | None => ELECTION_ASSUMED,
+        };
+        let rate = (2_000_000 / self.latency.0.max(1)) as u32;
+        Units { election, rate: rate.clamp(RATE_MIN, RATE_MAX) }
+    }
+
+    /// Returns whether another node takes over after this cause. A kill does whatever a cut does.
+    pub(super) fn fails_over_by(self, wanted: Cause) -> bool {
+        match self.failover {
+            None => true,
+            Some(Failover::Given(_) | Failover::Measured(Cause::Cut, _)) => {
+                wanted != Cause::Promotion
+            }
+            Some(Failover::Measured(cause, _)) => cause == wanted,
+            Some(Failover::Missing | Failover::NotMeasurable) => false,
+        }
+    }
+}

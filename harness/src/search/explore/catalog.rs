@@ -1,0 +1,266 @@
+//! The parts from which plans are composed, as `parts.yaml` and `shapes.yaml` define them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::template::Choices;
+use crate::config::usage::usage;
+use crate::search::subject::Subject;
+
+/// An independent choice of a plan. Choices are made in this order.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Dimension {
+    #[default]
+    Shape,
+    State,
+    Moment,
+    Harm,
+    Victim,
+    Aftermath,
+    Promise,
+    Load,
+    Size,
+}
+
+impl Dimension {
+    /// The dimensions that every shape draws. They come last.
+    pub(super) const OF_EVERY_PLAN: [Dimension; 3] =
+        [Dimension::Promise, Dimension::Load, Dimension::Size];
+}
+
+impl fmt::Display for Dimension {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// A property of the store without which a part makes no sense.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Need {
+    /// The status names one leader.
+    KnownLeader,
+    /// It does not.
+    NoKnownLeader,
+    /// There are many leaders, or none.
+    NoSingleLeader,
+    /// Another node takes over by itself when the leader dies.
+    Failover,
+    /// Another node takes over when the leader is cut off from its peers.
+    FailoverByCut,
+    /// Another node takes over only when it is promoted.
+    ManualFailover,
+}
+
+/// One option of a dimension.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Part {
+    pub name: String,
+    #[serde(skip)]
+    pub dimension: Dimension,
+    /// Its relative frequency; 1 by default. With 0 it is used only if something asks for it by name.
+    weight: Option<u32>,
+    /// For a shape with long plans: its share of the time of all runs, from 0 to 1.
+    pub share: Option<f64>,
+    /// Further names under which `only` can refer to it.
+    is: Vec<String>,
+    /// The parts of other dimensions with which it combines; by default all.
+    only: BTreeMap<Dimension, Vec<String>>,
+    pub needs: Vec<Need>,
+    /// For a shape: the dimensions that it draws, besides the promise, the load and the size.
+    parts: Vec<Dimension>,
+    pub choose: Choices,
+    pub faults: Vec<Json>,
+}
+
+impl Part {
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.name).chain(&self.is)
+    }
+
+    pub(super) fn weight(&self) -> u32 {
+        self.weight.unwrap_or(1)
+    }
+
+    /// Returns the other dimensions of a plan with this shape.
+    pub(super) fn dimensions(&self) -> impl Iterator<Item = Dimension> {
+        self.parts.iter().copied().chain(Dimension::OF_EVERY_PLAN)
+    }
+
+    pub(super) fn combines_with(&self, other: &Part) -> bool {
+        self.allows(other) && other.allows(self)
+    }
+
+    fn allows(&self, other: &Part) -> bool {
+        let is_meant = |name: &String| other.names().any(|own| own == name);
+        self.only.get(&other.dimension).is_none_or(|names| names.iter().any(is_meant))
+    }
+
+    fn with_value(dimension: Dimension, name: String, variable: &str, value: Json) -> Part {
+        Part {
+            name,
+            dimension,
+            choose: [(variable.to_string(), vec![value])].into(),
+            ..Part::default()
+        }
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct File {
+    #[serde(default)]
+    choose: Choices,
+    parts: BTreeMap<Dimension, Vec<Part>>,
+}
+
+/// All parts, ordered by their dimensions.
+#[derive(Default)]
+pub(super) struct Catalog {
+    /// The variables that no part of a plan defines.
+    pub defaults: Choices,
+    pub parts: Vec<Part>,
+}
+
+impl Catalog {
+    /// Reads the built-in parts, and those of the user's `file`, which replace any of the same name.
+    pub(super) fn load(subject: &Subject, file: Option<&Path>) -> anyhow::Result<Catalog> {
+        let mut catalog = Catalog::default();
+        catalog.read("parts.yaml", include_str!("parts.yaml"))?;
+        catalog.read("shapes.yaml", include_str!("shapes.yaml"))?;
+        if let Some(file) = file {
+            let name = file.display().to_string();
+            let text = std::fs::read_to_string(file);
+            catalog.read(
+                &name,
+                &text.map_err(|error| usage(format!("cannot read {name}: {error}")))?,
+            )?;
+        }
+
+        if subject.given.is_suite {
+            catalog.use_own_load(subject)?;
+        }
+        if subject.variants[0].description.snapshots.is_none() {
+            // No plan lasts until such a store writes a snapshot, so none should wait for its files.
+            catalog.parts.iter_mut().for_each(|part| part.is.retain(|name| name != "snapshots"));
+        }
+        catalog.split_maintenance(subject);
+        catalog.add_promises_and_sizes(subject)?;
+        catalog.parts.sort_by_key(|part| part.dimension);
+        Ok(catalog)
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<&Part> {
+        self.parts.iter().find(|part| part.name == name)
+    }
+
+    fn read(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
+        let (file, _): (File, _) =
+            crate::config::parse(name, text).map_err(|error| usage(error.to_string()))?;
+
+        self.defaults.extend(file.choose);
+        for (dimension, parts) in file.parts {
+            for part in parts {
+                self.parts.retain(|old| old.name != part.name);
+                self.parts.push(Part { dimension, ..part });
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces all loads by that of the user's suite, which stands in for each of them.
+    fn use_own_load(&mut self, subject: &Subject) -> anyhow::Result<()> {
+        let workload = &subject.variants[0].base.workload;
+        let own = Part::with_value(
+            Dimension::Load,
+            workload.name().into(),
+            "workload",
+            serde_json::to_value(workload)?,
+        );
+
+        self.parts.retain(|part| part.dimension != Dimension::Load);
+        self.parts.iter_mut().for_each(|part| _ = part.only.remove(&Dimension::Load));
+        self.parts.push(own);
+        Ok(())
+    }
+
+    /// Makes each task a state of its own, because each has other file operations.
+    fn split_maintenance(&mut self, subject: &Subject) {
+        let tasks = &subject.variants[0].description.tasks;
+        let Some(index) = self.parts.iter().position(|part| part.name == "maintenance") else {
+            return;
+        };
+        if tasks.len() < 2 {
+            return;
+        }
+
+        let general = self.parts.remove(index);
+        for task in tasks.keys() {
+            let mut part = Part { name: format!("{}-{task}", general.name), ..general.clone() };
+            part.is.push(general.name.clone());
+            part.weight = Some(general.weight().div_ceil(tasks.len() as u32));
+            part.choose.insert("task".to_string(), vec![task.as_str().into()]);
+            self.parts.push(part);
+        }
+    }
+
+    fn add_promises_and_sizes(&mut self, subject: &Subject) -> anyhow::Result<()> {
+        let mut sizes = Vec::new();
+        for (index, variant) in subject.variants.iter().enumerate() {
+            let name = &variant.name;
+            if self.find(name).is_some() {
+                return Err(usage(format!(
+                    "the name of the promise `{name}` is in use\n  = help: choose another"
+                )));
+            }
+
+            let only =
+                [(Dimension::Size, variant.sizes.iter().copied().map(size_name).collect())].into();
+            self.parts.push(Part {
+                only,
+                ..Part::with_value(Dimension::Promise, name.clone(), "promise", index.into())
+            });
+            sizes.extend(&variant.sizes);
+        }
+
+        sizes.sort_unstable();
+        sizes.dedup();
+        for &nodes in &sizes {
+            let is_usual = subject.variants.iter().any(|variant| variant.sizes[0] == nodes);
+            self.parts.push(size(nodes, is_usual, &sizes));
+        }
+        Ok(())
+    }
+}
+
+fn size_name(nodes: u16) -> String {
+    if nodes == 1 { "1-node".to_string() } else { format!("{nodes}-nodes") }
+}
+
+fn size(nodes: u16, is_usual: bool, all: &[u16]) -> Part {
+    // Schedules for three nodes still do something in a larger cluster that cannot be resized.
+    let replaces_three = is_usual && nodes > 3 && !all.contains(&3);
+    let names = [("usual-size", is_usual), ("cluster", nodes > 1), ("3-nodes", replaces_three)];
+    let is = names.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_string());
+
+    let weight = match nodes {
+        _ if is_usual => 6,
+        1 => 3,
+        4 => 0,
+        _ => 1,
+    };
+    Part {
+        is: is.collect(),
+        weight: Some(weight),
+        ..Part::with_value(Dimension::Size, size_name(nodes), "nodes", nodes.into())
+    }
+}

@@ -1,0 +1,404 @@
+# The parts from which `splitbrain explore` composes plans. A plan takes one part of each dimension that its
+# shape names (shapes.yaml), and has the faults of all of them.
+#
+#   weight      the relative frequency of a part; 1 by default
+#   share       instead, for a shape with long plans: its share of the time of all runs. One runs at a time.
+#   only        the parts of other dimensions with which it combines, by their names or by what they `is`
+#   needs       properties of the store; see `Need` in catalog.rs
+#   choose      variables, of whose options a plan takes one. The part of the earlier dimension has priority.
+#
+# Faults are written as in a suite, with these additions:
+#
+#   $name       a variable. Null leaves an entry out, and a list of faults becomes several entries.
+#   ...: $name  the entries of a map
+#   2E, 30/E    a time or a rate in units of the measured failover time
+#   2R          a rate in units of one that keeps the store moderately busy
+#   1E..3E      a random time, or with 1..9 a random number
+#   $a + 50ms   a sum of times
+#
+# `at` is 600ms by default, or 200ms with a trigger, and `at_most` is the duration. These variables come from
+# the description: $task, $service, $scope (with or without the links to services), $replica (a follower, or
+# any node if no leader is known), $lag (the time after which a follower needs a snapshot) and
+# $drop-old-entries ($restart-others if only that makes a leader send one).
+#
+# Each dimension begins with the part that needs the least.
+
+choose:
+  clients: [12, 12, 24]
+  rate: [1R]
+  timeout: [1E + 200ms, 3E]
+  # The load ends soon after the last heal, so this is only a limit.
+  duration: [25E + 40s]
+  stop: [after-faults]
+  mix: [null]
+  # Whether the settings of `snapshots` in the description apply.
+  snapshots: [true, true, true, false]
+  spare: [false]
+
+  # A state is reached at the time $at, or at the event $ready, which takes at most $wait.
+  at: [200ms]
+  ready: [null]
+  wait: [3s]
+  # The node at which the event of a moment must happen.
+  where: [null]
+  # Too short for a failover, about as long, and longer.
+  length: [100ms..0.6E, 0.8E..1.5E, 2.5E..3.5E]
+  harmed: [{ event: fault-active, label: harm }]
+  healed: [{ event: fault-healed, label: harm }]
+  restart-others: [{ kill: { node: majority, at: $lag + 400ms, for: 50ms } }]
+  # A delay of all links that keeps the first messages of a new leader in flight until a fault that is
+  # triggered by its election is active.
+  latency: [30ms + 0.05E, 20ms + 0.03E, 50ms + 0.1E]
+
+parts:
+  state:
+    - name: fresh
+      weight: 2
+      is: [healthy]
+      choose: { at: [500ms..1s] }
+
+    - name: after-snapshots
+      weight: 3
+      is: [healthy, snapshots]
+      choose: { at: [$lag + 0s..500ms], rate: [2R], snapshots: [true] }
+
+    # A follower is down, and returns when another node has been harmed.
+    - name: lagging-follower
+      weight: 2
+      needs: [known-leader]
+      only: { size: [cluster], victim: [leader, follower, source] }
+      choose: { at: [1500ms..2s] }
+      faults:
+        - kill: { node: follower, at: 400ms, until: { trigger: { ...: $harmed, delay: 150ms } } }
+
+    # A node has missed so much that it may need a snapshot. Its clients have stayed with it.
+    - name: catching-up-after-cut
+      weight: 2
+      only: { size: [cluster] }
+      choose: &catching-up
+        ready: [{ event: fault-healed, label: lag }]
+        wait: [$lag + 2E + 8s]
+        where: [source]
+        rate: [2R]
+        snapshots: [true]
+        timeout: [300ms]
+      faults:
+        - partition: { isolate: $replica, action: reject, label: lag, for: $lag + 500ms }
+        - $drop-old-entries
+
+    - name: catching-up-after-restart
+      is: [snapshots]
+      only: { size: [cluster] }
+      choose: *catching-up
+      faults:
+        - kill: { node: $replica, label: lag, for: $lag + 500ms }
+        - $drop-old-entries
+
+    # A new leader has been elected, and no client has reached it.
+    - name: idle-term
+      needs: [failover]
+      only: { size: [cluster], moment: [any-time] }
+      choose: { ready: [{ event: fault-healed, label: term, delay: 0.5E }] }
+      faults:
+        - partition: { isolate: all, scope: clients, action: reject, until: { trigger: $healed } }
+        - kill: { node: leader, label: term, at: 800ms, until: { other_leader: true }, at_most: 6E + 2s }
+
+    # The old leader is cut off with entries of its own, and returns when its successor has been harmed.
+    - name: new-leader
+      weight: 2
+      needs: [failover-by-cut]
+      only: { size: [cluster] }
+      choose: { ready: [{ event: became-leader, delay: 0s..0.5E }], wait: [6E + 4s], clients: [30] }
+      faults:
+        - partition: { isolate: leader, action: stall, until: { trigger: $harmed }, at_most: $wait }
+
+    - name: maintenance
+      weight: 6
+      choose: { ready: [{ event: fault-active, label: task }], wait: [4s], where: [source] }
+      faults:
+        - task: { name: $task, node: random, label: task, at: 800ms..1200ms, for: 6E + 8s }
+
+  moment:
+    - name: any-time
+      weight: 5
+      choose: { start: [{ label: harm, at: $at, trigger: $ready }] }
+
+    - name: acknowledgement
+      only: { harm: [crash, cut, pause], victim: [source, leader, all-nodes] }
+      choose:
+        start: [{ label: harm, at: $at, at_most: $wait, trigger: { after: [$ready], event: acknowledged-write } }]
+
+    - name: file-write
+      only: { harm: [crash], victim: [source] }
+      choose:
+        call: [file-write, file-sync]
+        nth: [1, 2..6]
+        start: &at-call
+          - { label: harm, at: $at, at_most: $wait, trigger: { after: [$ready], event: $call, node: $where, nth: $nth } }
+
+    # These calls complete a change of several files, so a crash there leaves the most to recover.
+    - name: file-rename
+      weight: 4
+      only: { state: [snapshots, maintenance], harm: [crash], victim: [source] }
+      choose: { call: [file-rename], nth: [1], start: *at-call }
+
+    - name: file-deletion
+      only: { state: [snapshots, maintenance], harm: [crash], victim: [source] }
+      choose: { call: [file-unlink], nth: [1], start: *at-call }
+
+  harm:
+    - name: restart
+      weight: 8
+      is: [crash]
+      faults: [{ kill: { node: $victim, ...: $start, for: $length } }]
+
+    - name: power-cut
+      weight: 8
+      is: [crash]
+      faults: [{ disk-loss: { node: $victim, ...: $start, for: 150ms, down: 50ms } }]
+
+    - name: torn-write
+      weight: 3
+      is: [crash]
+      faults: [{ disk-torn: { node: $victim, ...: $start, for: 150ms, down: 50ms } }]
+
+    - name: shutdown
+      faults: [{ stop: { node: $victim, ...: $start, for: $length } }]
+
+    - name: pause
+      weight: 2
+      only: { victim: [one-node] }
+      faults: [{ pause: { node: $victim, ...: $start, for: $length } }]
+
+    - name: cut
+      weight: 3
+      choose: { action: [drop, reject, stall] }
+      faults: [{ partition: { isolate: $victim, scope: $scope, action: $action, ...: $start, for: $length + 0.5E } }]
+
+    - name: one-way-cut
+      weight: 2
+      only: { victim: [one-node] }
+      choose: { direction: [inbound, outbound] }
+      faults: [{ partition: { isolate: $victim, direction: $direction, action: stall, ...: $start, for: 3E } }]
+
+    # One end of each connection is closed at once. The other has to wait for its timeouts.
+    - name: cut-noticed-by-one-side
+      weight: 2
+      only: { victim: [one-node] }
+      choose: { side: [source, majority] }
+      faults:
+        - partition: { isolate: $victim, scope: $scope, ...: $start, for: 3E }
+        - half-open: { node: $side, trigger: $harmed, for: 3E }
+
+    - name: partial-cut
+      weight: 2
+      only: { victim: [all-nodes] }
+      choose:
+        form:
+          - { halves: random }
+          - { links: random, action: reject }
+          - { majorities-ring: random, action: stall }
+          - { halves: redrawn, action: reject, flap: { cut: 0.5E..1.2E, healed: 0.3E..1E } }
+          - { majorities-ring: random, action: reject, flap: { cut: 100ms, healed: 150ms } }
+      faults: [{ partition: { ...: $form, label: harm, at: $at, trigger: $ready, for: 4E } }]
+
+    # Bytes are in flight on slow links when their connections break, again and again.
+    - name: broken-connections
+      faults:
+        - reset: { node: $victim, again: 0.3E..1E, ...: $start, for: 4E }
+        - delay: { node: all, by: $latency, spread: 20ms, trigger: $harmed, for: 4E }
+
+    - name: slow-links
+      faults: [{ delay: { node: $victim, by: 0.15E..1E, ...: $start, for: 4E } }]
+
+    - name: packet-loss
+      faults: [{ packet: { node: $victim, loss: 20%, duplicate: 20%, ...: $start, for: 3E } }]
+
+    - name: slow-disk
+      faults: [{ disk-slow: { node: $victim, by: 100ms..500ms, ...: $start, for: 3E } }]
+
+    - name: failed-sync
+      weight: 2
+      only: { state: [healthy, maintenance] }
+      faults: [{ disk-error: { node: $victim, on: syncs, ...: $start, for: 300ms } }]
+
+    - name: full-disk
+      only: { state: [healthy, maintenance] }
+      faults: [{ disk-full: { node: $victim, refuses: writes, ...: $start, for: 500ms } }]
+
+    # The other nodes must have all that the victim loses, so these two need a healthy cluster.
+    - name: damaged-file
+      weight: 2
+      needs: [known-leader]
+      only: &destructive
+        state: [healthy]
+        victim: [follower]
+        aftermath: [heal, victim-leads-later]
+        size: [3-nodes, 5-nodes]
+      choose: { of: [digits, digits, any] }
+      faults: [{ disk-flip: { node: $victim, of: $of, ...: $start, for: 500ms } }]
+
+    - name: replaced-disk
+      needs: [known-leader]
+      only: *destructive
+      faults: [{ wipe: { node: $victim, ...: $start, for: 50ms } }]
+
+    - name: clock-jump
+      only: { victim: [one-node] }
+      choose: { to: [ahead, back], by: [3E, 1m] }
+      faults: [{ clock-jump: { node: $victim, by: $by, to: $to, ...: $start, for: 3E } }]
+
+    - name: change-of-members
+      weight: 2
+      only: { state: [healthy, new-leader], victim: [one-node], size: [cluster] }
+      choose: { spare: [true], change: [replace, remove, abandon] }
+      faults: [{ membership: { change: $change, node: $victim, ...: $start, for: 4E + 2s } }]
+
+    - name: promotion
+      needs: [failover]
+      only: { victim: [follower] }
+      faults: [{ promote: { node: $victim, ...: $start, for: 2E } }]
+
+    # An operator promotes a follower only when the old leader is certainly down.
+    - name: manual-failover
+      weight: 12
+      needs: [manual-failover]
+      only: { state: [healthy], victim: [leader], aftermath: [heal] }
+      faults:
+        - kill: { node: leader, ...: $start, until: { trigger: { event: fault-healed, label: promotion } } }
+        - promote: { node: follower, label: promotion, trigger: $harmed, for: 2E }
+
+    - name: service-outage
+      weight: 6
+      only: { victim: [all-nodes] }
+      choose: { how: [kill, pause] }
+      faults: [{ $how: { node: $service, ...: $start, for: $length } }]
+
+    - name: slow-service
+      weight: 3
+      only: { victim: [all-nodes] }
+      faults: [{ delay: { node: $service, by: 0.1E..0.6E, ...: $start, for: 3E } }]
+
+  victim:
+    - { name: leader, weight: 4, is: [one-node], needs: [known-leader], choose: { victim: [leader] } }
+    - { name: follower, weight: 3, is: [one-node], needs: [known-leader], choose: { victim: [follower] } }
+    - { name: any-node, weight: 7, is: [one-node], needs: [no-known-leader], choose: { victim: [random] } }
+    # The node at which the state or the moment had its event.
+    - { name: source, weight: 6, is: [one-node], choose: { victim: [source] } }
+    - { name: majority, only: { size: [cluster] }, choose: { victim: [majority] } }
+    - { name: all-nodes, weight: 3, choose: { victim: [all] } }
+
+  aftermath:
+    # Nothing else happens, so the final audit sees a node that stays stuck.
+    - name: heal
+      weight: 6
+
+    # The only node that has everything is held back, before the victim can recover from it. So the victim
+    # and the follower that lags elect a leader, and the third node then has to follow that.
+    - name: victim-leads
+      weight: 16
+      needs: [failover]
+      only: { state: [lagging-follower], harm: [crash], size: [3-nodes] }
+      choose: { hold: [pause, pause, kill] }
+      faults:
+        - $hold:
+            node: minority
+            trigger: $harmed
+            until: { other_leader: true, acknowledged: 10, trigger: $healed }
+            at_most: 6E + 8s
+
+    # The victim recovers, and takes writes that the other follower misses. So it succeeds the leader, and
+    # the others recover from it.
+    - name: victim-leads-later
+      weight: 4
+      needs: [failover]
+      only: { victim: [follower, source], size: [3-nodes] }
+      faults:
+        - kill:
+            node: other-follower
+            label: rival
+            trigger: { ...: $healed, delay: 1E }
+            until: { trigger: { event: fault-active, label: succession } }
+        - kill:
+            node: leader
+            label: succession
+            trigger: { after: [{ event: fault-active, label: rival }], event: acknowledged-write, nth: 20 }
+            until: { other_leader: true }
+
+    - name: victim-restarts
+      only: { victim: [one-node] }
+      faults: [{ kill: { node: source, trigger: { ...: $healed, delay: 0s..300ms }, for: 50ms } }]
+
+    - name: leader-dies
+      needs: [failover]
+      only: { size: [cluster] }
+      faults: [{ kill: { node: leader, trigger: { ...: $healed, delay: 0s..2E }, for: 2E } }]
+
+    - name: all-restart
+      weight: 2
+      faults: [{ kill: { node: all, trigger: { ...: $healed, delay: 0s..1E }, for: 50ms } }]
+
+    - name: all-restart-one-late
+      needs: [failover]
+      only: { size: [3-nodes] }
+      choose: { first: [[follower, follower], [leader, follower]] }
+      faults: [{ kill: { node: all, order: $first, apart: 50ms, trigger: { ...: $healed, delay: 2E }, for: 4E + 500ms } }]
+
+    - name: all-lose-power
+      weight: 2
+      faults: [{ disk-loss: { node: all, trigger: { ...: $healed, delay: 1E..2E }, for: 20ms, down: 50ms } }]
+
+  # A load is `lasting` if it keeps every write, and `contended` if clients often read what others have just
+  # written. Those in which a repeated write shows have the highest weights. The runs without faults follow
+  # this order.
+  load:
+    - name: short-transactions
+      weight: 4
+      is: [lasting, contended, transactions]
+      choose: { workload: [{ append: { steps: 4, elements: 3..5, reads: 50 } }] }
+    - name: reading-transactions
+      weight: 3
+      is: [contended, transactions]
+      choose: { workload: [{ append: { steps: 8, open: 4..8, elements: 10..40, reads: 85 } }] }
+    - name: long-transactions
+      weight: 2
+      is: [lasting]
+      choose: { workload: [{ append: { steps: 4 } }] }
+    - name: compare-and-set
+      weight: 2
+      is: [contended, registers]
+      choose: { workload: [{ register: { keys: 1..4, reads: 55, compare-and-sets: 30 } }] }
+    - name: registers
+      is: [contended, registers]
+      choose: { workload: [{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }] }
+    - name: append
+      weight: 6
+      is: [lasting]
+      choose: { workload: [{ append: { elements: 10..100 } }] }
+    - name: watch
+      weight: 6
+      is: [lasting]
+      choose: { workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }] }
+    # Half of the clients wait in watches that outlast the faults.
+    - name: long-watch
+      weight: 4
+      choose: { workload: [{ watch: { watchers: 12, wait-ms: 6000 } }], clients: [24] }
+    - name: set
+      weight: 2
+      is: [lasting]
+      choose: { workload: [{ set: { lists: 0 } }] }
+    - name: listed-set
+      is: [lasting]
+      choose: { workload: [{ set: { lists: 300, elements: 20000 } }] }
+    - { name: log, weight: 4, is: [lasting], choose: { workload: [{ log: {} }] } }
+    - { name: siblings, weight: 6, is: [lasting], choose: { workload: [{ siblings: { keys: 4..16, blind: 20..50 } }] } }
+    - { name: counter, weight: 2, choose: { workload: [{ counter: {} }] } }
+    - { name: merging-counter, weight: 2, is: [lasting], choose: { workload: [{ counter: { sums: false } }] } }
+    - { name: idempotent-retry, weight: 3, choose: { workload: [{ idempotent-retry: { again: 50, apart: 60 } }] } }
+    - { name: deletes, choose: { workload: [{ deletes: { keys: 10..60 } }] } }
+    - { name: bank, choose: { workload: [{ bank: {} }] } }
+    - { name: queue, choose: { workload: [{ queue: {} }] } }
+    - { name: lock, choose: { workload: [{ lock: {} }] } }
+    - { name: jobs, choose: { workload: [{ jobs: {} }] } }
+    - { name: sessions, choose: { workload: [{ sessions: { consistency: session } }] } }
+    - { name: unique-ids, choose: { workload: [{ unique-ids: {} }] } }

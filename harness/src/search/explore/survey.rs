@@ -1,0 +1,98 @@
+//! Finds out which parts can be used on a store, and why the others cannot.
+
+use std::collections::BTreeMap;
+
+use splitbrain_workloads::seed::Seed;
+
+use super::calibration::Calibration;
+use super::catalog::{Dimension, Part};
+use super::composer;
+use super::space::{Refusal, Space};
+
+/// The number of random plans with a part of which one must be possible.
+const ATTEMPTS: usize = 40;
+
+/// The order in which dimensions are examined. Those that a store restricts most come first, so that their
+/// unusable parts do not spoil the attempts for the others.
+const ORDER: [Dimension; 9] = [
+    Dimension::Load,
+    Dimension::Promise,
+    Dimension::Size,
+    Dimension::State,
+    Dimension::Victim,
+    Dimension::Aftermath,
+    Dimension::Harm,
+    Dimension::Moment,
+    Dimension::Shape,
+];
+
+/// Returns the parts that are in no possible plan, by their names.
+pub(super) fn unusable(space: &Space, calibration: Calibration) -> BTreeMap<String, Refusal> {
+    let mut usable: Vec<&Part> = space.catalog.parts.iter().collect();
+    let mut refusals = BTreeMap::new();
+
+    for dimension in ORDER {
+        for part in space.catalog.parts.iter().filter(|part| part.dimension == dimension) {
+            if let Err(refusal) = try_part(space, part, &usable, calibration) {
+                usable.retain(|other| other.name != part.name);
+                refusals.insert(part.name.clone(), refusal);
+            }
+        }
+    }
+    refusals
+}
+
+/// Checks that `part` is in a possible plan with some of the `usable` parts.
+pub(super) fn try_part(
+    space: &Space,
+    part: &Part,
+    usable: &[&Part],
+    calibration: Calibration,
+) -> Result<(), Refusal> {
+    let mut fixed = vec![part];
+    if part.dimension != Dimension::Shape {
+        // The catalog begins with the shapes that need the least.
+        let mut shapes = usable.iter().filter(|shape| shape.dimension == Dimension::Shape);
+        let shape = shapes.find(|shape| {
+            shape.dimensions().any(|one| one == part.dimension) && shape.combines_with(part)
+        });
+        fixed.insert(0, shape.ok_or_else(|| "no shape uses it".to_string())?);
+    }
+
+    let rng = &mut Seed(0).stream(&part.name);
+    let mut counts: BTreeMap<Refusal, usize> = BTreeMap::new();
+    for attempt in 0..ATTEMPTS {
+        let others = if attempt % 2 == 0 { &simplest(&fixed, usable)[..] } else { usable };
+        let Some(parts) = composer::complete(&fixed, others, rng) else { continue };
+        match space.draft(&parts, calibration, rng) {
+            Ok(_) => return Ok(()),
+            Err(malformed @ Refusal::Malformed(_)) => return Err(malformed),
+            Err(refusal) => *counts.entry(refusal).or_default() += 1,
+        }
+    }
+
+    // The machine is checked last, so the target supports a plan that was refused for it.
+    let likeliest = counts
+        .into_iter()
+        .max_by_key(|(refusal, count)| (matches!(refusal, Refusal::Machine(_)), *count));
+    Err(likeliest
+        .map_or("it combines with no possible part".to_string().into(), |(refusal, _)| refusal))
+}
+
+/// Keeps only the first state, moment, harm and aftermath that fit. Each list begins with the part that needs
+/// the least.
+fn simplest<'a>(fixed: &[&'a Part], usable: &[&'a Part]) -> Vec<&'a Part> {
+    let mut chosen = fixed.to_vec();
+    let mut kept = usable.to_vec();
+
+    for dimension in [Dimension::State, Dimension::Moment, Dimension::Harm, Dimension::Aftermath] {
+        let fits = |part: &&&Part| {
+            part.dimension == dimension && chosen.iter().all(|other| other.combines_with(part))
+        };
+        if let Some(&first) = fixed.iter().chain(usable).find(fits) {
+            kept.retain(|part| part.dimension != dimension || part.name == first.name);
+            chosen.push(first);
+        }
+    }
+    kept
+}

@@ -1,0 +1,162 @@
+//! Fills in the templates of `parts.yaml` and `shapes.yaml`. The first of them explains the notation.
+
+use std::collections::BTreeMap;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use serde_json::Value as Json;
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::units::Time;
+
+/// The key whose value is merged into its map.
+const SPLICE: &str = "...";
+
+/// The options of each variable, by its name.
+pub(super) type Choices = BTreeMap<String, Vec<Json>>;
+
+/// The values of the units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Units {
+    /// `E`: the time until another node has taken over.
+    pub election: Time,
+    /// `R`: the operations per second that keep the store moderately busy.
+    pub rate: u32,
+}
+
+/// The choices for one plan. A variable has one value, however often it is used.
+pub(super) struct Draw<'a> {
+    /// The first that has a variable decides its options.
+    scopes: Vec<&'a Choices>,
+    units: Units,
+    pub rng: &'a mut Stream,
+    values: BTreeMap<String, Json>,
+}
+
+impl<'a> Draw<'a> {
+    pub(super) fn new(scopes: Vec<&'a Choices>, units: Units, rng: &'a mut Stream) -> Self {
+        Draw { scopes, units, rng, values: BTreeMap::new() }
+    }
+
+    /// Returns the value of a variable. Fails if it has no options.
+    pub(super) fn value(&mut self, name: &str) -> Result<Json, String> {
+        if let Some(value) = self.values.get(name) {
+            return Ok(value.clone());
+        }
+
+        let options = self.scopes.iter().find_map(|scope| scope.get(name));
+        let option = options.and_then(|options| options.choose(self.rng));
+        let option = option.ok_or_else(|| format!("the target has no {name}"))?;
+
+        // A variable that refers to itself is null there, instead of recursing.
+        self.values.insert(name.to_string(), Json::Null);
+        let value = self.fill(option)?;
+        self.values.insert(name.to_string(), value.clone());
+        Ok(value)
+    }
+
+    /// Replaces the variables, ranges and sums of a template by values, and leaves out nulls.
+    pub(super) fn fill(&mut self, template: &Json) -> Result<Json, String> {
+        match template {
+            Json::String(text) => self.evaluate(text),
+            Json::Array(items) => {
+                let items: Vec<Json> =
+                    items.iter().map(|item| self.fill(item)).collect::<Result<_, _>>()?;
+                Ok(items.into_iter().filter(|item| !item.is_null()).collect())
+            }
+            Json::Object(entries) => self.fill_map(entries),
+            other => Ok(other.clone()),
+        }
+    }
+
+    fn fill_map(&mut self, entries: &serde_json::Map<String, Json>) -> Result<Json, String> {
+        let mut filled = serde_json::Map::new();
+        for (key, value) in entries {
+            match self.fill(value)? {
+                Json::Null => {}
+                Json::Object(spliced) if key == SPLICE => filled.extend(spliced),
+                value => {
+                    let key = self.evaluate(key)?;
+                    let key = key.as_str().ok_or_else(|| format!("{key} cannot be a key"))?;
+                    filled.insert(key.to_string(), value);
+                }
+            }
+        }
+        Ok(Json::Object(filled))
+    }
+
+    fn evaluate(&mut self, text: &str) -> Result<Json, String> {
+        if let Some((first, rest)) = text.split_once(" + ") {
+            return Ok(self.time(first)?.plus(self.time(rest)?).to_string().into());
+        }
+        if let Some((low, high)) = text.split_once("..") {
+            return self.random_between(low, high);
+        }
+        if let Some(name) = text.strip_prefix('$') {
+            return self.value(name);
+        }
+        Ok(self.in_units(text).unwrap_or_else(|| text.into()))
+    }
+
+    fn random_between(&mut self, low: &str, high: &str) -> Result<Json, String> {
+        if let (Ok(low), Ok(high)) = (low.parse::<u64>(), high.parse::<u64>()) {
+            return Ok(self.rng.random_range(low..=high.max(low)).into());
+        }
+
+        let low = self.time(low)?.as_millis();
+        let high = self.time(high)?.as_millis();
+        Ok(Time::from_millis(self.rng.random_range(low..=high.max(low))).to_string().into())
+    }
+
+    /// Evaluates `2E`, `30/E` or `2R`.
+    fn in_units(&self, text: &str) -> Option<Json> {
+        let factor = |unit: &str| text.strip_suffix(unit)?.parse::<f64>().ok();
+        let election_ms = f64::from(self.units.election.as_millis());
+
+        if let Some(count) = factor("/E") {
+            return Some(((count * 1000.0 / election_ms).ceil() as u32).into());
+        }
+        if let Some(factor) = factor("R") {
+            return Some(((factor * f64::from(self.units.rate)).ceil() as u32).into());
+        }
+        Some(Time::from_millis((factor("E")? * election_ms).round() as u32).to_string().into())
+    }
+
+    fn time(&mut self, text: &str) -> Result<Time, String> {
+        self.evaluate(text)?.as_str().ok_or_else(|| format!("`{text}` is not a time"))?.parse()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use splitbrain_workloads::seed::Seed;
+
+    use super::*;
+
+    fn fill(template: &Json) -> Result<Json, String> {
+        let choices = Choices::from([
+            ("kind".to_string(), vec![json!("kill")]),
+            ("wait".to_string(), vec![json!("1E..3E")]),
+            ("start".to_string(), vec![json!({ "at": "1s", "trigger": "$nothing" })]),
+            ("nothing".to_string(), vec![Json::Null]),
+        ]);
+        let units = Units { election: Time::from_millis(400), rate: 30 };
+        Draw::new(vec![&choices], units, &mut Seed(1).stream("test")).fill(template)
+    }
+
+    #[test]
+    fn a_template_is_filled_in() {
+        let template = json!([{ "$kind": { "for": "0.5E + 50ms", "...": "$start" } }, "$nothing"]);
+
+        assert_eq!(fill(&template), Ok(json!([{ "kill": { "for": "250ms", "at": "1s" } }])));
+        assert_eq!(fill(&json!(["20/E", "1.5R", "7..7"])), Ok(json!([50, 45, 7])));
+        assert_eq!(fill(&json!("$task")), Err("the target has no task".to_string()));
+    }
+
+    #[test]
+    fn a_variable_has_one_value_in_a_plan() {
+        let times = fill(&json!(["$wait", "$wait + 0s"])).unwrap();
+        assert_eq!(times[0], times[1]);
+    }
+}

@@ -1,0 +1,197 @@
+//! Extracts from a finished run the facts by which findings are grouped.
+
+use std::collections::BTreeSet;
+
+use splitbrain_reports::record::{
+    Event, ExitCause, GateOutcome, GateRecord, OnData, ProcessChange, RunRecord, RunResult,
+    Symptom, WorkerExit,
+};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+
+use super::log_lines;
+use super::symptoms::{self, Severity, TIME_LIMITS};
+use crate::faults::{Feature, Needs, Resource};
+use crate::search::campaign::FinishedRun;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::{Failure, Observation};
+use crate::search::to_yaml;
+use crate::store::exploration::{Harm, KnownFinding};
+
+/// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
+const LINES_MAX: usize = 60;
+
+/// Fills in the failure of a trial, the `known` bugs that it shows, and the patterns of its log.
+pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[KnownFinding]) {
+    let usual = log_lines::of_passing_runs(log);
+    let mut lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
+    if run.trial.result == RunResult::Pass {
+        run.trial.new_patterns = lines.iter().map(|line| line.pattern).collect();
+        return;
+    }
+
+    let symptoms = observations(&run.record);
+    let Some(worst) = symptoms.first() else { return };
+    if Severity::of(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
+        run.trial.result = RunResult::Undecided;
+        run.trial.why = format!("a node stopped on its damaged data, as it may: {}", worst.what);
+        return;
+    }
+
+    lines.truncate(LINES_MAX);
+    let mut failure = Failure {
+        symptoms,
+        harms: harms(run),
+        fatal_line: fatal_line(run),
+        is_unreadable: is_unreadable(&run.record) && has_tried_to_recover(run),
+        lines,
+        suite: to_yaml(&run.plan),
+    };
+    run.trial.known = remove_known(&mut failure, known);
+
+    if failure.symptoms.is_empty() {
+        let is_decided = run.record.judgements.iter().all(|one| one.verdict != Verdict::Unknown);
+        run.trial.result = if is_decided { RunResult::Pass } else { RunResult::Undecided };
+        run.trial.why = format!("only known bugs: {}", run.trial.known.join(", "));
+    } else {
+        run.trial.failure = Some(failure);
+    }
+}
+
+/// Returns the symptoms of a run, the most severe first. A time limit that the judge has left open, as on a
+/// starved machine, is one too, so that the plan is repeated.
+fn observations(record: &RunRecord) -> Vec<Observation> {
+    let is_symptom = |gate: &&GateRecord| match record.result {
+        RunResult::Fail => gate.outcome == GateOutcome::Broken,
+        RunResult::Undecided => gate.is_missed() && TIME_LIMITS.contains(&gate.name.as_str()),
+        RunResult::Pass | RunResult::Environment | RunResult::HarnessBug => false,
+    };
+    let of_gate = |gate: &GateRecord| Observation {
+        symptom: Symptom::Gate(gate.name.clone()),
+        what: format!("gate {}: {}", gate.name, gate.observed),
+    };
+    let mut all: Vec<Observation> = record.gates.iter().filter(is_symptom).map(of_gate).collect();
+
+    if record.result == RunResult::Fail {
+        let kinds: BTreeSet<_> =
+            record.judgements.iter().flat_map(|one| one.found.keys()).collect();
+        all.extend(kinds.into_iter().map(|kind| of_anomaly(record, *kind)));
+        if all.is_empty() {
+            all.push(Observation { symptom: Symptom::Anything, what: record.why.clone() });
+        }
+    }
+
+    all.sort_by_key(|observation| Severity::of(&observation.symptom));
+    all
+}
+
+fn of_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
+    let symptom = Symptom::Anomaly(kind);
+    let mut anomalies = record.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+
+    // The reason of the run describes only one kind.
+    let what = match anomalies.find(|anomaly| anomaly.kind == kind) {
+        Some(anomaly) if Symptom::of(record) != symptom => anomaly.explanation.join(" "),
+        _ => record.why.clone(),
+    };
+    Observation { symptom, what }
+}
+
+/// Removes the symptoms that known bugs explain, and returns the issues of those bugs.
+pub(super) fn remove_known(failure: &mut Failure, known: &[KnownFinding]) -> Vec<String> {
+    let mut issues = Vec::new();
+    for bug in known {
+        let has_line = |part: &String| failure.fatal_line.iter().any(|line| line.contains(part));
+        if !bug.log.iter().all(has_line)
+            || !bug.under.iter().all(|harm| failure.harms.contains(harm))
+        {
+            continue;
+        }
+
+        let before = failure.symptoms.len();
+        failure
+            .symptoms
+            .retain(|one| bug.symptoms.iter().all(|name| name != symptoms::name(&one.symptom)));
+        if failure.symptoms.len() < before {
+            issues.push(bug.issue.clone());
+        }
+    }
+    issues
+}
+
+fn harms(run: &FinishedRun) -> BTreeSet<Harm> {
+    let began = run.record.faults.iter().filter(|fault| fault.requested.is_some());
+    let began: BTreeSet<_> = began.map(|fault| fault.id).collect();
+
+    let faults = run.plan.faults.iter().filter(|planned| began.contains(&planned.id));
+    faults.flat_map(|planned| harms_of(&planned.fault.needs())).copied().collect()
+}
+
+fn harms_of(needs: &Needs) -> &'static [Harm] {
+    if needs.task.is_some() || needs.has(Feature::Promote) || needs.has(Feature::Membership) {
+        return &[Harm::Operator];
+    }
+
+    match (needs.data, needs.resource()) {
+        (Some(OnData::UnsyncedLost), _) => &[Harm::Restart, Harm::PowerCut],
+        (Some(OnData::Damaged), _) => &[Harm::Restart, Harm::Damage],
+        (Some(_), resource) if resource.includes_processes() => &[Harm::Restart, Harm::DiskError],
+        (_, Resource::Clock) => &[Harm::Clock],
+        (Some(_), _) | (_, Resource::Links | Resource::Scheduling) => &[Harm::Network],
+        (None, _) => &[Harm::Restart],
+    }
+}
+
+/// Returns the nodes that have crashed, in the order in which that was noticed.
+fn crashed_nodes(run: &FinishedRun) -> impl Iterator<Item = NodeId> {
+    run.events.iter().filter_map(|record| match &record.event {
+        Event::Process {
+            node,
+            change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
+            ..
+        }
+        | Event::WorkerExited { node, exit: WorkerExit::Crashed(_), .. }
+        | Event::CrashLogged { node, .. } => Some(*node),
+        _ => None,
+    })
+}
+
+fn fatal_line(run: &FinishedRun) -> Option<String> {
+    let first = crashed_nodes(run).next()?;
+    let listed = run.events.iter().find_map(|record| match &record.event {
+        Event::CrashLogged { node, line } if *node == first => Some(line.clone()),
+        _ => None,
+    });
+
+    let line = listed.or_else(|| log_lines::of_crash(&run.directory, first))?;
+    Some(log_lines::quote(&line))
+}
+
+/// Returns whether only nodes with damaged files have crashed. A store may notice the damage long after its
+/// start, and many report it with a panic.
+fn has_refused_damage(run: &FinishedRun) -> bool {
+    let faults = run.plan.faults.iter().zip(&run.record.faults);
+    let flips = faults.filter(|(planned, _)| planned.fault.needs().alters_keys);
+    let damaged: BTreeSet<NodeId> = flips.flat_map(|(_, fault)| fault.victims.clone()).collect();
+
+    let crashed: BTreeSet<NodeId> = crashed_nodes(run).collect();
+    !crashed.is_empty() && crashed.is_subset(&damaged)
+}
+
+/// Nothing starts a crashed node again, so its data may be fine unless it has crashed in a start.
+fn has_tried_to_recover(run: &FinishedRun) -> bool {
+    crashed_nodes(run).next().is_none()
+        || run.record.faults.iter().any(|fault| fault.failure.is_some())
+}
+
+/// Without one leader, a single silent node leaves the writes unverified, so that says nothing.
+fn is_unreadable(record: &RunRecord) -> bool {
+    let lacks_reads =
+        record.evidence.iter().any(|one| one.name == "final-reads" && one.is_missed());
+    let durability =
+        record.judgements.iter().find(|one| one.checker == AnomalyKind::LostWrite.name());
+
+    record.leaders.is_one()
+        && lacks_reads
+        && durability.is_some_and(|one| one.verdict == Verdict::Unknown)
+}

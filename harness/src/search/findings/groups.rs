@@ -1,0 +1,133 @@
+//! Groups failed runs by their cause, as far as it can be seen.
+//!
+//! Crashes with the same fatal log line have one cause. Any other failure joins a group that shows its
+//! symptom under a subset of its harms, because the additional faults were then not needed.
+
+use std::collections::BTreeSet;
+
+use splitbrain_reports::record::RunResult;
+
+use super::log_lines;
+use super::symptoms::{Severity, are_alike};
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::{Failure, LinePattern, Observation, Trial};
+
+/// One reason why a run failed. A run has two if a node crashed and there is also an anomaly.
+#[derive(Clone, Copy)]
+pub(super) struct Case<'a> {
+    pub trial: &'a Trial,
+    pub failure: &'a Failure,
+    pub observation: &'a Observation,
+    /// The pattern of the fatal line, if this is a crash.
+    pub line: Option<LinePattern>,
+}
+
+impl<'a> Case<'a> {
+    pub(super) fn all_of(trial: &'a Trial) -> Vec<Case<'a>> {
+        let Some(failure) = &trial.failure else { return Vec::new() };
+
+        let mut cases = Vec::new();
+        for observation in &failure.symptoms {
+            if Severity::of(&observation.symptom) == Severity::Crash {
+                let line = failure.fatal_line.as_deref().map(log_lines::pattern);
+                cases.push(Case { trial, failure, observation, line });
+            } else if cases.is_empty() {
+                cases.push(Case { trial, failure, observation, line: None });
+            }
+        }
+        cases
+    }
+
+    /// Returns whether nodes that are down or stuck have made acknowledged data unreadable.
+    pub(super) fn is_unreadable(&self) -> bool {
+        self.failure.is_unreadable && Severity::of(&self.observation.symptom) >= Severity::Crash
+    }
+
+    pub(super) fn severity(&self) -> Severity {
+        if self.is_unreadable() { Severity::Loss } else { Severity::of(&self.observation.symptom) }
+    }
+
+    fn is_crash(&self) -> bool {
+        Severity::of(&self.observation.symptom) == Severity::Crash
+    }
+
+    /// Returns whether the files of the run prove it, however slow the machine was.
+    pub(super) fn is_proven(&self) -> bool {
+        Severity::of(&self.observation.symptom) != Severity::TimeLimit
+    }
+
+    /// Returns whether nothing that is used for grouping tells the two apart.
+    pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
+        self.observation.symptom == other.observation.symptom
+            && self.line == other.line
+            && self.severity() == other.severity()
+            && self.failure.harms == other.failure.harms
+            && self.trial.result == other.trial.result
+    }
+
+    /// Returns whether the run of this case has shown the symptom of `other` too.
+    fn shows(&self, other: &Case<'_>) -> bool {
+        let symptom = &other.observation.symptom;
+        self.failure.symptoms.iter().any(|own| are_alike(&own.symptom, symptom))
+    }
+}
+
+/// The cases of one cause. The first is the most severe, and among those has the fewest harms.
+pub(super) struct Group<'a>(pub Vec<Case<'a>>);
+
+impl<'a> Group<'a> {
+    fn explains(&self, case: &Case<'_>) -> bool {
+        let first = &self.0[0];
+        if first.line.is_some() || case.line.is_some() {
+            return first.line == case.line;
+        }
+
+        // A run with further harms can also have the symptoms of other bugs.
+        let mut simplest = self.0.iter().filter(|own| own.failure.harms == first.failure.harms);
+        first.is_proven() == case.is_proven()
+            && first.is_crash() == case.is_crash()
+            && first.failure.harms.is_subset(&case.failure.harms)
+            && simplest.any(|own| own.shows(case))
+    }
+
+    /// Returns the names of its plans.
+    pub(super) fn plans(&self) -> BTreeSet<&'a str> {
+        self.0.iter().map(|case| case.trial.plan.as_str()).collect()
+    }
+
+    /// Counts the runs of a plan that have failed for this cause.
+    pub(super) fn failures_of(&self, plan: &str) -> usize {
+        let runs = self.0.iter().filter(|case| case.trial.plan == plan);
+        let runs = runs.filter(|case| case.trial.result == RunResult::Fail);
+        runs.map(|case| &case.trial.name).collect::<BTreeSet<_>>().len()
+    }
+
+    /// Returns whether one of its plans has failed twice.
+    pub(super) fn is_reproduced(&self) -> bool {
+        self.plans().into_iter().any(|plan| self.failures_of(plan) > 1)
+    }
+}
+
+/// Returns the groups of a campaign, the most severe first.
+pub(super) fn of(log: &Log) -> Vec<Group<'_>> {
+    let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
+    cases.retain(|case| !is_excused(log, case.trial));
+    cases.sort_by_key(|case| {
+        (case.trial.result != RunResult::Fail, case.severity(), case.failure.harms.len())
+    });
+
+    let mut groups: Vec<Group<'_>> = Vec::new();
+    for case in cases {
+        match groups.iter_mut().find(|group| group.explains(&case)) {
+            Some(group) => group.0.push(case),
+            None => groups.push(Group(vec![case])),
+        }
+    }
+    groups
+}
+
+/// Returns whether the judge has left a time limit open, and the same plan has passed in another run.
+fn is_excused(log: &Log, trial: &Trial) -> bool {
+    trial.result != RunResult::Fail
+        && log.runs_of(&trial.plan).any(|run| run.result == RunResult::Pass)
+}

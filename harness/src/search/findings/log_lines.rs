@@ -1,0 +1,102 @@
+//! Compares the logs of runs, by the patterns of their lines.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+
+use sha2::{Digest as _, Sha256};
+use splitbrain_workloads::operation::NodeId;
+
+use crate::results::directory::RunDirectory;
+use crate::results::secret;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::{LinePattern, LogLine};
+use crate::testbed::host::log_tail::{self, LogTail, is_error};
+
+/// The bytes at the end of each log that are read.
+const BYTES_MAX: u64 = 256 * 1024;
+
+/// The words at the beginning of a line that make its pattern. Later ones are mostly its parameters.
+const WORDS: usize = 16;
+
+/// The characters of a line that are quoted.
+const QUOTED_MAX: usize = 300;
+
+/// Returns the pattern of a line: its first words, without those that contain a digit or a slash.
+pub(super) fn pattern(line: &str) -> LinePattern {
+    let is_separator =
+        |byte: &u8| matches!(byte, b' ' | b'\t' | b'"' | b',' | b':' | b'=' | b'(' | b')');
+    let varies = |byte: &u8| matches!(byte, b'0'..=b'9' | b'/');
+    let words = line.as_bytes().split(is_separator);
+    let words = words.filter(|word| !word.is_empty() && !word.iter().any(varies));
+
+    let digest = Sha256::digest(words.take(WORDS).collect::<Vec<_>>().concat());
+    LinePattern(u64::from_le_bytes(digest[..8].try_into().expect("these are eight bytes")))
+}
+
+/// Returns the patterns that passing runs have.
+pub(super) fn of_passing_runs(log: &Log) -> HashSet<LinePattern> {
+    log.trials.iter().flat_map(|trial| &trial.new_patterns).copied().collect()
+}
+
+/// Returns the lines of a run whose patterns are not `usual`: errors first, and then the most repeated.
+pub(super) fn unusual(
+    run: &RunDirectory,
+    nodes: u16,
+    usual: &HashSet<LinePattern>,
+) -> Vec<LogLine> {
+    let mut lines = HashMap::new();
+    for node in NodeId::first(nodes) {
+        let logs =
+            log_tail::FILES.map(|file| log_tail::tail(&run.node(node).join(file), BYTES_MAX));
+
+        for line in
+            logs.iter().flatten().flat_map(|log| log.lines()).filter(|line| is_message(line))
+        {
+            let pattern = pattern(line);
+            if !usual.contains(&pattern) {
+                let new =
+                    || LogLine { pattern, example: format!("{node}: {}", quote(line)), count: 0 };
+                lines.entry(pattern).or_insert_with(new).count += 1;
+            }
+        }
+    }
+
+    let mut lines: Vec<LogLine> = lines.into_values().collect();
+    lines.sort_by_cached_key(|line| (!is_error(&line.example), Reverse(line.count), line.pattern));
+    lines
+}
+
+/// Returns the line that most likely explains the crash of a node. A heal may have started it again since.
+pub(super) fn of_crash(run: &RunDirectory, node: NodeId) -> Option<String> {
+    let directory = run.node(node);
+    let fatal_line =
+        |file: &&str| log_tail::fatal_line(&log_tail::tail(&directory.join(file), BYTES_MAX).ok()?);
+
+    let last_error = || LogTail::read(&directory, [0, 0]).error_line.filter(|line| is_error(line));
+    log_tail::FILES.iter().rev().find_map(fatal_line).or_else(last_error)
+}
+
+/// Returns `false` for most lines of stack traces.
+fn is_message(line: &str) -> bool {
+    let is_call =
+        line.ends_with(')') && line.split('(').next().is_some_and(|name| !name.contains(' '));
+    line.contains(' ') && !line.starts_with(char::is_whitespace) && !is_call
+}
+
+/// Returns the beginning of a line, without secrets.
+pub(super) fn quote(line: &str) -> String {
+    secret::masked(line.trim()).chars().take(QUOTED_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_paths_do_not_change_the_pattern_of_a_line() {
+        let first = pattern("12:00:01 panic: open /tmp/abc/wal: no entry 17 at n1");
+
+        assert_eq!(first, pattern("9:15:59 panic: open /var/x/y/snap: no entry 123456 at n2"));
+        assert_ne!(first, pattern("12:00:01 panic: open /tmp/abc/wal: no term 17 at n1"));
+    }
+}

@@ -1,0 +1,174 @@
+//! Turns the failed runs of a campaign into findings: one for each cause, the most severe first.
+
+mod diagnosis;
+mod groups;
+mod log_lines;
+mod symptoms;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_reports::record::{RunRecord, RunResult};
+use splitbrain_reports::text::{self, Finding, FindingStatus};
+
+pub(super) use self::diagnosis::diagnose;
+use self::groups::{Case, Group};
+use super::campaign::log::{Kind, Log};
+use super::campaign::trial::{LogLine, Trial};
+use crate::results::directory::{self, SuiteDirectory};
+
+/// The most repetitions of one plan, and for one finding.
+const REPETITIONS_OF_PLAN: usize = 3;
+const REPETITIONS_OF_FINDING: usize = 9;
+
+/// The number of undecided runs with different reasons that are kept, and of those that did not start.
+const UNDECIDED_KEPT: usize = 5;
+
+/// The number of log lines that a finding quotes.
+const LINES_QUOTED: usize = 4;
+
+/// Returns whether a run that is not logged yet differs from all earlier ones, so that its files are needed.
+pub(super) fn is_new(log: &Log, trial: &Trial) -> bool {
+    if trial.failure.is_some() {
+        let earlier: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
+        let is_new = |case: &Case<'_>| !earlier.iter().any(|other| other.is_like(case));
+
+        // Any missed time limit may become the one that a repetition confirms.
+        let may_be_confirmed = |case: &Case<'_>| {
+            let alike = earlier.iter().filter(|other| other.is_like(case));
+            !case.is_proven() && !trial.is_repetition() && alike.count() < REPETITIONS_OF_FINDING
+        };
+        return Case::all_of(trial).iter().any(|case| is_new(case) || may_be_confirmed(case));
+    }
+
+    let alike = log
+        .trials
+        .iter()
+        .filter(|other| other.result == trial.result && other.known == trial.known);
+    let reasons: BTreeSet<_> = alike.map(|other| log_lines::pattern(&other.why)).collect();
+    let limit = if trial.result == RunResult::Pass { 1 } else { UNDECIDED_KEPT };
+    reasons.len() < limit && !reasons.contains(&log_lines::pattern(&trial.why))
+}
+
+/// Returns the plans that should run again, to learn whether their findings repeat. No finding is repeated
+/// twice at a time, so `running` has the names of the plans in progress.
+pub(super) fn to_repeat<'a>(log: &'a Log, running: &BTreeSet<&str>) -> Vec<&'a str> {
+    let repetitions = |plan: &str| log.runs_of(plan).count() - 1;
+
+    let next_of = |group: Group<'a>| {
+        let plans = group.plans();
+        let spent: usize = plans.iter().map(|plan| repetitions(plan)).sum();
+        let limit =
+            if group.0[0].is_proven() { REPETITIONS_OF_PLAN } else { REPETITIONS_OF_FINDING };
+        if group.is_reproduced() || spent >= limit || !plans.is_disjoint(running) {
+            return None;
+        }
+
+        let mut plans = group.0.iter().map(|case| case.trial.plan.as_str());
+        plans.find(|plan| repetitions(plan) < REPETITIONS_OF_PLAN)
+    };
+    groups::of(log).into_iter().filter_map(next_of).collect()
+}
+
+/// Returns the findings: first those that count, and among them the most severe.
+pub(super) fn of(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
+    let groups = groups::of(log);
+    let mut findings: Vec<Finding> =
+        groups.iter().map(|group| describe(group, log, directory)).collect();
+    findings.sort_by_key(|finding| !finding.counts());
+    findings
+}
+
+/// Writes `finding.md` into the run of each finding.
+pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory: &SuiteDirectory) {
+    for record in records {
+        let own = findings.iter().filter(|finding| finding.run == record.name);
+        let pages: Vec<String> = own.map(|finding| text::finding_page(finding, record)).collect();
+        let path = directory.run(&record.name).path().join(text::FINDING_FILE);
+
+        // A full disk must not hide a finding.
+        if !pages.is_empty()
+            && let Err(error) = directory::write(&path, pages.join("\n"))
+        {
+            tracing::error!("{error:#}");
+        }
+    }
+}
+
+fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding {
+    let is_kept = |case: &&Case<'_>| directory.run(&case.trial.name).path().exists();
+    let merit = |case: &&Case<'_>| (case.severity(), group.failures_of(&case.trial.plan) < 2);
+    let shown = group.0.iter().filter(is_kept).min_by_key(merit).unwrap_or(&group.0[0]);
+    let Case { trial, failure, observation, .. } = shown;
+
+    let harms =
+        |case: &Case<'_>| Vec::from_iter(case.failure.harms.iter().map(ToString::to_string));
+    let mut other_runs = BTreeMap::new();
+    for case in group.0.iter().filter(is_kept).filter(|case| !case.is_like(shown)) {
+        let name = symptoms::name(&case.observation.symptom);
+        other_runs
+            .entry(text::finding_title(name, &harms(case)))
+            .or_insert(case.trial.name.clone());
+    }
+
+    Finding {
+        kind: symptoms::name(&observation.symptom).to_string(),
+        is_unreadable: shown.is_unreadable(),
+        symptoms: failure
+            .symptoms
+            .iter()
+            .map(|one| symptoms::name(&one.symptom).to_string())
+            .collect(),
+        harms: harms(shown),
+        status: status(group, log),
+        seconds: group.0.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min),
+        plans: group.plans().len(),
+        run: trial.name.clone(),
+        parts: trial.parts.clone(),
+        why: observation.what.clone(),
+        fatal_line: shown.line.and(failure.fatal_line.clone()),
+        log_lines: telling_lines(group, shown, log),
+        tried: log.runs_of(&trial.plan).count(),
+        failed: group.failures_of(&trial.plan),
+        other_runs,
+        directory: directory.run(&trial.name).path().display().to_string(),
+        suite: failure.suite.clone(),
+    }
+}
+
+fn status(group: &Group<'_>, log: &Log) -> FindingStatus {
+    let first = &group.0[0];
+    if first.is_proven() {
+        FindingStatus::Proven
+    } else if group.is_reproduced() {
+        FindingStatus::Confirmed
+    } else if log.header.kind == Kind::Sweep && first.trial.result == RunResult::Fail {
+        FindingStatus::Observed
+    } else {
+        FindingStatus::Unconfirmed
+    }
+}
+
+/// Returns the lines of a run that no passing run has, first those that most runs of its group have.
+fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> {
+    let usual = log_lines::of_passing_runs(log);
+    if !log.trials.iter().any(|trial| trial.result == RunResult::Pass) {
+        return Vec::new();
+    }
+
+    let runs_with = |line: &LogLine| {
+        let all = group.0.iter().flat_map(|case| &case.failure.lines);
+        all.filter(|other| other.pattern == line.pattern).count()
+    };
+    let mut lines: Vec<&LogLine> = shown.failure.lines.iter().collect();
+    lines.retain(|line| !usual.contains(&line.pattern) && Some(line.pattern) != shown.line);
+    lines.sort_by_cached_key(|line| Reverse(runs_with(line)));
+
+    let quote = |line: &LogLine| match line.count {
+        1 => line.example.clone(),
+        count => format!("{} ({count} times)", line.example),
+    };
+    lines.into_iter().take(LINES_QUOTED).map(quote).collect()
+}

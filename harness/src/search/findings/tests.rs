@@ -1,0 +1,149 @@
+//! Tests the conclusions from a log. No process is started.
+
+use std::path::Path;
+
+use splitbrain_reports::record::Symptom;
+use splitbrain_workloads::seed::Seed;
+
+use super::*;
+use crate::config::from_json;
+use crate::search::campaign::log::Header;
+use crate::search::campaign::trial::{Failure, Observation};
+use crate::store::exploration::Harm::{self, Network, PowerCut, Restart};
+
+fn passed(plan: &str) -> Trial {
+    Trial::new(plan.to_string(), RunResult::Pass, String::new())
+}
+
+/// Returns a failed run with these anomalies and gates, the most severe first.
+fn failed(plan: &str, symptoms: &str, harms: &[Harm]) -> Trial {
+    let observation = |name: &str| Observation {
+        symptom: from_json(&name.into()).map_or(Symptom::Gate(name.into()), Symptom::Anomaly),
+        what: String::new(),
+    };
+    let failure = Failure {
+        symptoms: symptoms.split(' ').map(observation).collect(),
+        harms: harms.iter().copied().collect(),
+        ..Failure::default()
+    };
+    Trial { result: RunResult::Fail, failure: Some(failure), ..passed(plan) }
+}
+
+fn with(mut trial: Trial, change: impl FnOnce(&mut Failure)) -> Trial {
+    change(trial.failure.as_mut().unwrap());
+    trial
+}
+
+fn crashed(plan: &str, line: &str, harms: &[Harm]) -> Trial {
+    with(failed(plan, "no-crash settled", harms), |failure| failure.fatal_line = Some(line.into()))
+}
+
+fn again(trial: Trial) -> Trial {
+    Trial { name: format!("{}-again", trial.plan), ..trial }
+}
+
+fn log(trials: &[Trial]) -> Log {
+    let header = Header::new(Kind::Explore, String::new(), String::new(), Seed(1));
+    Log { header, trials: trials.to_vec() }
+}
+
+fn findings(trials: &[Trial]) -> Vec<Finding> {
+    of(&log(trials), &SuiteDirectory::at(Path::new("no-such-directory")))
+}
+
+/// Returns the shown run and the number of plans of each finding.
+fn summary(trials: &[Trial]) -> Vec<String> {
+    findings(trials).iter().map(|one| format!("{} {}", one.run, one.plans)).collect()
+}
+
+#[test]
+fn crashes_are_grouped_by_their_fatal_line() {
+    let trials = [
+        crashed("a", "panic: no entry 7", &[Restart]),
+        crashed("b", "panic: bad snapshot", &[Restart]),
+        crashed("c", "panic: no entry 123", &[Network]),
+    ];
+    assert_eq!(summary(&trials), ["a 2", "b 1"]);
+}
+
+#[test]
+fn an_anomaly_joins_the_group_that_needs_fewer_harms() {
+    let trials = [
+        failed("a", "lost-write", &[Network, Restart, PowerCut]),
+        failed("b", "lost-write stale-read", &[Restart, PowerCut]),
+        failed("c", "stale-read", &[Restart, PowerCut]),
+        failed("d", "stale-read", &[Network]),
+    ];
+    assert_eq!(summary(&trials), ["b 3", "d 1"]);
+}
+
+#[test]
+fn losses_under_unrelated_harms_are_two_findings() {
+    let trials = [failed("a", "lost-write", &[Network]), failed("b", "lost-write", &[Restart])];
+
+    assert_eq!(summary(&trials), ["a 1", "b 1"]);
+    assert!(is_new(&log(&trials[..1]), &trials[1]));
+    assert!(!is_new(&log(&trials), &failed("c", "lost-write", &[Restart])));
+}
+
+#[test]
+fn unreadable_data_ranks_with_lost_writes() {
+    let unreadable =
+        with(failed("b", "settled", &[Restart]), |failure| failure.is_unreadable = true);
+    let trials = [failed("a", "duplicate", &[]), unreadable.clone(), again(unreadable)];
+    assert_eq!(summary(&trials), ["b 1", "a 1"]);
+}
+
+#[test]
+fn a_missed_time_limit_counts_only_if_it_repeats() {
+    let late = failed("a", "came-back", &[Restart]);
+    let mut trials = vec![late.clone(), again(passed("a"))];
+    assert_eq!(findings(&trials)[0].status, FindingStatus::Unconfirmed);
+    assert_eq!(to_repeat(&log(&trials), &BTreeSet::new()), ["a"]);
+    assert!(to_repeat(&log(&trials), &["a"].into()).is_empty());
+
+    trials.push(again(late));
+    assert_eq!(findings(&trials)[0].status, FindingStatus::Confirmed);
+    assert!(to_repeat(&log(&trials), &BTreeSet::new()).is_empty());
+}
+
+#[test]
+fn a_starved_run_is_excused_only_by_a_repetition_that_passes() {
+    let starved = Trial { result: RunResult::Undecided, ..failed("a", "settled", &[Restart]) };
+    let mut trials = vec![starved.clone(), again(starved)];
+    assert_eq!(findings(&trials)[0].status, FindingStatus::Unconfirmed);
+
+    trials.push(again(passed("a")));
+    assert!(findings(&trials).is_empty());
+}
+
+#[test]
+fn a_finding_quotes_no_line_that_a_later_passing_run_has() {
+    let line =
+        |text: &str| LogLine { pattern: log_lines::pattern(text), example: text.into(), count: 1 };
+    let lines = vec![line("new leader"), line("log is short")];
+    let trials = [
+        with(failed("a", "lost-write", &[]), |failure| failure.lines = lines),
+        Trial { new_patterns: vec![line("new leader").pattern], ..passed("b") },
+    ];
+    assert_eq!(findings(&trials)[0].log_lines, ["log is short"]);
+}
+
+#[test]
+fn a_known_bug_excuses_only_its_own_symptoms_harms_and_line() {
+    let known = serde_json::json!([
+        { "symptoms": ["lost-write"], "under": ["power-cut"], "issue": "1" },
+        { "symptoms": ["no-crash", "settled"], "log": "no entry", "issue": "2" },
+    ]);
+    let remaining = |trial: Trial| {
+        let mut failure = trial.failure.unwrap();
+        diagnosis::remove_known(&mut failure, &from_json::<Vec<_>>(&known).unwrap());
+        failure.symptoms.len()
+    };
+
+    assert_eq!(remaining(failed("a", "lost-write", &[Restart, PowerCut])), 0);
+    assert_eq!(remaining(failed("a", "lost-write duplicate", &[Restart, PowerCut])), 1);
+    assert_eq!(remaining(failed("a", "lost-write", &[Restart])), 1);
+    assert_eq!(remaining(crashed("a", "panic: no entry 7", &[])), 0);
+    assert_eq!(remaining(crashed("a", "panic: bad snapshot", &[])), 2);
+}

@@ -1,0 +1,61 @@
+//! `replay -n`: a campaign that runs one plan several times, to measure how often it fails.
+
+use std::time::Duration;
+
+use splitbrain_reports::record::{RunRecord, SuiteRecord};
+use splitbrain_workloads::history::Micros;
+
+use crate::search::campaign::log::{Header, Kind, Log};
+use crate::search::campaign::trial::Trial;
+use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
+use crate::search::{fingerprint, to_yaml};
+use crate::suite::plan::PlannedRun;
+
+/// The replays of one command.
+pub struct Repetitions<'a> {
+    /// Their plans; at least one.
+    pub plans: &'a [PlannedRun],
+    /// Gets the records so far after each replay, and the time that the last one took.
+    pub progress: &'a dyn Fn(&[RunRecord], Micros),
+}
+
+impl Repetitions<'_> {
+    /// Returns the header of their log.
+    pub fn header(&self) -> Header {
+        let first = &self.plans[0];
+        let subject = format!("{} replays", self.plans.len());
+        Header::new(
+            Kind::Replay,
+            subject,
+            fingerprint(&(to_yaml(first), self.plans.len())),
+            first.seed,
+        )
+    }
+
+    /// Runs those that are not in the log yet, and returns the summary of all.
+    pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<SuiteRecord> {
+        campaign.run(&mut self, Duration::MAX)?;
+
+        campaign.records.sort_by(|one, other| one.name.cmp(&other.name));
+        campaign.batch.conclude(campaign.records, self.plans.len())
+    }
+}
+
+impl Strategy for Repetitions<'_> {
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        let is_due = |plan: &&PlannedRun| {
+            !campaign.is_running(&plan.name) && campaign.log.runs_of(&plan.name).next().is_none()
+        };
+        Some(Proposal { plan: self.plans.iter().find(is_due)?.clone(), parts: Vec::new() })
+    }
+
+    fn assess(&mut self, _log: &Log, _run: &mut FinishedRun) -> Files {
+        Files::Keep
+    }
+
+    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+        campaign.batch.save(campaign.records.clone(), self.plans.len())?;
+        (self.progress)(&campaign.records, trial.took);
+        Ok(Next::Continue)
+    }
+}

@@ -1,0 +1,98 @@
+//! Runs one candidate of `shrink` until it is clear enough how often it fails.
+//!
+//! Runs that are in the log count first. The minimizer is deterministic, so a resumed search gets the same
+//! answers, and soon continues where it ended.
+
+use std::time::Duration;
+
+use splitbrain_reports::measure::rate::HitRate;
+use splitbrain_reports::record::{RunResult, Symptom};
+
+use crate::results::directory::RunDirectory;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::Trial;
+use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
+use crate::search::{fingerprint, to_yaml};
+use crate::suite::plan::PlannedRun;
+
+/// The number of consecutive undecided runs after which a plan is given up.
+const UNDECIDED_MAX: u32 = 3;
+
+/// The results of several runs of one plan.
+#[derive(Default)]
+pub(super) struct Sample {
+    pub failures: HitRate,
+    /// The first run that failed.
+    pub example: Option<RunDirectory>,
+    /// The reason of the last run, if the plan was given up after too many undecided runs.
+    pub given_up: Option<String>,
+    undecided_in_a_row: u32,
+}
+
+/// Runs a plan until `is_enough` returns true or `deadline` has passed. After each decided run, `is_enough` gets
+/// the failures so far and whether that run showed `symptom`.
+pub(super) fn take(
+    campaign: &mut Campaign<'_>,
+    plan: PlannedRun,
+    symptom: &Symptom,
+    deadline: Duration,
+    is_enough: &mut dyn FnMut(HitRate, bool) -> bool,
+) -> anyhow::Result<Sample> {
+    let id = fingerprint(&to_yaml(&plan));
+    let proposal = Proposal { plan, parts: vec![id.clone()] };
+    let mut sampler = Sampler { proposal, symptom, is_enough, sample: Sample::default() };
+
+    for trial in campaign.log.trials.iter().filter(|trial| trial.has_part(&id)) {
+        if sampler.observe(campaign, trial)? == Next::Stop {
+            return Ok(sampler.sample);
+        }
+    }
+
+    campaign.run(&mut sampler, deadline)?;
+    Ok(sampler.sample)
+}
+
+struct Sampler<'a> {
+    proposal: Proposal,
+    symptom: &'a Symptom,
+    is_enough: &'a mut dyn FnMut(HitRate, bool) -> bool,
+    sample: Sample,
+}
+
+impl Strategy for Sampler<'_> {
+    fn propose(&mut self, _campaign: &Campaign<'_>) -> Option<Proposal> {
+        Some(self.proposal.clone())
+    }
+
+    fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
+        // A plan that has become too small to test anything has lost the failure.
+        run.trial.result = match self.symptom.was_observed(&run.record) {
+            Some(true) => RunResult::Fail,
+            Some(false) => RunResult::Pass,
+            None => RunResult::Undecided,
+        };
+
+        let is_example = run.trial.result == RunResult::Fail && self.sample.example.is_none();
+        if is_example { Files::Keep } else { Files::Remove }
+    }
+
+    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+        let sample = &mut self.sample;
+        if trial.result == RunResult::Undecided {
+            sample.undecided_in_a_row += 1;
+            sample.given_up =
+                (sample.undecided_in_a_row >= UNDECIDED_MAX).then(|| trial.why.clone());
+            return Ok(if sample.given_up.is_some() { Next::Stop } else { Next::Continue });
+        }
+
+        let directory = campaign.runs.run(&trial.name);
+        if directory.path().exists() {
+            sample.example.get_or_insert(directory);
+        }
+
+        let has_failed = trial.result == RunResult::Fail;
+        sample.undecided_in_a_row = 0;
+        sample.failures.add(has_failed);
+        Ok(if (self.is_enough)(sample.failures, has_failed) { Next::Stop } else { Next::Continue })
+    }
+}

@@ -1,0 +1,236 @@
+//! The store that a search tests: each of its promises, with the settings that the promise needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context as _;
+use splitbrain_reports::record::{Day, Expectation, KnownBug, Purpose};
+use splitbrain_workloads::history::level::Conflicts;
+use splitbrain_workloads::workload::WorkloadSpec;
+
+use super::exception::Exception;
+use crate::config::usage::usage;
+use crate::store::description::Description;
+use crate::store::exploration::{KnownFinding, Promise};
+use crate::store::spec::{DEFAULT_NODES, TargetSpec};
+use crate::suite::gates::Gates;
+use crate::suite::plan::PlannedRun;
+use crate::suite::stop::Stop;
+
+/// What the user has decided, and a search must not vary.
+#[derive(Clone, Debug, Default)]
+pub struct Given {
+    /// Whether the plan is from a suite, which fixes the settings, the promise, the size and the workload.
+    pub is_suite: bool,
+    /// The names that `--set` gave.
+    pub settings: BTreeSet<String>,
+}
+
+/// A store under test.
+pub struct Subject {
+    /// One for each promise; at least one.
+    pub(super) variants: Vec<Variant>,
+    /// The bugs that are tolerated today.
+    pub(super) known: Vec<KnownFinding>,
+    pub(super) given: Given,
+    pub(super) kinds: Vec<Description>,
+}
+
+/// The store with the settings of one promise.
+pub(super) struct Variant {
+    pub name: String,
+    /// The plan without faults from which all plans derive.
+    pub base: PlannedRun,
+    /// The description with the settings applied.
+    pub description: Description,
+    /// The sizes of the cluster, first that of `base`.
+    pub sizes: Vec<u16>,
+    pub exceptions: Vec<Exception>,
+    /// The names of the workloads for which the promise holds; empty for all.
+    workloads: Vec<String>,
+}
+
+impl Subject {
+    /// Takes the target, the level of consistency, the checks and the known bugs of `plan`.
+    ///
+    /// # Errors
+    ///
+    /// If the key `explore` of the description is wrong.
+    pub fn new(plan: PlannedRun, given: Given, kinds: &[Description]) -> anyhow::Result<Subject> {
+        let exploration = describe(&plan.target, kinds)?.explore;
+
+        let today = Day(chrono::Utc::now().date_naive());
+        let mut known = exploration.known;
+        known.extend(plan.known.iter().map(known_finding));
+        known.retain(|bug| bug.until.is_none_or(|until| today <= until));
+
+        let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.to_vec() };
+        let mut base = without_schedule(plan);
+        let mut promises = Vec::new();
+        if !subject.given.is_suite {
+            base.target = subject.with_settings(&base.target, &exploration.set);
+            promises = exploration.promises;
+        }
+
+        // With the user's own level, the other promises would repeat the first with weaker settings.
+        if base.consistency.is_some() {
+            promises.truncate(1);
+        }
+        if promises.is_empty() {
+            promises.push(Promise::default());
+        }
+        for (number, promise) in (1..).zip(promises) {
+            subject.variants.push(subject.variant(base.clone(), promise, number)?);
+        }
+        Ok(subject)
+    }
+
+    /// Returns whether several clusters can run at the same time.
+    pub fn allows_parallel_runs(&self) -> bool {
+        let Variant { description, base, .. } = &self.variants[0];
+        description.has_own_processes() && base.hosts.is_empty()
+    }
+
+    /// Returns a hash of the descriptions, the settings, the levels and the user's workload.
+    pub(super) fn fingerprint(&self, options: &str) -> String {
+        let parts = self.variants.iter().map(|Variant { base, description, sizes, .. }| {
+            let workload = self.given.is_suite.then_some(&base.workload);
+            (description, base.target.all_settings(), base.consistency, sizes, workload)
+        });
+        super::fingerprint(&(parts.collect::<Vec<_>>(), options))
+    }
+
+    /// Returns the target of a variant with the settings that make snapshots frequent.
+    pub(super) fn with_snapshots(&self, variant: &Variant) -> TargetSpec {
+        let snapshots = variant.description.snapshots.clone().unwrap_or_default();
+        self.with_settings(&variant.base.target, &snapshots.set)
+    }
+
+    /// Applies the settings that the user has not chosen. In a suite, a default counts as not chosen.
+    pub(super) fn with_settings(
+        &self,
+        target: &TargetSpec,
+        set: &BTreeMap<String, String>,
+    ) -> TargetSpec {
+        let current = target.all_settings();
+        let is_chosen = |name: &String| {
+            let declared = target.kind_in(&self.kinds).and_then(|kind| kind.set.get(name));
+            let default = declared.map(|setting| &setting.default);
+            let is_changed = current.get(name).is_some_and(|value| Some(value) != default);
+            self.given.settings.contains(name) || (self.given.is_suite && is_changed)
+        };
+
+        let mut change =
+            TargetSpec { nodes: target.nodes, set: set.clone(), ..TargetSpec::of_kind("") };
+        change.set.retain(|name, _| !is_chosen(name));
+        change.over(target, &self.kinds)
+    }
+
+    fn variant(
+        &self,
+        mut base: PlannedRun,
+        promise: Promise,
+        number: u32,
+    ) -> anyhow::Result<Variant> {
+        let name = promise.name.clone().unwrap_or(format!("promise-{number}"));
+        base.target = self.with_settings(&base.target, &promise.set);
+        let description = describe(&base.target, &self.kinds)?;
+
+        let sizes = self.sizes(base.target.nodes, &promise, &description);
+        base.target.nodes = sizes[0];
+
+        let is_eventual = !self.given.is_suite && !description.leaders.is_one();
+        let usual = is_eventual.then(|| "eventual".parse().expect("this is a level"));
+        base.consistency = base.consistency.or(promise.consistency).or(usual);
+
+        let exceptions = promise.except.iter().map(|(faults, why)| Exception::new(faults, why));
+        let exceptions = exceptions.collect::<Result<_, _>>();
+        let exceptions =
+            exceptions.map_err(|error| usage(format!("`except` of {name}: {error}")))?;
+        Ok(Variant { name, base, description, sizes, exceptions, workloads: promise.workloads })
+    }
+
+    fn sizes(&self, own: u16, promise: &Promise, description: &Description) -> Vec<u16> {
+        let is_fixed = self.given.is_suite
+            || self.given.settings.contains("nodes")
+            || !description.has_own_processes()
+            || !description.kinds.is_empty()
+            || description.is_sharded();
+        if is_fixed {
+            return vec![own];
+        }
+        if !promise.nodes.is_empty() {
+            return promise.nodes.clone();
+        }
+
+        // A description that names its size may assume a quorum that is too small for more nodes.
+        let largest = description.size().unwrap_or(u16::MAX);
+        let others =
+            [DEFAULT_NODES, 1, 4, 5].into_iter().filter(|size| *size <= largest && *size != own);
+        std::iter::once(own).chain(others).collect()
+    }
+}
+
+impl Variant {
+    /// Checks that the target can run a workload, and that its promise can be judged with it.
+    pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), String> {
+        let capabilities = self.description.capabilities();
+        let adapted = workload.adapted(&capabilities);
+        if !adapted.needs().iter().all(|need| capabilities.contains(need)) {
+            return Err("the target lacks an operation".to_string());
+        }
+
+        let level = self.base.consistency;
+        let keeps_siblings = level.and_then(|level| level.conflicts()) == Some(Conflicts::Siblings);
+        let is_listed =
+            self.workloads.is_empty() || self.workloads.iter().any(|name| name == workload.name());
+        let is_covered = is_listed
+            && level.is_none_or(|level| adapted.supports(level))
+            && (keeps_siblings || !matches!(workload, WorkloadSpec::Siblings(_)));
+        if is_covered {
+            Ok(())
+        } else {
+            Err("the promise does not cover this workload".to_string())
+        }
+    }
+
+    /// Describes the target with its settings, and its level.
+    pub(super) fn describe(&self) -> String {
+        match self.base.consistency {
+            Some(level) => format!("{}; promises {level}", self.base.target),
+            None => self.base.target.to_string(),
+        }
+    }
+}
+
+fn describe(target: &TargetSpec, kinds: &[Description]) -> anyhow::Result<Description> {
+    let kind = target.kind_in(kinds).context("a planned run has a known target")?;
+    kind.with(&target.all_settings()).map_err(usage)
+}
+
+/// Removes the faults of a plan, and all limits and expectations that were chosen for them.
+fn without_schedule(plan: PlannedRun) -> PlannedRun {
+    PlannedRun {
+        purpose: Purpose::Test,
+        faults: Vec::new(),
+        in_order: false,
+        gates: Gates::default(),
+        liveness: None,
+        backup: None,
+        require: Vec::new(),
+        known: Vec::new(),
+        stop: Stop::AfterFaults,
+        expect: Expectation::Pass,
+        control: None,
+        ..plan
+    }
+}
+
+fn known_finding(bug: &KnownBug) -> KnownFinding {
+    KnownFinding {
+        symptoms: vec![bug.anomaly.name().to_string()],
+        under: Vec::new(),
+        log: None,
+        issue: bug.issue.clone(),
+        until: bug.until,
+    }
+}

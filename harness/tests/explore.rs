@@ -1,0 +1,67 @@
+//! `explore` against `toy_store.py`.
+
+use std::fs;
+
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy};
+use crate::crash_points::ends;
+
+/// Three shapes with one harm each, so that the test does not depend on what a search draws.
+const SHAPES: &str = "
+parts:
+  shape:
+    - { name: own-kill, faults: [{ kill: { node: n1, for: 100ms } }] }
+    - { name: own-stop, faults: [{ stop: { node: n1, for: 100ms } }] }
+    - { name: own-pause, faults: [{ pause: { node: n1, for: 500ms } }] }
+";
+
+#[track_caller]
+fn explore(toy: Toy, arguments: &str, code: i32, expected: &[&str]) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = toy.write_to(&directory);
+    fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+    fs::write(directory.path().join("shapes.yaml"), SHAPES).unwrap();
+
+    let arguments =
+        format!("explore suite.yaml --shapes-from shapes.yaml --no-shrink -j 2 {arguments}");
+    ends(directory.path(), &arguments, code, expected);
+    directory
+}
+
+#[test]
+fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
+    let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101").flaw("panic-after-pause");
+
+    let directory =
+        explore(toy, "--shape own-* -n 3", FAIL, &["lost-write (restart)", "panic: the lease"]);
+
+    let json = fs::read(directory.path().join("runs/latest/findings.json")).unwrap();
+    let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
+    let findings = json["findings"].as_array().unwrap();
+    assert_eq!(findings.len(), 3, "{findings:#?}");
+
+    for finding in findings {
+        let run = directory.path().join(finding["directory"].as_str().unwrap());
+        let page = fs::read_to_string(run.join("finding.md")).unwrap();
+        let suite = page.split("```yaml").nth(1).unwrap().split("```").next().unwrap();
+        fs::write(directory.path().join("reported.yaml"), suite).unwrap();
+        ends(directory.path(), "validate reported.yaml", PASS, &[]);
+    }
+}
+
+#[test]
+fn a_known_bug_does_not_fail_a_search() {
+    let known =
+        "explore: { known: [{ symptoms: [no-crash, settled], log: lease, issue: number-7 }] }";
+    let toy = Toy::new().flaw("panic-after-pause").target(known);
+
+    explore(toy, "--shape own-kill --shape own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);
+}
+
+#[test]
+fn a_run_that_did_not_start_keeps_its_logs() {
+    let toy = Toy::new().command("python3 toy_store.py {client}");
+
+    let directory = explore(toy, "--shape own-kill -n 1", ENVIRONMENT, &[]);
+
+    assert!(directory.path().join("runs/latest/explored-0001/nodes/n1/stderr.log").exists());
+}

@@ -1,0 +1,254 @@
+//! A finding of a search: on the screen, and as a page for the issue tracker of the store.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use splitbrain_workloads::history::Micros;
+
+use super::{page, table, words};
+use crate::record::{Effect, FaultRecord, RunRecord};
+use crate::units;
+
+/// The name of the page in the directory of a run.
+pub const FINDING_FILE: &str = "finding.md";
+
+/// The number of further runs of a finding that the screen names.
+const OTHER_RUNS_SHOWN: usize = 4;
+
+/// The runs that failed for the same cause, represented by one of them.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// The name of the anomaly or of the broken gate.
+    pub kind: String,
+    /// Whether no node could return some acknowledged write.
+    pub is_unreadable: bool,
+    /// All anomalies and broken gates of the run.
+    pub symptoms: Vec<String>,
+    /// The classes of its faults, such as `power-cut`.
+    pub harms: Vec<String>,
+    /// Whether it can be believed.
+    pub status: FindingStatus,
+    /// The time from the start of the search until the first of these runs had ended.
+    pub seconds: f64,
+    /// The number of their plans.
+    pub plans: usize,
+    /// The name of the run that is shown.
+    pub run: String,
+    /// The parts of its plan.
+    pub parts: Vec<String>,
+    /// The reason why it failed.
+    pub why: String,
+    /// The line with which a node crashed.
+    pub fatal_line: Option<String>,
+    /// Lines of its logs that no passing run has.
+    pub log_lines: Vec<String>,
+    /// The number of runs of its plan.
+    pub tried: usize,
+    /// The number of those that failed for this cause.
+    pub failed: usize,
+    /// The names of the kept runs with other symptoms or more harms, by a description of those.
+    pub other_runs: BTreeMap<String, String>,
+    /// Its directory.
+    pub directory: String,
+    /// Its plan, as a suite.
+    #[serde(skip)]
+    pub suite: String,
+}
+
+/// The certainty of a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FindingStatus {
+    /// The files of one run prove it, however slow the machine was.
+    Proven,
+    /// A time limit was missed, and again when the plan was repeated.
+    Confirmed,
+    /// A time limit was missed in a sweep, which repeats no failure.
+    Observed,
+    /// A time limit was missed, and no repetition confirmed that.
+    Unconfirmed,
+}
+
+impl Finding {
+    /// Returns whether the store is blamed for it.
+    pub fn counts(&self) -> bool {
+        self.status != FindingStatus::Unconfirmed
+    }
+
+    /// Returns a few words that tell it from the other findings.
+    pub fn title(&self) -> String {
+        let symptom = match self.fatal_line {
+            _ if self.is_unreadable => "unreadable data",
+            Some(_) => "a crash",
+            None => &self.kind,
+        };
+        finding_title(symptom, &self.harms)
+    }
+
+    fn frequency(&self) -> String {
+        let runs =
+            format!("{} of {} of this plan", self.failed, units::counted(self.tried as u64, "run"));
+        match self.status {
+            _ if self.tried == 1 => "its plan was not repeated".to_string(),
+            FindingStatus::Proven if self.failed == 1 => {
+                format!("{runs}; it is rare, but this run proves it")
+            }
+            _ => runs,
+        }
+    }
+}
+
+/// Formats a symptom with the harms under which it showed.
+pub fn finding_title(symptom: &str, harms: &[String]) -> String {
+    match harms {
+        [] => format!("{symptom} without faults"),
+        _ => format!("{symptom} ({})", harms.join(", ")),
+    }
+}
+
+/// Returns the lines of a finding in a report.
+pub(super) fn lines(finding: &Finding) -> Vec<String> {
+    let label = if finding.counts() { "FOUND  " } else { "UNCONFIRMED  " };
+    let plans = units::counted(finding.plans as u64, "plan");
+    let first = units::duration(Micros((finding.seconds * 1e6) as u64));
+
+    let mut lines = vec![String::new()];
+    lines.extend(table::wrapped(
+        label,
+        &format!("{} in {plans}, first after {first}", finding.title()),
+    ));
+    let mut add =
+        |label: &str, text: &str| lines.extend(table::wrapped(&format!("  {label:14}"), text));
+
+    add("what", &finding.why);
+    if let Some(line) = finding.fatal_line.as_ref().filter(|line| !finding.why.contains(*line)) {
+        add("fatal line", line);
+    }
+    add("symptoms", &finding.symptoms.join(", "));
+    add("where", &format!("{}: {}", finding.run, finding.parts.join(", ")));
+    add("how often", &finding.frequency());
+    for (index, line) in finding.log_lines.iter().enumerate() {
+        add(if index == 0 { "unusual lines" } else { "" }, line);
+    }
+    for (index, (what, run)) in finding.other_runs.iter().take(OTHER_RUNS_SHOWN).enumerate() {
+        add(if index == 0 { "also as" } else { "" }, &format!("{what} in {run}"));
+    }
+    if finding.harms.is_empty() && finding.fatal_line.is_none() {
+        add(
+            "note",
+            "if the store promises less than was checked, name its level with --consistency",
+        );
+    }
+
+    let path = words::quoted(&finding.directory);
+    lines.extend(page::command("  see it        ", &format!("splitbrain report {path}")));
+    lines.extend(page::command("  run again     ", &format!("splitbrain replay {path} -n 20")));
+    lines.extend(page::command(
+        "  bug report    ",
+        &format!("{}/{FINDING_FILE}", finding.directory),
+    ));
+    lines
+}
+
+/// Renders a finding as Markdown. `run` is the record of the run that it shows.
+pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
+    let target = &run.target;
+    let version = if target.version.is_empty() { "unknown" } else { &target.version };
+    let settings: Vec<String> =
+        target.settings.iter().map(|(name, value)| format!("`{name}={value}`")).collect();
+    let settings =
+        if settings.is_empty() { "the defaults".to_string() } else { settings.join(", ") };
+    let plans = units::counted(finding.plans as u64, "plan");
+
+    let mut sections = vec![
+        format!("# {}: {}", target.name, finding.title()),
+        format!(
+            "- Version: {version}\n- Settings: {settings}\n- How often: in {plans} of a search; {}",
+            finding.frequency()
+        ),
+        format!("## Steps\n\n{}", steps(run).join("\n")),
+        format!("## Expected\n\n{}", expected(finding, run)),
+        format!("## Observed\n\n{}", finding.why),
+    ];
+
+    let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+    let example = anomalies.find(|anomaly| anomaly.kind.name() == finding.kind);
+    sections.extend(
+        example.map(|anomaly| block("For example", "text", &anomaly.explanation.join("\n"))),
+    );
+    sections
+        .extend(finding.fatal_line.iter().map(|line| block("The node ended with", "text", line)));
+    if !finding.log_lines.is_empty() {
+        sections.push(block(
+            "No passing run logged lines like these",
+            "text",
+            &finding.log_lines.join("\n"),
+        ));
+    }
+
+    sections.push("## To reproduce".to_string());
+    let instruction = "Save this as `suite.yaml`, and run `splitbrain run suite.yaml --repeat 5`";
+    sections.push(block(instruction, "yaml", finding.suite.trim_end()));
+    sections.join("\n\n") + "\n"
+}
+
+fn block(introduction: &str, language: &str, text: &str) -> String {
+    format!("{introduction}:\n\n```{language}\n{text}\n```")
+}
+
+fn expected(finding: &Finding, run: &RunRecord) -> String {
+    if let Some(gate) = run.gates.iter().find(|gate| gate.name == finding.kind) {
+        return format!("This holds: {}.", gate.rule);
+    }
+
+    let mut kinds = run.judgements.iter().flat_map(|judgement| judgement.found.keys());
+    match kinds.find(|kind| kind.name() == finding.kind) {
+        Some(kind) => {
+            format!(
+                "No client sees the anomaly `{kind}`. {}",
+                kind.explain().split("\n\n").next().unwrap_or_default()
+            )
+        }
+        None => "The run passes.".to_string(),
+    }
+}
+
+fn steps(run: &RunRecord) -> Vec<String> {
+    let rate = run
+        .rate
+        .map_or("as fast as they can".to_string(), |rate| format!("{rate} operations a second"));
+    let mut steps = vec![
+        format!("Start a new cluster of {}.", units::counted(run.target.nodes.into(), "node")),
+        format!(
+            "From {} on, {} clients send {rate} ({}).",
+            units::moment(run.load_began),
+            run.clients,
+            run.workload
+        ),
+    ];
+
+    let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
+    faults.sort_by_key(|fault| fault.requested);
+    steps.extend(faults.into_iter().filter_map(step));
+    steps.push("Stop the clients, let the cluster recover, and read all data.".to_string());
+
+    (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect()
+}
+
+fn step(fault: &FaultRecord) -> Option<String> {
+    let mut text = format!("At {}", units::moment(fault.requested?));
+    if let Some(trigger) = &fault.trigger {
+        text += &format!(", after {} {}", trigger.node, trigger.what);
+    }
+
+    text += &format!(": `{}` of {}", fault.kind, words::victims(fault));
+    if let Some(end) = fault.heal_requested {
+        text += &format!(", until {}", units::moment(end));
+    }
+
+    text += &format!(" (fault {}: {}).", fault.id.0, fault.description);
+    if let Effect::Seen(evidence) = &fault.effect {
+        text += &format!(" Effect: {evidence}.");
+    }
+    Some(text)
+}
