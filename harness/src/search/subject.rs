@@ -8,11 +8,14 @@ use splitbrain_workloads::history::level::Conflicts;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::exception::Exception;
+use super::findings::is_symptom;
+use crate::config::from_json;
 use crate::config::usage::usage;
 use crate::store::description::Description;
-use crate::store::exploration::{KnownFinding, Promise};
+use crate::store::exploration::{Exploration, KnownFinding, Promise};
 use crate::store::spec::{DEFAULT_NODES, TargetSpec};
 use crate::suite::gates::Gates;
+use crate::suite::limits::NODES_MAX;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 
@@ -45,8 +48,8 @@ pub(super) struct Variant {
     /// The sizes of the cluster, first that of `base`.
     pub sizes: Vec<u16>,
     pub exceptions: Vec<Exception>,
-    /// The names of the workloads for which the promise holds; empty for all.
-    workloads: Vec<String>,
+    /// The promise, as the description states it.
+    pub promise: Promise,
 }
 
 impl Subject {
@@ -57,11 +60,21 @@ impl Subject {
     /// If the key `explore` of the description is wrong.
     pub fn new(plan: PlannedRun, given: Given, kinds: &[Description]) -> anyhow::Result<Subject> {
         let exploration = describe(&plan.target, kinds)?.explore;
+        check(&exploration).map_err(|problem| {
+            usage(format!(
+                "`explore` of the description: {problem}\n  = help: see docs/exploring.md"
+            ))
+        })?;
 
         let today = Day(chrono::Utc::now().date_naive());
         let mut known = exploration.known;
         known.extend(plan.known.iter().map(known_finding));
-        known.retain(|bug| bug.until.is_none_or(|until| today <= until));
+        for expired in known.extract_if(.., |bug| bug.until.is_some_and(|until| until < today)) {
+            tracing::warn!(
+                "the known bug {} is past its `until`, and is no longer tolerated",
+                expired.issue
+            );
+        }
 
         let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.to_vec() };
         let mut base = without_schedule(plan);
@@ -101,7 +114,9 @@ impl Subject {
 
     /// Returns the target of a variant with the settings that make snapshots frequent.
     pub(super) fn with_snapshots(&self, variant: &Variant) -> TargetSpec {
-        let snapshots = variant.description.snapshots.clone().unwrap_or_default();
+        let mut snapshots = variant.description.snapshots.clone().unwrap_or_default();
+        let promised = [&variant.promise.set, &variant.description.explore.set];
+        snapshots.set.retain(|name, _| promised.iter().all(|set| !set.contains_key(name)));
         self.with_settings(&variant.base.target, &snapshots.set)
     }
 
@@ -146,7 +161,7 @@ impl Subject {
         let exceptions = exceptions.collect::<Result<_, _>>();
         let exceptions =
             exceptions.map_err(|error| usage(format!("`except` of {name}: {error}")))?;
-        Ok(Variant { name, base, description, sizes, exceptions, workloads: promise.workloads })
+        Ok(Variant { name, base, description, sizes, exceptions, promise })
     }
 
     fn sizes(&self, own: u16, promise: &Promise, description: &Description) -> Vec<u16> {
@@ -181,8 +196,8 @@ impl Variant {
 
         let level = self.base.consistency;
         let keeps_siblings = level.and_then(|level| level.conflicts()) == Some(Conflicts::Siblings);
-        let is_listed =
-            self.workloads.is_empty() || self.workloads.iter().any(|name| name == workload.name());
+        let is_listed = self.promise.workloads.is_empty()
+            || self.promise.workloads.iter().any(|name| name == workload.name());
         let is_covered = is_listed
             && level.is_none_or(|level| adapted.supports(level))
             && (keeps_siblings || !matches!(workload, WorkloadSpec::Siblings(_)));
@@ -200,6 +215,31 @@ impl Variant {
             None => self.base.target.to_string(),
         }
     }
+}
+
+/// Checks the names and numbers whose mistakes would silently change what is tested.
+fn check(exploration: &Exploration) -> Result<(), String> {
+    for promise in &exploration.promises {
+        for name in &promise.workloads {
+            from_json::<WorkloadSpec>(&name.as_str().into())
+                .map_err(|error| format!("`workloads`: {error}"))?;
+        }
+        if let Some(nodes) = promise.nodes.iter().find(|nodes| !(1..=NODES_MAX).contains(nodes)) {
+            return Err(format!("`nodes`: expected 1 to {NODES_MAX}, got {nodes}"));
+        }
+    }
+
+    for bug in &exploration.known {
+        if let Some(name) = bug.symptoms.iter().find(|name| !is_symptom(name)) {
+            return Err(format!(
+                "`symptoms`: expected an anomaly or a gate, such as `lost-write` or `no-crash`, got `{name}`"
+            ));
+        }
+        if bug.symptoms.is_empty() || bug.log.as_deref() == Some("") {
+            return Err(format!("`symptoms` and `log` of {} cannot be empty", bug.issue));
+        }
+    }
+    Ok(())
 }
 
 fn describe(target: &TargetSpec, kinds: &[Description]) -> anyhow::Result<Description> {

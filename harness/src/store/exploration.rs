@@ -44,6 +44,7 @@ pub struct Promise {
 #[serde(deny_unknown_fields)]
 pub struct KnownFinding {
     /// The names of the anomalies and broken gates that it causes.
+    #[serde(default)]
     pub symptoms: Vec<String>,
     /// The harms that a run needs to show it.
     #[serde(default)]

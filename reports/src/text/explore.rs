@@ -20,6 +20,8 @@ pub struct ExploreStep<'a> {
     pub parts: &'a [String],
     /// Its result.
     pub result: RunResult,
+    /// Whether it showed known bugs, and nothing else.
+    pub is_known: bool,
     /// The reason for the result.
     pub why: &'a str,
     /// The time since the start of the search.
@@ -28,10 +30,10 @@ pub struct ExploreStep<'a> {
 
 /// Renders a progress line, followed by the reason if the run did not pass.
 pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
-    let head =
-        format!("[{:>7}]  {}  {}  ", duration(step.seconds), step.name, words::result(step.result));
+    let result = if step.is_known { "KNOWN" } else { words::result(step.result) };
+    let head = format!("[{:>7}]  {}  {}  ", duration(step.seconds), step.name, result);
     let mut lines = table::wrapped(&head, &step.parts.join(" "));
-    if step.result != RunResult::Pass {
+    if step.result != RunResult::Pass || step.is_known {
         lines.extend(table::wrapped("           ", step.why));
     }
     theme::finish(&lines, style).trim_end().to_string()
@@ -95,6 +97,8 @@ pub struct OfferedPart {
     pub dimension: String,
     /// The option, such as `power-cut`.
     pub name: String,
+    /// Whether it is a promise, or a size that a promise names.
+    pub is_promised: bool,
     /// The reason why no plan can have it.
     pub obstacle: Option<Obstacle>,
 }
@@ -244,7 +248,7 @@ fn coverage(report: &ExploreReport) -> Vec<String> {
                 .extend(table::wrapped(&format!("  {:11}", parts[0].dimension), &tried.join(", ")));
         }
     }
-    section("COVERAGE  the complete plans with each part", lines)
+    section("COVERAGE  the plans with each part that were complete or failed", lines)
 }
 
 fn not_tried(report: &ExploreReport) -> Vec<String> {

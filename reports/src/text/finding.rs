@@ -1,11 +1,9 @@
 //! A finding of a search: on the screen, and as a page for the issue tracker of the store.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use splitbrain_workloads::history::Micros;
 
-use super::{page, table, words};
+use super::{KeptRun, page, table, words};
 use crate::record::{Effect, FaultRecord, RunRecord};
 use crate::units;
 
@@ -46,8 +44,8 @@ pub struct Finding {
     pub tried: usize,
     /// The number of those that failed for this cause.
     pub failed: usize,
-    /// The names of the kept runs with other symptoms or more harms, by a description of those.
-    pub other_runs: BTreeMap<String, String>,
+    /// The kept runs with other symptoms, and then those with more harms.
+    pub other_runs: Vec<KeptRun>,
     /// Its directory.
     pub directory: String,
     /// Its plan, as a suite.
@@ -130,8 +128,10 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
     for (index, line) in finding.log_lines.iter().enumerate() {
         add(if index == 0 { "unusual lines" } else { "" }, line);
     }
-    for (index, (what, run)) in finding.other_runs.iter().take(OTHER_RUNS_SHOWN).enumerate() {
-        add(if index == 0 { "also as" } else { "" }, &format!("{what} in {run}"));
+    for (index, KeptRun { name, why }) in
+        finding.other_runs.iter().take(OTHER_RUNS_SHOWN).enumerate()
+    {
+        add(if index == 0 { "also as" } else { "" }, &format!("{why} in {name}"));
     }
     if finding.harms.is_empty() && finding.fatal_line.is_none() {
         add(

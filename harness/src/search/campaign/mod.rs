@@ -154,6 +154,11 @@ impl<'a> Campaign<'a> {
         self.batch.began.elapsed()
     }
 
+    /// Returns the duration of the campaign, including earlier sessions.
+    pub(super) fn seconds(&self) -> f64 {
+        self.earlier_seconds + self.elapsed().as_secs_f64()
+    }
+
     /// Returns the runs in progress.
     pub(super) fn running(&self) -> impl Iterator<Item = &Proposal> {
         self.running.iter().map(|(_, proposal)| proposal)
@@ -211,8 +216,9 @@ impl<'a> Campaign<'a> {
         let (_, proposal) = self.running.remove(index.expect("the campaign has started this job"));
         let record = job.record?;
 
-        // A part of a run can prove a violation or a crash, but nothing else.
-        if is_cut_short && record.result != RunResult::Fail {
+        // A part of a run can prove a violation or a crash, or show that a node did not come back.
+        let has_stuck_node = record.faults.iter().any(|fault| fault.failure.is_some());
+        if is_cut_short && record.result != RunResult::Fail && !has_stuck_node {
             self.cut_short += 1;
             job.directory.remove()?;
             return Ok(Next::Continue);
@@ -224,7 +230,7 @@ impl<'a> Campaign<'a> {
 
         let trial = Trial {
             parts: proposal.parts,
-            seconds: self.earlier_seconds + self.elapsed().as_secs_f64(),
+            seconds: self.seconds(),
             took: job.took,
             ..Trial::of(&record, proposal.plan.name)
         };

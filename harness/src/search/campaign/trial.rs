@@ -51,8 +51,6 @@ pub struct Failure {
     pub symptoms: Vec<Observation>,
     /// The kinds of harm that the faults of the run did.
     pub harms: BTreeSet<Harm>,
-    /// The line with which a node crashed.
-    pub fatal_line: Option<String>,
     /// Whether no node answered the final read of some acknowledged write.
     pub is_unreadable: bool,
     /// The log lines that no passing run had until then.
@@ -68,6 +66,8 @@ pub struct Observation {
     pub symptom: Symptom,
     /// A sentence that describes it.
     pub what: String,
+    /// For a crash: the line with which the node ended. A run has one observation for each such line.
+    pub fatal_line: Option<String>,
 }
 
 /// The lines of a run's logs that have one pattern.

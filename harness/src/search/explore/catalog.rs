@@ -75,6 +75,9 @@ pub(super) struct Part {
     is: Vec<String>,
     /// The parts of other dimensions with which it combines; by default all.
     only: BTreeMap<Dimension, Vec<String>>,
+    /// Whether it is a promise, or a size that a promise names.
+    #[serde(skip)]
+    pub is_promised: bool,
     pub needs: Vec<Need>,
     /// For a shape: the dimensions that it draws, besides the promise, the load and the size.
     parts: Vec<Dimension>,
@@ -227,6 +230,7 @@ impl Catalog {
                 [(Dimension::Size, variant.sizes.iter().copied().map(size_name).collect())].into();
             self.parts.push(Part {
                 only,
+                is_promised: true,
                 ..Part::with_value(Dimension::Promise, name.clone(), "promise", index.into())
             });
             sizes.extend(&variant.sizes);
@@ -236,7 +240,9 @@ impl Catalog {
         sizes.dedup();
         for &nodes in &sizes {
             let is_usual = subject.variants.iter().any(|variant| variant.sizes[0] == nodes);
-            self.parts.push(size(nodes, is_usual, &sizes));
+            let is_promised =
+                subject.variants.iter().any(|variant| variant.promise.nodes.contains(&nodes));
+            self.parts.push(Part { is_promised, ..size(nodes, is_usual, &sizes) });
         }
         Ok(())
     }

@@ -191,6 +191,7 @@ impl Strategy for Explorer<'_> {
             name: &trial.name,
             parts: &trial.parts,
             result: trial.result,
+            is_known: trial.failure.is_none() && !trial.known.is_empty(),
             why: &trial.why,
             seconds: trial.seconds,
         });

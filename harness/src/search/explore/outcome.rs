@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{RunResult, SuiteRecord};
-use splitbrain_reports::text::{ExploreReport, Finding, KeptRun, Obstacle, Offer, PartCoverage};
+use splitbrain_reports::text::{
+    ExploreReport, Finding, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage,
+};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::seed::Seed;
 
@@ -51,6 +53,7 @@ pub(super) fn save(
     let (mut report, result) = report(&campaign.log, &batch.directory, doubt);
     let code = batch.pool.signals.exit_code(ExitCode::of(result));
     report.exit.0 = code as u8;
+    report.seconds = campaign.seconds();
     report.cut_short = campaign.cut_short;
 
     write(&report, result, batch.summarize(campaign.records.clone(), 0), &batch.directory)?;
@@ -163,7 +166,7 @@ fn with_observed_obstacles(log: &Log) -> Offer {
         }
 
         let why = format!("no such run started: {}", own[0].why.lines().next().unwrap_or_default());
-        let is_optional = part.dimension == Dimension::Size.to_string();
+        let is_optional = part.dimension == Dimension::Size.to_string() && !part.is_promised;
         part.obstacle =
             Some(if is_optional { Obstacle::Target(why) } else { Obstacle::Machine(why) });
         plans.retain(|trial| !trial.has_part(&part.name));
@@ -204,6 +207,10 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
         return Some("a time limit was missed, and no repetition confirmed that");
     }
 
+    if log.trials.is_empty() {
+        return Some("no plan ran to its end");
+    }
+
     // A known crash leaves its runs undecided.
     let passed = log.plans().filter(|trial| trial.result == RunResult::Pass);
     let others =
@@ -220,6 +227,21 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     };
     if !passed.into_iter().any(|trial| trial.is_complete && is_test(trial)) {
         return Some("no plan with the selected faults was complete");
+    }
+
+    // An obstacle of the machine needs its own waiver.
+    let mut promised = offer
+        .parts
+        .iter()
+        .filter(|part| part.is_promised && !matches!(part.obstacle, Some(Obstacle::Machine(_))));
+    let is_untested = |part: &OfferedPart| {
+        let PartCoverage { plans, passed, .. } = coverage(log, &part.name);
+        passed == 0 && (plans > 0 || part.dimension == Dimension::Promise.to_string())
+    };
+    if promised.any(is_untested) {
+        return Some(
+            "a promise, or one of its sizes, was not tested; `--shape NAME` selects promises",
+        );
     }
 
     let mut needed = offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver());

@@ -279,6 +279,7 @@ impl Planner {
         let offered = |part: &Part| OfferedPart {
             dimension: part.dimension.to_string(),
             name: part.name.clone(),
+            is_promised: part.is_promised,
             obstacle: self.obstacle(part),
         };
 

@@ -188,6 +188,16 @@ fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
 }
 
 #[test]
+fn a_search_does_not_pass_with_a_promise_that_it_has_not_tested() {
+    let kind = small("explore: { promises: [{ name: one }, { name: two, workloads: [bank] }] }");
+    let mut search = Search::new(kind, 1, with_election(400));
+
+    search.plans(5);
+
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+}
+
+#[test]
 fn services_are_harmed_and_cut_off() {
     let kind = small("services: { locks: { run: 'locks {client}' } }");
     let options = Options { shapes: vec!["*service*".into(), "cut".into()], ..with_election(400) };

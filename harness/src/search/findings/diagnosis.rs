@@ -1,6 +1,6 @@
 //! Extracts from a finished run the facts by which findings are grouped.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_reports::record::{
     Event, ExitCause, GateOutcome, GateRecord, OnData, ProcessChange, RunRecord, RunResult,
@@ -40,9 +40,8 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[Kno
 
     lines.truncate(LINES_MAX);
     let mut failure = Failure {
-        symptoms,
+        symptoms: symptoms.into_iter().flat_map(|one| split_crashes(one, run)).collect(),
         harms: harms(run),
-        fatal_line: fatal_line(run),
         is_unreadable: is_unreadable(&run.record) && has_tried_to_recover(run),
         lines,
         suite: to_yaml(&run.plan),
@@ -69,6 +68,7 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
     let of_gate = |gate: &GateRecord| Observation {
         symptom: Symptom::Gate(gate.name.clone()),
         what: format!("gate {}: {}", gate.name, gate.observed),
+        fatal_line: None,
     };
     let mut all: Vec<Observation> = record.gates.iter().filter(is_symptom).map(of_gate).collect();
 
@@ -77,7 +77,11 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
             record.judgements.iter().flat_map(|one| one.found.keys()).collect();
         all.extend(kinds.into_iter().map(|kind| of_anomaly(record, *kind)));
         if all.is_empty() {
-            all.push(Observation { symptom: Symptom::Anything, what: record.why.clone() });
+            all.push(Observation {
+                symptom: Symptom::Anything,
+                what: record.why.clone(),
+                fatal_line: None,
+            });
         }
     }
 
@@ -94,24 +98,28 @@ fn of_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
         Some(anomaly) if Symptom::of(record) != symptom => anomaly.explanation.join(" "),
         _ => record.why.clone(),
     };
-    Observation { symptom, what }
+    Observation { symptom, what, fatal_line: None }
 }
 
 /// Removes the symptoms that known bugs explain, and returns the issues of those bugs.
 pub(super) fn remove_known(failure: &mut Failure, known: &[KnownFinding]) -> Vec<String> {
     let mut issues = Vec::new();
     for bug in known {
-        let has_line = |part: &String| failure.fatal_line.iter().any(|line| line.contains(part));
-        if !bug.log.iter().all(has_line)
-            || !bug.under.iter().all(|harm| failure.harms.contains(harm))
-        {
+        let has_line = |one: &Observation| {
+            bug.log.iter().all(|part| one.fatal_line.iter().any(|line| line.contains(part)))
+        };
+        let has_harms = bug.under.iter().all(|harm| failure.harms.contains(harm));
+        if !has_harms || !failure.symptoms.iter().any(has_line) {
             continue;
         }
 
+        // Another node may have crashed for another reason.
+        let is_explained = |one: &Observation| {
+            bug.symptoms.iter().any(|name| name == symptoms::name(&one.symptom))
+                && (Severity::of(&one.symptom) != Severity::Crash || has_line(one))
+        };
         let before = failure.symptoms.len();
-        failure
-            .symptoms
-            .retain(|one| bug.symptoms.iter().all(|name| name != symptoms::name(&one.symptom)));
+        failure.symptoms.retain(|one| !is_explained(one));
         if failure.symptoms.len() < before {
             issues.push(bug.issue.clone());
         }
@@ -156,15 +164,30 @@ fn crashed_nodes(run: &FinishedRun) -> impl Iterator<Item = NodeId> {
     })
 }
 
-fn fatal_line(run: &FinishedRun) -> Option<String> {
-    let first = crashed_nodes(run).next()?;
+/// Replaces the observation that nodes have crashed by one for each distinct fatal line.
+fn split_crashes(observation: Observation, run: &FinishedRun) -> Vec<Observation> {
+    if Severity::of(&observation.symptom) != Severity::Crash || crashed_nodes(run).next().is_none()
+    {
+        return vec![observation];
+    }
+
+    let lines = crashed_nodes(run).map(|node| fatal_line(run, node));
+    let distinct: BTreeMap<_, _> =
+        lines.map(|line| (line.as_deref().map(log_lines::pattern), line)).collect();
+    distinct
+        .into_values()
+        .map(|fatal_line| Observation { fatal_line, ..observation.clone() })
+        .collect()
+}
+
+fn fatal_line(run: &FinishedRun, crashed: NodeId) -> Option<String> {
     let listed = run.events.iter().find_map(|record| match &record.event {
-        Event::CrashLogged { node, line } if *node == first => Some(line.clone()),
+        Event::CrashLogged { node, line } if *node == crashed => Some(line.clone()),
         _ => None,
     });
 
-    let line = listed.or_else(|| log_lines::of_crash(&run.directory, first))?;
-    Some(log_lines::quote(&line))
+    let line = listed.or_else(|| log_lines::of_crash(&run.directory, crashed));
+    line.as_deref().map(log_lines::quote)
 }
 
 /// Returns whether only nodes with damaged files have crashed. A store may notice the damage long after its

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use splitbrain_reports::record::RunResult;
 
 use super::log_lines;
-use super::symptoms::{Severity, are_alike};
+use super::symptoms::{Severity, are_alike, name};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, LinePattern, Observation, Trial};
 
-/// One reason why a run failed. A run has two if a node crashed and there is also an anomaly.
+/// One reason why a run failed. It has one for its worst anomaly, and one for each distinct crash.
 #[derive(Clone, Copy)]
 pub(super) struct Case<'a> {
     pub trial: &'a Trial,
@@ -29,7 +29,7 @@ impl<'a> Case<'a> {
         let mut cases = Vec::new();
         for observation in &failure.symptoms {
             if Severity::of(&observation.symptom) == Severity::Crash {
-                let line = failure.fatal_line.as_deref().map(log_lines::pattern);
+                let line = observation.fatal_line.as_deref().map(log_lines::pattern);
                 cases.push(Case { trial, failure, observation, line });
             } else if cases.is_empty() {
                 cases.push(Case { trial, failure, observation, line: None });
@@ -47,6 +47,14 @@ impl<'a> Case<'a> {
         if self.is_unreadable() { Severity::Loss } else { Severity::of(&self.observation.symptom) }
     }
 
+    /// Returns the names of all symptoms of its run, the most severe first.
+    pub(super) fn symptoms(&self) -> Vec<&'a str> {
+        let mut names: Vec<&str> =
+            self.failure.symptoms.iter().map(|one| name(&one.symptom)).collect();
+        names.dedup();
+        names
+    }
+
     fn is_crash(&self) -> bool {
         Severity::of(&self.observation.symptom) == Severity::Crash
     }
@@ -59,6 +67,7 @@ impl<'a> Case<'a> {
     /// Returns whether nothing that is used for grouping tells the two apart.
     pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
         self.observation.symptom == other.observation.symptom
+            && self.symptoms() == other.symptoms()
             && self.line == other.line
             && self.severity() == other.severity()
             && self.failure.harms == other.failure.harms

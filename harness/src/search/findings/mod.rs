@@ -8,13 +8,14 @@ mod symptoms;
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use splitbrain_reports::record::{RunRecord, RunResult};
-use splitbrain_reports::text::{self, Finding, FindingStatus};
+use splitbrain_reports::text::{self, Finding, FindingStatus, KeptRun};
 
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
+pub(super) use self::symptoms::is_name as is_symptom;
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};
 use crate::results::directory::{self, SuiteDirectory};
@@ -88,10 +89,11 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
         let pages: Vec<String> = own.map(|finding| text::finding_page(finding, record)).collect();
         let path = directory.run(&record.name).path().join(text::FINDING_FILE);
 
-        // A full disk must not hide a finding.
-        if !pages.is_empty()
-            && let Err(error) = directory::write(&path, pages.join("\n"))
-        {
+        if pages.is_empty() {
+            // Another run may show its finding by now.
+            std::fs::remove_file(&path).ok();
+        } else if let Err(error) = directory::write(&path, pages.join("\n")) {
+            // A full disk must not hide a finding.
             tracing::error!("{error:#}");
         }
     }
@@ -99,28 +101,29 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
 
 fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding {
     let is_kept = |case: &&Case<'_>| directory.run(&case.trial.name).path().exists();
-    let merit = |case: &&Case<'_>| (case.severity(), group.failures_of(&case.trial.plan) < 2);
+    let merit = |case: &&Case<'_>| {
+        let is_single = group.failures_of(&case.trial.plan) < 2;
+        (is_single && !case.is_proven(), case.severity(), case.failure.harms.len(), is_single)
+    };
     let shown = group.0.iter().filter(is_kept).min_by_key(merit).unwrap_or(&group.0[0]);
     let Case { trial, failure, observation, .. } = shown;
 
     let harms =
         |case: &Case<'_>| Vec::from_iter(case.failure.harms.iter().map(ToString::to_string));
-    let mut other_runs = BTreeMap::new();
-    for case in group.0.iter().filter(is_kept).filter(|case| !case.is_like(shown)) {
-        let name = symptoms::name(&case.observation.symptom);
-        other_runs
-            .entry(text::finding_title(name, &harms(case)))
-            .or_insert(case.trial.name.clone());
-    }
+    let mut others: Vec<&Case<'_>> =
+        group.0.iter().filter(is_kept).filter(|case| !case.is_like(shown)).collect();
+    // A further symptom can be that of another bug.
+    others.sort_by_key(|case| case.symptoms().iter().all(|name| shown.symptoms().contains(name)));
+    let other_run = |case: &&Case<'_>| KeptRun {
+        name: case.trial.name.clone(),
+        why: text::finding_title(&case.symptoms().join(" and "), &harms(case)),
+    };
+    let other_runs = others.iter().map(other_run).collect();
 
     Finding {
         kind: symptoms::name(&observation.symptom).to_string(),
         is_unreadable: shown.is_unreadable(),
-        symptoms: failure
-            .symptoms
-            .iter()
-            .map(|one| symptoms::name(&one.symptom).to_string())
-            .collect(),
+        symptoms: shown.symptoms().into_iter().map(String::from).collect(),
         harms: harms(shown),
         status: status(group, log),
         seconds: group.0.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min),
@@ -128,7 +131,7 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         run: trial.name.clone(),
         parts: trial.parts.clone(),
         why: observation.what.clone(),
-        fatal_line: shown.line.and(failure.fatal_line.clone()),
+        fatal_line: observation.fatal_line.clone(),
         log_lines: telling_lines(group, shown, log),
         tried: log.runs_of(&trial.plan).count(),
         failed: group.failures_of(&trial.plan),
@@ -153,7 +156,9 @@ fn status(group: &Group<'_>, log: &Log) -> FindingStatus {
 
 /// Returns the lines of a run that no passing run has, first those that most runs of its group have.
 fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> {
-    let usual = log_lines::of_passing_runs(log);
+    // A fatal line is quoted as such, and only by its own finding.
+    let mut usual = log_lines::of_passing_runs(log);
+    usual.extend(log.trials.iter().flat_map(Case::all_of).filter_map(|case| case.line));
     if !log.trials.iter().any(|trial| trial.result == RunResult::Pass) {
         return Vec::new();
     }
@@ -163,7 +168,7 @@ fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> 
         all.filter(|other| other.pattern == line.pattern).count()
     };
     let mut lines: Vec<&LogLine> = shown.failure.lines.iter().collect();
-    lines.retain(|line| !usual.contains(&line.pattern) && Some(line.pattern) != shown.line);
+    lines.retain(|line| !usual.contains(&line.pattern));
     lines.sort_by_cached_key(|line| Reverse(runs_with(line)));
 
     let quote = |line: &LogLine| match line.count {

@@ -1,7 +1,9 @@
 //! Ranks symptoms, and knows which of them one bug shows under different workloads.
 
-use splitbrain_reports::record::Symptom;
+use splitbrain_reports::record::{Invariant, Symptom, check_gate};
 use splitbrain_workloads::verdict::AnomalyKind;
+
+use crate::config::from_json;
 
 /// The gates that are broken if the store is too slow, which a busy machine can cause.
 pub(super) const TIME_LIMITS: [&str; 5] =
@@ -58,4 +60,12 @@ pub(super) fn name(symptom: &Symptom) -> &str {
         Symptom::Gate(name) => name,
         Symptom::Anything => "failure",
     }
+}
+
+/// Returns whether a finding can have a symptom with this name.
+pub(in crate::search) fn is_name(name: &str) -> bool {
+    from_json::<AnomalyKind>(&name.into()).is_ok()
+        || Severity::of(&Symptom::Gate(name.to_string())) >= Severity::Crash
+        || Invariant::ALL.iter().any(|invariant| invariant.name() == name)
+        || name.starts_with(&check_gate(""))
 }

@@ -20,6 +20,7 @@ fn failed(plan: &str, symptoms: &str, harms: &[Harm]) -> Trial {
     let observation = |name: &str| Observation {
         symptom: from_json(&name.into()).map_or(Symptom::Gate(name.into()), Symptom::Anomaly),
         what: String::new(),
+        fatal_line: None,
     };
     let failure = Failure {
         symptoms: symptoms.split(' ').map(observation).collect(),
@@ -35,7 +36,9 @@ fn with(mut trial: Trial, change: impl FnOnce(&mut Failure)) -> Trial {
 }
 
 fn crashed(plan: &str, line: &str, harms: &[Harm]) -> Trial {
-    with(failed(plan, "no-crash settled", harms), |failure| failure.fatal_line = Some(line.into()))
+    with(failed(plan, "no-crash settled", harms), |failure| {
+        failure.symptoms[0].fatal_line = Some(line.into())
+    })
 }
 
 fn again(trial: Trial) -> Trial {
@@ -146,4 +149,10 @@ fn a_known_bug_excuses_only_its_own_symptoms_harms_and_line() {
     assert_eq!(remaining(failed("a", "lost-write", &[Restart])), 1);
     assert_eq!(remaining(crashed("a", "panic: no entry 7", &[])), 0);
     assert_eq!(remaining(crashed("a", "panic: bad snapshot", &[])), 2);
+
+    let second = crashed("a", "panic: bad snapshot", &[]).failure.unwrap().symptoms.remove(0);
+    let both =
+        with(crashed("a", "panic: no entry 7", &[]), |failure| failure.symptoms.insert(1, second));
+    assert_eq!(findings(std::slice::from_ref(&both)).len(), 2);
+    assert_eq!(remaining(both), 1);
 }
