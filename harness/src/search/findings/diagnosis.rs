@@ -49,12 +49,19 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[Kno
     run.trial.known = remove_known(&mut failure, known);
 
     if failure.symptoms.is_empty() {
-        let is_decided = run.record.judgements.iter().all(|one| one.verdict != Verdict::Unknown);
-        run.trial.result = if is_decided { RunResult::Pass } else { RunResult::Undecided };
+        run.trial.result =
+            if is_decided(&run.record) { RunResult::Pass } else { RunResult::Undecided };
         run.trial.why = format!("only known bugs: {}", run.trial.known.join(", "));
     } else {
         run.trial.failure = Some(failure);
     }
+}
+
+/// Returns whether a run has the verdicts and the evidence to pass, if its symptoms are known bugs.
+fn is_decided(record: &RunRecord) -> bool {
+    record.result == RunResult::Fail
+        && record.judgements.iter().all(|judgement| judgement.verdict != Verdict::Unknown)
+        && !record.evidence.iter().any(|evidence| evidence.is_missed())
 }
 
 /// Returns the symptoms of a run, the most severe first. A time limit that the judge has left open, as on a

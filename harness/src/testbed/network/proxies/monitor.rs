@@ -209,14 +209,15 @@ impl Sampler {
         self.accounted.extend(open.iter().map(|socket| (socket.local, socket.remote)));
         let (mut surveyed, mut sleep) = (Instant::now(), Duration::ZERO);
         while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
-            // Between namespaces, only Unix sockets with a name can bypass the switch.
-            let can_bypass = self.inside.is_empty() || !self.unix_names.is_empty();
-            let factor = SLEEP_FACTORS[usize::from(!can_bypass || began.elapsed() > EAGER)];
+            let factor = SLEEP_FACTORS[usize::from(began.elapsed() > EAGER)];
             let is_due = surveyed.elapsed() > SURVEY_INTERVAL * (factor / SLEEP_FACTORS[0]);
             if is_due {
                 self.survey()?;
                 surveyed = Instant::now();
             }
+
+            // Between namespaces, only Unix sockets with a name can bypass the switch.
+            let can_bypass = self.inside.is_empty() || !self.unix_names.is_empty();
             if !can_bypass {
                 sleep = SURVEY_INTERVAL;
                 continue;
