@@ -56,6 +56,13 @@ pub struct Snapshots {
     pub few_keys: bool,
 }
 
+impl Snapshots {
+    /// Returns the number of writes that a follower must miss, as described or by default.
+    pub fn behind(&self) -> u32 {
+        self.behind.unwrap_or(200)
+    }
+}
+
 /// A glob pattern relative to a data directory, such as `wal/*`. A `*` also matches `/`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]

@@ -66,7 +66,7 @@ pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
 pub use timeouts::{Timeouts, TimeoutsSpec};
-pub use topology::{Endpoints, PASSWORD_VARIABLE, Port, Sidecar, Topology, ipv6_of};
+pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Sidecar, Topology, ipv6_of};
 
 /// A problem with this machine that prevents a run, such as a missing program. The exit code is 4.
 #[derive(Debug, Error)]

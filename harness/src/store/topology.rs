@@ -50,8 +50,8 @@ pub fn ipv6_of(address: Ipv4Addr) -> Ipv6Addr {
     Ipv6Addr::new(0xfd73, 0x6200, 0, 0, 0, 0, 0, 0) | address.to_ipv6_compatible()
 }
 
-/// The logs of a node.
-const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
+/// The names of the logs in the directory of a node.
+pub const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 
 impl Endpoints {
     /// Creates endpoints with these listen addresses, and no proxies or directory.

@@ -28,9 +28,6 @@ pub(super) const DOWN: Time = Time::from_millis(250);
 /// The time after the kill of a leader in which the followers still store its last entries.
 const LAST_ENTRIES: Time = Time::from_millis(150);
 
-/// The default of the description's `snapshots.behind`.
-const BEHIND: u32 = 200;
-
 /// A phase in the life of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Phase {
@@ -72,7 +69,7 @@ impl Traits {
         Traits {
             nodes,
             has_roles: nodes > 1 && has_one_leader && description.reports_leader(),
-            behind: snapshots.behind.unwrap_or(BEHIND),
+            behind: snapshots.behind(),
             restarts_others: snapshots.restart_others,
             tasks: description.tasks.keys().cloned().collect(),
         }

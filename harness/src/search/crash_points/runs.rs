@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn a_trial_reaches_its_point_only_by_a_crash_at_its_site() {
-        let (at, node) = (Micros(0), NodeId(1));
+        let at = Micros(0);
+        let node = NodeId(1);
         let site = Call { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
         let fault = |what: Option<&str>| FaultRecord {
             trigger: what.map(|what| TriggerRecord { node, what: what.into(), at }),

@@ -71,7 +71,8 @@ impl Coverage {
         pairs(parts).for_each(|pair| *self.pairs.entry(pair).or_default() += 1);
     }
 
-    /// Learns from the first run of a plan.
+    /// Records whether a plan's first run started, completed and was decided, for the penalty in
+    /// [`Self::gain`].
     pub(super) fn finish(&mut self, trial: &Trial) {
         let has_started = trial.result != RunResult::Environment;
         let is_decided = matches!(trial.result, RunResult::Pass | RunResult::Fail);

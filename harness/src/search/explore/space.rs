@@ -28,9 +28,6 @@ const START: Time = Time::from_millis(600);
 /// The time from which the events of a trigger count: before any other fault begins.
 const TRIGGERS_FROM: Time = Time::from_millis(200);
 
-/// The writes that a follower must miss to need a snapshot, if the description does not say.
-const BEHIND: u32 = 200;
-
 /// The range of the time for which a follower misses writes.
 const LAG_MIN: Time = Time::from_millis(1500);
 const LAG_MAX: Time = Time::from_secs(12);
@@ -352,7 +349,7 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
 
     // The parts that use this time send `2R` operations a second, of which about half are writes.
     let snapshots = description.snapshots.as_ref();
-    let behind = snapshots.map_or(0, |snapshots| snapshots.behind.unwrap_or(BEHIND));
+    let behind = snapshots.map_or(0, |snapshots| snapshots.behind());
     let lag = Time::from_millis(behind.saturating_mul(1000) / calibration.units().rate)
         .clamp(LAG_MIN, LAG_MAX);
     let restarts_others = snapshots.is_some_and(|snapshots| snapshots.restart_others);

@@ -10,6 +10,7 @@ use crate::results::directory::RunDirectory;
 use crate::results::secret;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{LinePattern, LogLine};
+use crate::store::LOGS;
 use crate::testbed::host::log_tail::{self, LogTail, is_error};
 
 /// The bytes at the end of each log that are read.
@@ -46,8 +47,7 @@ pub(super) fn unusual(
 ) -> Vec<LogLine> {
     let mut lines = HashMap::new();
     for node in NodeId::first(nodes) {
-        let logs =
-            log_tail::FILES.map(|file| log_tail::tail(&run.node(node).join(file), BYTES_MAX));
+        let logs = LOGS.map(|file| log_tail::tail(&run.node(node).join(file), BYTES_MAX));
 
         for line in
             logs.iter().flatten().flat_map(|log| log.lines()).filter(|line| is_message(line))
@@ -73,7 +73,7 @@ pub(super) fn of_crash(run: &RunDirectory, node: NodeId) -> Option<String> {
         |file: &&str| log_tail::fatal_line(&log_tail::tail(&directory.join(file), BYTES_MAX).ok()?);
 
     let last_error = || LogTail::read(&directory, [0, 0]).error_line.filter(|line| is_error(line));
-    log_tail::FILES.iter().rev().find_map(fatal_line).or_else(last_error)
+    LOGS.iter().rev().find_map(fatal_line).or_else(last_error)
 }
 
 /// Returns `false` for most lines of stack traces.

@@ -7,6 +7,8 @@ use splitbrain_reports::record::TargetFailure;
 
 use crate::results::nofollow::{self, Access};
 
+use crate::store::LOGS;
+
 /// The number of lines quoted. Most programs report an error in one line, and a panic takes three.
 const LINES: usize = 5;
 
@@ -31,9 +33,6 @@ const ERROR_MARKERS: [&str; 11] = [
 /// Substrings that mark the message with which a program ends. The frames of its stack have none of them.
 const FATAL_MARKERS: [&str; 7] =
     ["panic: ", "fatal error: ", "panicked at ", "\"panic\"", "\"fatal\"", "[ftl]", "[fatal]"];
-
-/// The names of the logs in the directory of a node.
-pub const FILES: [&str; 2] = ["stdout.log", "stderr.log"];
 
 /// Returns the last line of `text` with which a program has ended.
 pub(crate) fn fatal_line(text: &str) -> Option<String> {
@@ -102,8 +101,8 @@ impl LogTail {
     /// standard error, so neither is enough.
     /// `since` has the offsets at which the latest process began.
     pub(crate) fn read(directory: &Path, since: [u64; 2]) -> LogTail {
-        let texts = [0, 1].map(|index| output_since(&directory.join(FILES[index]), since[index]));
-        let logs = [0, 1].map(|index| (FILES[index], last_lines(&texts[index])));
+        let texts = [0, 1].map(|index| output_since(&directory.join(LOGS[index]), since[index]));
+        let logs = [0, 1].map(|index| (LOGS[index], last_lines(&texts[index])));
         let (quoted, help) = match &logs {
             [(_, out), (_, err)] if out.is_empty() && err.is_empty() => {
                 (quote(&[]), directory.display().to_string())

@@ -14,10 +14,9 @@ use super::message::Report;
 use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{Access, Dir};
 use crate::results::sparse;
+use crate::store::LOGS;
 use crate::testbed::channel::Message;
 use crate::testbed::channel::frame::Sender;
-
-const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 
 /// The most bytes that are copied for a node, besides its logs and blocks of zeros.
 const BYTES_MAX: usize = 256 << 20;
