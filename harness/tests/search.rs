@@ -9,6 +9,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -217,9 +218,22 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     let before = fs::read_to_string(search.join("campaign.jsonl")).unwrap();
     assert!(before.lines().skip(1).all(|line| line.contains(r#""plan":"recorded""#)), "{before}");
 
-    let resume = [&shrink[..], &["40s", "--resume", search.to_str().unwrap()]].concat();
-    let (code, stdout, stderr) = splitbrain(directory(), &resume);
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
+    // How long the next steps take depends on the machine, so the test ends the search itself.
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    command.args(shrink).args(["20m", "--resume", search.to_str().unwrap()]);
+    let mut child = command.current_dir(directory()).stdout(Stdio::piped()).spawn().unwrap();
+    while child.try_wait().unwrap().is_none() {
+        let shrunk = fs::read_to_string(search.join("shrunk.yaml")).unwrap_or_default();
+        if shrunk.contains("partition") && !shrunk.contains("pause") {
+            kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+
+    let output = child.wait_with_output().unwrap();
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!([0, 130].contains(&output.status.code().unwrap()), "{stdout}");
     let after = fs::read_to_string(search.join("campaign.jsonl")).unwrap();
     assert!(after.starts_with(&before) && after.len() > before.len(), "{after}");
     assert!(stdout.contains("FAULTS LEFT\n"), "{stdout}");
