@@ -14,7 +14,7 @@ use std::time::Duration;
 use clap::ValueEnum as _;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{EventRecord, RunResult};
-use splitbrain_reports::text::{PointRow, SweepReport, Trial, Waiver};
+use splitbrain_reports::text::{PointRow, SweepReport, Trial, TrialOutcome, Waiver};
 use splitbrain_workloads::seed::Seed;
 
 pub use self::phases::Phase;
@@ -150,13 +150,17 @@ impl<'a> Sweep<'a> {
         let trials = self.planned_trials(&rows, &crashes)?;
         campaign.run(&mut Runs { all: &trials, known, until_failure, progress }, budget)?;
 
+        let outcome = |name: &str| runs::outcome(&campaign.log, name);
+        let is_known =
+            |trial: &Planned| outcome(&trial.proposal.plan.name).outcome == TrialOutcome::Known;
+        gaps.note_known(trials.iter().filter(|trial| is_known(trial)).count(), trials.len());
+
         // A serious gap counts as one run that is missing.
         let planned = recordings.len() + trials.len() + usize::from(gaps.is_serious);
         let summary = batch.conclude(campaign.records.clone(), planned)?;
         let findings = findings::of(&campaign.log, &batch.directory);
         findings::write_pages(&findings, &summary.runs, &batch.directory);
 
-        let outcome = |name: &str| runs::outcome(&campaign.log, name);
         let point = |row: &Row| PointRow {
             number: row.number,
             phase: row.phase.name(),
@@ -280,6 +284,15 @@ impl<'a> Sweep<'a> {
 }
 
 impl Gaps {
+    fn note_known(&mut self, known: usize, trials: usize) {
+        if known > 0 {
+            self.notes.push(format!(
+                "Known bugs showed in {known} of {trials} crashes, and may hide other damage there."
+            ));
+            self.is_serious |= known == trials;
+        }
+    }
+
     fn note_points(&mut self, phase: Phase, points: &[Point]) {
         if points.is_empty() {
             self.notes.push(format!("{} has no file operation of its own.", phase.name()));

@@ -1,6 +1,6 @@
 //! The strategy of a sweep: runs a list of plans, and repeats those that decide nothing.
 
-use splitbrain_reports::record::{FaultRecord, RunResult};
+use splitbrain_reports::record::{FaultRecord, RunRecord, RunResult};
 use splitbrain_reports::text::{self, TrialOutcome};
 use splitbrain_workloads::history::Micros;
 
@@ -58,8 +58,8 @@ impl Strategy for Runs<'_> {
                 trial.why = why;
             }
             (RunResult::Fail, Some(why)) => trial.why += &format!("; but {why}"),
-            // A sweep could never pass if the points of a known crash were undecided.
-            (RunResult::Undecided, None) if !trial.known.is_empty() => {
+            // A node that a known bug keeps down cannot give the missing evidence in any run.
+            (RunResult::Undecided, None) if is_known_outage(trial, &run.record) => {
                 trial.result = RunResult::Pass
             }
             _ => {}
@@ -85,6 +85,14 @@ impl Strategy for Runs<'_> {
         let is_over = self.until_failure && trial.result == RunResult::Fail;
         Ok(if is_over { Next::Stop } else { Next::Continue })
     }
+}
+
+/// Returns whether a node did not come back, and known bugs explain all symptoms of the run.
+fn is_known_outage(trial: &Trial, record: &RunRecord) -> bool {
+    record.result == RunResult::Fail
+        && trial.failure.is_none()
+        && !trial.known.is_empty()
+        && record.faults.iter().any(|fault| fault.failure.is_some())
 }
 
 fn is_done(log: &Log, plan: &str) -> bool {
