@@ -1,7 +1,7 @@
 //! What the final audit must notice besides the flaws of the matrix: faults at the very end of
 //! the load, and nodes that refuse only some requests.
 
-use crate::broken_stores::{FAIL, Toy, UNDECIDED};
+use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
 /// Returns a store whose last node is down until the load has ended.
 fn killed_until_the_end(nodes: u16) -> Toy {
@@ -15,11 +15,16 @@ fn writes_that_are_dropped_only_after_the_load_has_ended_are_lost() {
 }
 
 #[test]
-fn elements_that_are_listed_but_have_moved_to_other_keys_do_not_pass() {
+fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("set")
-        .flaw("renames-keys")
+        .flaw("renames-entry=8")
         .ends(FAIL, &["the list has this element, but its key does not"]);
+}
+
+#[test]
+fn a_pass_names_the_elements_that_were_not_read_by_their_keys() {
+    Toy::new().workload("{ set: { key-reads: 3 } }").ends(PASS, &["beyond 3 elements of a list"]);
 }
 
 #[test]

@@ -39,7 +39,7 @@ impl Engine {
         fs::copy(SPLITBRAIN, directory.path().join("splitbrain")).unwrap();
         let example = root().join("workloads/examples/compose/compose.yaml");
         fs::copy(example, directory.path().join("compose.yaml")).unwrap();
-        let import = r#"programs=$(which etcd bash sleep)
+        let import = r#"programs=$(which etcd bash sleep ip)
             tar -ch $programs $(ldd $programs | grep -o '[[:space:]]/[^ ]*' | sort -u) 2>/dev/null |
             docker import --change "ENV PATH=$PATH" - etcd-example && exec cat"#;
         let mut script = Command::new(root().join("scripts/dev/engine.sh"));
@@ -119,6 +119,20 @@ services:
     command: [bash, -c, "while true; do echo hello >/dev/udp/etcd1/9; sleep 0.05; done"]
 "#;
 
+/// The same, but the sender has a further address for a moment.
+const WITH_VIRTUAL_IP: &str = r#"
+include: [compose.yaml]
+services:
+  sender:
+    image: etcd-example
+    cap_add: [NET_ADMIN]
+    command:
+      - bash
+      - -c
+      - ip address add 192.0.2.7/32 dev eth0; ip address delete 192.0.2.7/32 dev eth0;
+        while true; do echo hello >/dev/udp/etcd1/9; sleep 0.05; done
+"#;
+
 const SUITE: &str = r#"
 suite: containers
 target: { like: etcd, compose: sender.yaml, services: [etcd1, etcd2, etcd3], dependencies: [sender] }
@@ -155,6 +169,18 @@ fn faults_hit_containers_and_only_our_leftovers_are_removed() {
     let log = fs::read_to_string(engine.path("runs/latest/faults/nodes/n3/stderr.log")).unwrap();
     assert_eq!(log.matches("ETCD_PRE_VOTE").count(), 2, "one line for each start:\n{log}");
     assert_eq!(engine.objects(), "theirs");
+}
+
+#[test]
+fn an_address_that_a_container_gives_itself_makes_a_cut_undecided() {
+    let Some(engine) = Engine::start() else { return };
+    let (only_the_cut, _) = SUITE.split_once("      - kill").unwrap();
+    fs::write(engine.path("sender.yaml"), WITH_VIRTUAL_IP).unwrap();
+    fs::write(engine.path("suite.yaml"), only_the_cut).unwrap();
+
+    let report = engine.output("./splitbrain run suite.yaml; test $? = 3");
+
+    assert!(report.contains("n4 gave itself the address 192.0.2.7"), "{report}");
 }
 
 #[test]

@@ -263,8 +263,8 @@ if WAS_RESTARTED:
     with open("log.jsonl") as lines:
         for line in lines:
             key, value = json.loads(line)
-            # renames-keys: recovers every value under another key.
-            apply(key + "x" if "renames-keys" in FLAWS else key, value)
+            # renames-entry=N: recovers the value of that entry under another key.
+            apply(key + "x" if FLAWS.get("renames-entry") == str(len(log)) else key, value)
     print(f"recovered {len(log)} entries", flush=True)
 log_file = open("log.jsonl", "a")
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.

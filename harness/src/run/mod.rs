@@ -39,6 +39,7 @@ pub mod signals;
 mod starvation;
 mod trials;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use anyhow::Context as _;
@@ -174,6 +175,7 @@ async fn begin<'a>(
             cluster,
             clients,
             generator,
+            has_key_reads: AtomicBool::new(false),
             _ports: ports,
         }
     });
@@ -191,5 +193,7 @@ struct Run<'a> {
     cluster: Arc<Cluster>,
     clients: Arc<ClientPool>,
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
+    /// Whether the preflight could read an element of a set by its key.
+    has_key_reads: AtomicBool,
     _ports: Vec<fixed_ports::PortLock>,
 }

@@ -14,7 +14,7 @@ use splitbrain_workloads::workload::written_keys;
 use super::evidence::Check;
 use super::facts::Facts;
 use crate::measure::groups::Groups;
-use crate::record::{FaultRecord, Purpose, REPLICAS_EVIDENCE, Serving};
+use crate::record::{FaultRecord, KeyReads, Purpose, REPLICAS_EVIDENCE, Serving};
 use crate::units;
 
 /// If this many writes were sent before a fault, one must have been acknowledged. A fault at the very
@@ -43,6 +43,7 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
         checks.extend(nodes_without_baseline(run));
     }
     checks.extend(no_load_after_faults(run));
+    checks.extend(missing_key_reads(run));
     checks
 }
 
@@ -190,6 +191,20 @@ fn nodes_without_baseline(run: &Facts<'_>) -> Option<Check> {
     let why = "too few operations came before the first fault";
     (run.setup.purpose == Purpose::Test && probed.nodes == 0)
         .then(|| Check::not_measured("serving-nodes", rule, why))
+}
+
+/// Notes if an element of a set could be listed, but missing from its key, without being noticed.
+fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
+    let Some(Serving::Served(probed)) = run.serving else { return None };
+
+    let why = match probed.key_reads? {
+        KeyReads::All => return None,
+        KeyReads::Limited(limit) => {
+            format!("beyond {} elements of a list", units::count(limit.into()))
+        }
+        KeyReads::Unsupported => "no element could be read by its key before the load".to_string(),
+    };
+    Some(Check::not_measured("key-reads", "each listed element is at its key", &why))
 }
 
 /// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.

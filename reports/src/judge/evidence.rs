@@ -10,7 +10,7 @@ use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, OpKind, Outcome, Reason};
 
 use super::facts::Facts;
-use super::schedule;
+use super::{network, schedule};
 use crate::measure::Window;
 use crate::measure::coverage::{self, Coverage};
 use crate::measure::fault_coverage::Hit;
@@ -112,14 +112,7 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     if let Some(found) = run.unproxied.describe() {
         checks.push(Check::new("proxies", "no traffic evades the faults of links", found, false));
     }
-    if !run.network.is_empty() {
-        let found: Vec<String> = run.network.iter().map(ToString::to_string).collect();
-        checks.push(Check::not_measured(
-            "network",
-            "it behaves like a real one",
-            &found.join("; "),
-        ));
-    }
+    checks.extend(network::evidence(&run.network, faults));
     checks
 }
 

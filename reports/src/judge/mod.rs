@@ -88,7 +88,16 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     measures.fill(&mut run.faults);
     let hits = fault_coverage::hits(setup.target.nodes, events, &run.faults);
 
-    let suite_gates = gates::of_suite(&run, &judgements, &measures);
+    let mut suite_gates = gates::of_suite(&run, &judgements, &measures);
+    if !suite_gates.is_empty()
+        && let Some(backoff) = run.faults.iter().filter_map(|fault| fault.backoff).max()
+    {
+        let mut plain = Facts::collect(events, history).ok_or(MissingSetup)?;
+        plain.faults.iter_mut().for_each(|fault| fault.backoff = None);
+        let unexcused = gates::of_suite(&plain, &judgements, &measure(&plain, &judgements));
+        network::withdraw_excused(&mut suite_gates, &unexcused, backoff);
+    }
+
     let checks = checks::gates(&run);
     let gates = [
         invariants::gates(&run),
@@ -100,12 +109,6 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     .concat();
     let mut evidence = evidence::check(&run, &hits);
     evidence.extend(audit::evidence(&run, &judgements));
-    if !suite_gates.is_empty() && run.faults.iter().any(|fault| fault.backoff.is_some()) {
-        let mut plain = Facts::collect(events, history).ok_or(MissingSetup)?;
-        plain.faults.iter_mut().for_each(|fault| fault.backoff = None);
-        let unexcused = gates::of_suite(&plain, &judgements, &measure(&plain, &judgements));
-        evidence.extend(network::backoff(&run.faults, &suite_gates, &unexcused));
-    }
 
     let (mut result, mut why) = result::decide(&Findings {
         run: &run,

@@ -1,11 +1,15 @@
-//! Keeps a store from being blamed for traffic that our network did not deliver, or for the backoff of TCP.
+//! Keeps the limits of our network and the backoff of TCP from counting for or against a store.
 
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::bypass::list;
 use super::evidence::Check;
 use super::result::{Decision, Findings};
-use crate::record::{FaultRecord, GateOutcome, GateRecord, NetworkFinding, NetworkPath, RunResult};
+use crate::record::{
+    FaultRecord, GateOutcome, GateRecord, NetworkFinding, NetworkPath, Party, RunResult,
+};
 use crate::units;
 
 /// What differs for a store that starts on the network of the machine, but not on the switch.
@@ -43,27 +47,53 @@ pub(super) fn excuse(findings: &Findings<'_>, (result, why): Decision) -> Decisi
     }
 }
 
-/// Names the gates that held only because the backoff of TCP was excluded. Nothing tells whether the store
-/// really waited for those connections. `unexcused` are the same gates without that exclusion.
-pub(super) fn backoff(
-    faults: &[FaultRecord],
-    gates: &[GateRecord],
-    unexcused: &[GateRecord],
-) -> Option<Check> {
-    let mut excused = Vec::new();
-    for (gate, unexcused) in gates.iter().zip(unexcused) {
-        if gate.outcome == GateOutcome::Held && unexcused.outcome == GateOutcome::Broken {
-            excused.push(format!("{} was {}", gate.name, unexcused.observed));
+/// Names the differences from a real network. A run cannot pass if one may have let traffic evade a fault.
+pub(super) fn evidence(findings: &[NetworkFinding], faults: &[FaultRecord]) -> Option<Check> {
+    const NAME: &str = "network";
+
+    for finding in findings {
+        let (node, help) = match finding {
+            NetworkFinding::UnproxiedPort { node, .. } => {
+                (node, "declare it in `ports`, close it, or use the packet switch (docs/ci.md)")
+            }
+            NetworkFinding::AddedAddress { node, .. } => {
+                (node, "let the nodes use only the addresses that the engine assigns")
+            }
+            _ => continue,
+        };
+        if has_faulty_peer_link(*node, faults) {
+            let rule = "no traffic evades the faults of links";
+            return Some(Check::new(NAME, rule, finding.to_string(), false).with_help(help));
         }
     }
 
-    let longest = faults.iter().filter_map(|fault| fault.backoff).max()?;
-    let found = format!(
-        "{}, but TCP backed off for up to {}; `action: stall` measures without that",
-        list(&excused)?,
-        units::duration(longest)
-    );
-    Some(Check::not_measured("backoff", "the gates hold without excluding it", &found))
+    let found: Vec<String> = findings.iter().map(ToString::to_string).collect();
+    (!found.is_empty())
+        .then(|| Check::not_measured(NAME, "it behaves like a real one", &found.join("; ")))
+}
+
+fn has_faulty_peer_link(node: NodeId, faults: &[FaultRecord]) -> bool {
+    let mut links = faults.iter().flat_map(|fault| &fault.links);
+    links.any(|link| link.is_between_nodes() && [link.from, link.to].contains(&Party::Node(node)))
+}
+
+/// Makes the gates undecided that hold only because a `backoff` of TCP is excluded. Nothing tells whether
+/// the store really waited for those connections. `unexcused` are the same gates without that exclusion.
+pub(super) fn withdraw_excused(
+    gates: &mut [GateRecord],
+    unexcused: &[GateRecord],
+    backoff: Micros,
+) {
+    for (gate, unexcused) in gates.iter_mut().zip(unexcused) {
+        if gate.outcome == GateOutcome::Held && unexcused.outcome == GateOutcome::Broken {
+            let observed = format!(
+                "{}, but TCP backed off for up to {}; `action: stall` measures without that",
+                unexcused.observed,
+                units::duration(backoff)
+            );
+            *gate = GateRecord { observed, outcome: GateOutcome::NotMeasured, ..unexcused.clone() };
+        }
+    }
 }
 
 /// Guesses from the quoted output of a store or a command. It only selects advice, never a result.
@@ -81,4 +111,26 @@ fn mentions_connection_failure(error: &str) -> bool {
     ]
     .iter()
     .any(|word| error.contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::FaultId;
+
+    fn is_undecided(finding: NetworkFinding, link: &str) -> bool {
+        let links = vec![link.parse().unwrap()];
+        let fault = FaultRecord { links, ..FaultRecord::pending(FaultId(1), "partition") };
+        evidence(&[finding], &[fault]).unwrap().shortfall.is_some()
+    }
+
+    #[test]
+    fn an_undeclared_port_prevents_a_pass_if_a_link_to_a_peer_had_a_fault() {
+        let port = NetworkFinding::UnproxiedPort { node: NodeId(1), port: 7946 };
+
+        assert!(is_undecided(port, "n1->n2"));
+        assert!(is_undecided(port, "n2->n1"));
+        assert!(!is_undecided(port, "n2->n3"));
+        assert!(!is_undecided(port, "client->n1"));
+    }
 }

@@ -57,7 +57,7 @@ fn is_certain(unserved: &Unserved) -> bool {
     matches!(unserved.failure, ProbeFailure::Error(_))
 }
 
-fn describe_probed(Probed { kinds, nodes, keys }: Probed) -> String {
+fn describe_probed(Probed { kinds, nodes, keys, .. }: Probed) -> String {
     let mut parts = vec![format!("{} of operation", units::counted(kinds, "kind"))];
     parts.extend((nodes > 0).then(|| units::counted(nodes, "node")));
     parts.extend((keys > 0).then(|| units::counted(keys, "key")));

@@ -352,3 +352,22 @@ fn a_group_must_serve_if_the_nodes_that_are_down_are_a_minority_of_it() {
     let decision = decision("group-without-majority", &[larger, largest], &[]);
     assert!(decision.contains("no write succeeded: group g3 (n1, n2, n3"), "{decision}");
 }
+
+#[test]
+fn a_gate_that_holds_only_without_the_backoff_of_tcp_is_undecided() {
+    let recovery = (r#""metric":"p99""#, r#""metric":"recovery""#);
+    let backoff = (r#""healed":3500000"#, r#""healed":3500000,"backoff":2000000"#);
+
+    assert_eq!(judge_case("gate-broken", &[recovery], &[]).result, RunResult::Fail);
+    let excused = judge_case("gate-broken", &[recovery, backoff], &[]);
+    assert_eq!(excused.result, RunResult::Undecided, "{}", excused.why);
+    assert!(excused.why.contains("TCP backed off"), "{}", excused.why);
+}
+
+#[test]
+fn a_pass_names_reads_by_key_that_never_worked() {
+    let record =
+        judge_case("pass", &[(r#""keys":2}"#, r#""keys":2,"key_reads":"unsupported"}"#)], &[]);
+
+    assert!(render(&record).contains("key-reads NotMeasured"), "{}", render(&record));
+}

@@ -1,7 +1,7 @@
 //! The network between the nodes of a run, and where it differed from a real one.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
@@ -70,7 +70,19 @@ pub enum NetworkFinding {
         frames: u64,
     },
     /// A node listened at a port without a proxy. Short connections to it may have gone unnoticed.
-    UnproxiedPort,
+    UnproxiedPort {
+        /// The node that listened.
+        node: NodeId,
+        /// The number of the port.
+        port: u16,
+    },
+    /// A container gave itself an address, whose packets do not pass the switch.
+    AddedAddress {
+        /// The node in the container.
+        node: NodeId,
+        /// The address.
+        ip: IpAddr,
+    },
     /// A proxy completed a handshake across a cut, because other nodes use the same listener.
     SharedListener,
     /// A proxy accepted a connection between nodes just after its node had closed the port.
@@ -103,7 +115,8 @@ impl NetworkFinding {
                  or set `links: proxies`",
             ),
             NetworkFinding::Overflow { .. }
-            | NetworkFinding::UnproxiedPort
+            | NetworkFinding::UnproxiedPort { .. }
+            | NetworkFinding::AddedAddress { .. }
             | NetworkFinding::SharedListener
             | NetworkFinding::LateRefusal
             | NetworkFinding::OneWayCut
@@ -136,9 +149,12 @@ impl fmt::Display for NetworkFinding {
                 let frames = units::counted(*frames, "frame");
                 write!(f, "the switch dropped {frames} for lack of room")
             }
-            NetworkFinding::UnproxiedPort => f.write_str(
-                "a node listened at a port that is not in `ports`, where no fault applies",
-            ),
+            NetworkFinding::UnproxiedPort { node, port } => {
+                write!(f, "{node} listened at the undeclared port {port}, where no fault applies")
+            }
+            NetworkFinding::AddedAddress { node, ip } => {
+                write!(f, "{node} gave itself the address {ip}, where no fault applies")
+            }
             NetworkFinding::SharedListener => f.write_str(
                 "connect timeouts: the proxy at an advertised address accepted across a cut",
             ),

@@ -36,6 +36,21 @@ pub struct Probed {
     pub nodes: u64,
     /// The keys that accepted a write.
     pub keys: u64,
+    /// The reads of a set's elements; `None` if the run has no need or no request for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_reads: Option<KeyReads>,
+}
+
+/// How many elements of the final lists were also read by their keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KeyReads {
+    /// Every element of every list.
+    All,
+    /// At most this many of each list.
+    Limited(u32),
+    /// None, because such a read did not work before the load either.
+    Unsupported,
 }
 
 /// The last attempt of a probe that never succeeded.

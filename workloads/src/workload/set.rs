@@ -35,6 +35,9 @@ pub struct SetSpec {
     /// Whether each element is read by itself, which is so anyway if the target has no `list`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
+    /// The most elements of each final list that the final audit also reads by their keys. Default: 5000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_reads: Option<u32>,
 }
 
 fn is_zero(percentage: &u8) -> bool {
@@ -77,7 +80,7 @@ impl SetSpec {
 
 impl Default for SetSpec {
     fn default() -> Self {
-        SetSpec { lists: 20, elements: None, removes: 0, by_key: false }
+        SetSpec { lists: 20, elements: None, removes: 0, by_key: false, key_reads: None }
     }
 }
 

@@ -165,15 +165,7 @@ impl<'a> Prober<'a> {
         if outcome == Outcome::Ok(Reply::Read(element)) {
             return Ok(());
         }
-
-        // The load never reads by key, so a store that cannot do so for a new element is not blamed.
-        let value = self.new_value();
-        let key = Key::new(format!("{}-{value}", read.key()));
-        self.prepare(node, Op::Write { key: key.clone(), value }).await?;
-        match self.prepare(node, Op::Read { key, consistency: Consistency::Linearizable }).await {
-            Ok(Reply::Read(held)) if held == Some(value) => Err(Miss { op: read, node, outcome }),
-            _ => Ok(()),
-        }
+        Err(Miss { op: read, node, outcome })
     }
 
     /// Sends an enqueue or a dequeue, and again if the answer names another position.

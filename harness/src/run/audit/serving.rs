@@ -2,15 +2,16 @@
 //! and each key.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
-    Event, FaultStep, ProbeScope, Probed, Purpose, Serving, Settling, Unserved,
+    Event, FaultStep, KeyReads, ProbeScope, Probed, Purpose, Serving, Settling, Unserved,
 };
 use splitbrain_workloads::history::{History, Kind, Micros};
 use splitbrain_workloads::operation::{Key, Op, OpKind};
+use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::probe::{FIRST_VALUE, ProbeContext, Prober};
 use super::requirements::{self, Refusals, Requirement};
@@ -32,6 +33,7 @@ struct Stages {
     /// Before `keys`, whose writes could repair a key that a node cannot read.
     last_failures: Vec<Requirement>,
     elements: Vec<Requirement>,
+    key_reads: Option<KeyReads>,
     keys: Vec<Requirement>,
     keys_at_nodes: Vec<Requirement>,
 }
@@ -53,7 +55,7 @@ impl Run<'_> {
         let may_write = self.may_write();
 
         // The probes of kinds and nodes share keys, and would disturb each other.
-        let Stages { kinds, nodes, last_failures, elements, keys, keys_at_nodes } = stages;
+        let Stages { kinds, nodes, last_failures, elements, keys, keys_at_nodes, .. } = stages;
         for (mut requirements, clients) in [
             (kinds, 1),
             (nodes, 1),
@@ -90,8 +92,9 @@ impl Run<'_> {
             let now = self.clock.now();
             let faults = self.time_of_faults().unwrap_or(Window { from: now, to: now });
             stages.last_failures = requirements::of_last_failures(history, faults);
-            if history.header.kind == Kind::Set && self.may_write() && self.reads_by_key() {
-                stages.elements = elements::requirements(history);
+            if let Some((elements, extent)) = self.key_reads(history) {
+                stages.elements = elements;
+                stages.key_reads = Some(extent);
             }
             if !self.target.description().leaders.is_one() {
                 stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
@@ -103,9 +106,24 @@ impl Run<'_> {
         stages
     }
 
-    fn reads_by_key(&self) -> bool {
+    fn key_reads(&self, history: &History) -> Option<(Vec<Requirement>, KeyReads)> {
+        let WorkloadSpec::Set(set) = &self.plan.workload else { return None };
+        if !self.wants_key_reads() {
+            return None;
+        }
+
+        if self.has_key_reads.load(Ordering::Relaxed) {
+            Some(elements::requirements(history, set.key_reads))
+        } else {
+            Some((Vec::new(), KeyReads::Unsupported))
+        }
+    }
+
+    /// Returns whether the load only lists the elements of a set, although the target may have reads.
+    pub(in crate::run) fn wants_key_reads(&self) -> bool {
         let description = self.target.description();
-        description.driver.is_some() || description.http.contains_key(&OpKind::Read)
+        self.plan.workload.kind() == Kind::Set
+            && (description.driver.is_some() || description.http.contains_key(&OpKind::Read))
     }
 
     /// Returns the time from the first step of a fault to the last; `None` if there was none.
@@ -156,7 +174,12 @@ impl Stages {
         let compared = self.nodes.iter().filter(|one| one.refusals != Refusals::Unknown);
         let nodes: BTreeSet<ProbeScope> = compared.map(|one| one.scope).collect();
         let keys: BTreeSet<&Key> = self.keys.iter().flat_map(|one| one.example.keys()).collect();
-        Probed { kinds: kinds.len() as u64, nodes: nodes.len() as u64, keys: keys.len() as u64 }
+        Probed {
+            kinds: kinds.len() as u64,
+            nodes: nodes.len() as u64,
+            keys: keys.len() as u64,
+            key_reads: self.key_reads,
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use splitbrain_workloads::operation::{NodeId, Op, Outcome, Reply};
+use splitbrain_workloads::operation::{Key, NodeId, Op, Outcome, Reply, Value};
 use tokio::time::{Instant, sleep};
 
 use super::{Expect, Probe, Scratch, Trial, Usage};
@@ -52,6 +52,7 @@ pub(in crate::run) struct Runner<'a> {
     /// The same for local reads.
     replicas: VecDeque<NodeId>,
     scratch: Scratch<'a>,
+    last_write: Option<(Key, Value)>,
     /// The local reads that met their expectation, each with the node that answered.
     pub(in crate::run) local_reads: Vec<(NodeId, Op)>,
 }
@@ -72,6 +73,7 @@ impl<'a> Runner<'a> {
             servers: servers.into(),
             replicas: replicas.into(),
             scratch: Scratch { usage, attempt: first_attempt },
+            last_write: None,
             local_reads: Vec::new(),
         }
     }
@@ -119,6 +121,15 @@ impl<'a> Runner<'a> {
             }
             _ => Err(rejection),
         }
+    }
+
+    /// Returns whether the last write of a trial can be read by its key, at every level of the run.
+    pub(in crate::run) async fn reads_last_write(&mut self) -> bool {
+        let Some((key, value)) = self.last_write.clone() else { return false };
+
+        let read = |consistency| (Op::Read { key: key.clone(), consistency }, Expect::Value(value));
+        let reads = self.scratch.usage.levels().map(read).collect();
+        self.send_all(reads, FIRST_PATIENCE).await.is_ok()
     }
 
     /// Sends probes in order. Each read may take `patience` to meet its expectation.
@@ -186,6 +197,9 @@ impl<'a> Runner<'a> {
         }
 
         if expected.is_met_by(&outcome) {
+            if let Op::Write { key, value } = op {
+                self.last_write = Some((key.clone(), *value));
+            }
             self.local_reads.extend(op.is_local().then(|| (node, op.clone())));
             return Ok(outcome);
         }

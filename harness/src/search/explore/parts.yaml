@@ -389,7 +389,7 @@ parts:
       choose: { workload: [{ set: { lists: 0 } }] }
     - name: listed-set
       is: [lasting]
-      choose: { workload: [{ set: { lists: 300, elements: 20000 } }] }
+      choose: { workload: [{ set: { lists: 300, elements: 20000, key-reads: 50 } }] }
     - { name: log, weight: 4, is: [lasting], choose: { workload: [{ log: {} }] } }
     - { name: siblings, weight: 6, is: [lasting], choose: { workload: [{ siblings: { keys: 4..16, blind: 20..50 } }] } }
     - { name: counter, weight: 2, choose: { workload: [{ counter: {} }] } }

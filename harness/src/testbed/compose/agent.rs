@@ -15,6 +15,7 @@ use nix::sys::wait::wait;
 use nix::unistd::{Gid, Pid, Uid, setresgid, setresuid};
 use serde_json::{Value as Json, json};
 
+use super::addresses::AddedAddresses;
 use super::message::{Call, NodeProcesses, ProcessCall};
 use super::wiring;
 use crate::testbed::channel::frame::{self, Heartbeat, MARKER, Sender};
@@ -48,7 +49,7 @@ fn serve(mut input: impl Read, mut output: impl Write + Send + 'static) -> anyho
 
     writeln!(output, "{MARKER}started")?;
     let sender = Sender::start(output, Heartbeat::On)?;
-    let mut agent = Agent { switch: None, main: None };
+    let mut agent = Agent { switch: None, main: None, added: AddedAddresses::subscribe()? };
     loop {
         let (channel::Request { number, call }, _) = match frame::receive(&mut input) {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
@@ -85,13 +86,19 @@ struct Agent {
     switch: Option<Switch>,
     /// The first process of the node's container at its latest start.
     main: Option<ProcessStat>,
+    added: AddedAddresses,
 }
 
 impl Agent {
     fn execute(&mut self, call: Call) -> anyhow::Result<Json> {
         Ok(match call {
             Call::Interfaces => json!(wiring::interfaces()?),
-            Call::Divert(peers) => json!(wiring::divert(&peers)?),
+            Call::Divert(peers) => {
+                // The engine may connect further networks after the start of the agent.
+                self.added = AddedAddresses::subscribe()?;
+                json!(wiring::divert(&peers)?)
+            }
+            Call::AddedAddresses => json!(self.added.so_far()?),
             Call::StartSwitch(nodes) => {
                 self.switch = Some(wiring::start_switch(nodes)?);
                 Json::Null

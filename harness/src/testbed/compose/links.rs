@@ -1,6 +1,7 @@
 //! [`Links`] between containers.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -54,6 +55,11 @@ impl Links for Agents {
     }
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
-        self.switch.findings()
+        let mut findings = self.switch.findings()?;
+        for (&node, agent) in &self.of_nodes {
+            let added: Vec<IpAddr> = agent.call_blocking(Call::AddedAddresses)?;
+            findings.extend(added.into_iter().map(|ip| NetworkFinding::AddedAddress { node, ip }));
+        }
+        Ok(findings)
     }
 }

@@ -14,6 +14,8 @@ pub(super) enum Call {
     Interfaces,
     /// Send all packets for these interfaces to the switch.
     Divert(Vec<Interface>),
+    /// Returns the addresses that the container has got since `Divert`.
+    AddedAddresses,
     /// Run the switch between these interfaces.
     StartSwitch(Vec<(NodeId, Interface)>),
     /// A call to the switch.

@@ -6,6 +6,7 @@
 //! the agents through the standard input and output of `docker compose run`, and needs no privilege but
 //! access to the engine. One more agent, without a node, runs the packet switch.
 
+mod addresses;
 pub mod agent;
 mod connection;
 mod engine;

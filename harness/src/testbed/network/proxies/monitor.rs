@@ -283,8 +283,11 @@ impl Sampler {
     fn note_undeclared_ports(&self) {
         let declared: Vec<u16> =
             self.shared.upstreams.addresses().iter().map(SocketAddr::port).collect();
-        if self.listeners.0.iter().any(|(address, _)| !declared.contains(&address.port())) {
-            self.shared.findings.lock().insert(NetworkFinding::UnproxiedPort);
+        for &(address, node) in &self.listeners.0 {
+            let port = address.port();
+            if !declared.contains(&port) {
+                self.shared.findings.lock().insert(NetworkFinding::UnproxiedPort { node, port });
+            }
         }
     }
 
