@@ -8,6 +8,7 @@ use splitbrain_workloads::history::Micros;
 
 use crate::config::units::Time;
 use crate::store::exploration::Harm;
+use crate::testbed::FileCall;
 
 /// One run of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,8 @@ pub struct Trial {
     pub latency: Option<Micros>,
     /// The time until another node took over, if the plan measures that.
     pub failover: Option<Time>,
+    /// The kinds of file operation that its state caused, if the plan records them.
+    pub file_calls: Option<BTreeSet<FileCall>>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
     /// The known bugs that it showed, by their `issue`.
@@ -95,6 +98,7 @@ impl Trial {
             is_complete: true,
             latency: None,
             failover: None,
+            file_calls: None,
             failure: None,
             known: Vec::new(),
             new_patterns: Vec::new(),

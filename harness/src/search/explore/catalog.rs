@@ -10,7 +10,9 @@ use serde_json::Value as Json;
 
 use super::template::Choices;
 use crate::config::usage::usage;
+use crate::faults::trigger::EventKind;
 use crate::search::subject::Subject;
+use crate::testbed::FileCall;
 
 /// An independent choice of a plan. Choices are made in this order.
 #[derive(
@@ -79,6 +81,8 @@ pub(super) struct Part {
     #[serde(skip)]
     pub is_promised: bool,
     pub needs: Vec<Need>,
+    /// For a moment: a file operation that stores make only in some states.
+    awaits: Option<EventKind>,
     /// For a shape: the dimensions that it draws, besides the promise, the load and the size.
     parts: Vec<Dimension>,
     pub choose: Choices,
@@ -92,6 +96,10 @@ impl Part {
 
     pub(super) fn weight(&self) -> u32 {
         self.weight.unwrap_or(1)
+    }
+
+    pub(super) fn awaited_call(&self) -> Option<FileCall> {
+        self.awaits?.call()
     }
 
     /// Returns the other dimensions of a plan with this shape.

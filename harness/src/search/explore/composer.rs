@@ -11,6 +11,7 @@ use splitbrain_reports::record::RunResult;
 use splitbrain_workloads::seed::Stream;
 
 use super::catalog::{Dimension, Part};
+use super::file_calls::FileCalls;
 use crate::search::campaign::trial::Trial;
 
 /// The number of combinations that compete for a plan. With many more, rare parts would crowd out the others.
@@ -48,6 +49,7 @@ pub(super) fn complete<'a>(
 #[derive(Default)]
 pub(super) struct Coverage {
     plans: u32,
+    pub file_calls: FileCalls,
     /// The number of plans with each pair of parts, and with each part.
     pairs: HashMap<(String, String), u32>,
     /// Whether the store does what the faults of a plan wait for, by its shape, state and moment.
@@ -68,12 +70,15 @@ impl Coverage {
     /// Counts a plan that begins.
     pub(super) fn start(&mut self, parts: &[String]) {
         self.plans += 1;
+        self.file_calls.start(parts);
         pairs(parts).for_each(|pair| *self.pairs.entry(pair).or_default() += 1);
     }
 
     /// Records whether a plan's first run started, completed and was decided, for the penalty in
     /// [`Self::gain`].
     pub(super) fn finish(&mut self, trial: &Trial) {
+        self.file_calls.finish(trial);
+
         let has_started = trial.result != RunResult::Environment;
         let is_decided = matches!(trial.result, RunResult::Pass | RunResult::Fail);
         for part in &trial.parts {

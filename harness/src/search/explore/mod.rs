@@ -9,6 +9,7 @@
 mod calibration;
 mod catalog;
 mod composer;
+mod file_calls;
 pub mod outcome;
 mod planner;
 mod random;
@@ -178,6 +179,7 @@ impl Strategy for Explorer<'_> {
             // That no other node took over is a result too.
             run.trial.is_complete = run.record.faults.iter().any(FaultRecord::took_effect);
         }
+        run.trial.file_calls = file_calls::of_run(run);
         findings::diagnose(run, log, &self.planner.space.subject.known);
 
         if run.trial.failure.is_some() && !run.trial.is_repetition() {

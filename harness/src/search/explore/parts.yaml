@@ -5,6 +5,7 @@
 #   share       instead, for a shape with long plans: its share of the time of all runs. One runs at a time.
 #   only        the parts of other dimensions with which it combines, by their names or by what they `is`
 #   needs       properties of the store; see `Need` in catalog.rs
+#   awaits      for a moment: a file operation, without which in a state the two are not combined
 #   choose      variables, of whose options a plan takes one. The part of the earlier dimension has priority.
 #
 # Faults are written as in a suite, with these additions:
@@ -123,6 +124,12 @@ parts:
       weight: 5
       choose: { start: [{ label: harm, at: $at, trigger: $ready }] }
 
+    # The state takes its course first. These plans also record which file operations it has.
+    - name: afterwards
+      only: { state: [snapshots, maintenance], harm: [crash], size: [usual-size] }
+      choose:
+        start: [{ label: harm, at: $at, trigger: { after: [$ready], event: acknowledged-write, delay: 2s } }]
+
     - name: acknowledgement
       only: { harm: [crash, cut, pause], victim: [source, leader, all-nodes] }
       choose:
@@ -138,11 +145,13 @@ parts:
 
     # These calls complete a change of several files, so a crash there leaves the most to recover.
     - name: file-rename
+      awaits: file-rename
       weight: 4
       only: { state: [snapshots, maintenance], harm: [crash], victim: [source] }
       choose: { call: [file-rename], nth: [1], start: *at-call }
 
     - name: file-deletion
+      awaits: file-unlink
       only: { state: [snapshots, maintenance], harm: [crash], victim: [source] }
       choose: { call: [file-unlink], nth: [1], start: *at-call }
 
@@ -389,7 +398,7 @@ parts:
       choose: { workload: [{ set: { lists: 0 } }] }
     - name: listed-set
       is: [lasting]
-      choose: { workload: [{ set: { lists: 300, elements: 20000, key-reads: 50 } }] }
+      choose: { workload: [{ set: { lists: 300, elements: 20000 } }] }
     - { name: log, weight: 4, is: [lasting], choose: { workload: [{ log: {} }] } }
     - { name: siblings, weight: 6, is: [lasting], choose: { workload: [{ siblings: { keys: 4..16, blind: 20..50 } }] } }
     - { name: counter, weight: 2, choose: { workload: [{ counter: {} }] } }

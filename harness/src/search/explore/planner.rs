@@ -14,6 +14,7 @@ use splitbrain_workloads::seed::Seed;
 use super::calibration::{Calibration, Cause, Failover};
 use super::catalog::{Dimension, Part};
 use super::composer::{self, CANDIDATES, Coverage};
+use super::file_calls::TRACED;
 use super::space::{Refusal, Space};
 use super::survey;
 use crate::config::usage::usage;
@@ -22,6 +23,9 @@ use crate::search::campaign::log::Log;
 
 /// The shape with which a search begins.
 pub(super) const NO_FAULTS: &str = "no-faults";
+
+/// The shape that has a part of every dimension.
+const COMPOSED: &str = "composed";
 
 /// The share of the budget in which runs without faults come first.
 const OPENING_SHARE: f64 = 0.1;
@@ -132,6 +136,7 @@ impl Planner {
             is_opening
                 .then(|| self.opening_plan(calibration))
                 .flatten()
+                .or_else(|| self.tracing_plan(calibration))
                 .or_else(|| self.long_plan(situation, calibration))
                 .or_else(|| self.regular_plan(calibration))
         }?;
@@ -175,6 +180,35 @@ impl Planner {
         pairs
             .filter(|(promise, load)| self.coverage.count(&promise.name, &load.name) == 0)
             .find_map(|(promise, load)| self.compose(&[shape, promise, load], &parts, calibration))
+    }
+
+    /// Returns a plan that shows which file operations a state has, if that is needed and was not tried yet.
+    fn tracing_plan(&self, calibration: Calibration) -> Option<Proposal> {
+        let parts = self.selectable();
+        let named = |name| parts.iter().copied().find(|part| part.name == name);
+        let shape = named(COMPOSED)?;
+        let moment = named(TRACED)?;
+
+        let awaiting = parts.iter().filter(|part| part.awaited_call().is_some());
+        awaiting
+            .flat_map(|awaiting| self.states_of(awaiting))
+            .filter(|state| !self.coverage.file_calls.was_tried(&state.name))
+            .find_map(|state| self.compose(&[shape, state, moment], &parts, calibration))
+    }
+
+    fn states_of(&self, moment: &Part) -> Vec<&Part> {
+        let mut parts = self.selectable();
+        parts.retain(|part| part.dimension == Dimension::State && part.combines_with(moment));
+        parts
+    }
+
+    /// Returns whether the file operation that a plan waits for, if any, may come in its state.
+    fn may_reach_moment(&self, parts: &[&Part]) -> bool {
+        let state = parts.iter().find(|part| part.dimension == Dimension::State);
+        let call = parts.iter().find_map(|part| part.awaited_call());
+        state
+            .zip(call)
+            .is_none_or(|(state, call)| self.coverage.file_calls.may_await(&state.name, call))
     }
 
     /// Returns a plan of a shape that has had less than its share of the time, if that fits into the budget.
@@ -229,7 +263,8 @@ impl Planner {
         let rng = &mut seed.stream("explore");
 
         let mut candidates = (0..ATTEMPTS).filter_map(|_| {
-            let parts = composer::complete(fixed, others, rng)?;
+            let parts = composer::complete(fixed, others, rng)
+                .filter(|parts| self.may_reach_moment(parts))?;
             let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
             Some((
                 self.coverage.gain(&names)?,
@@ -243,7 +278,10 @@ impl Planner {
             let (_, parts, mut run) = best?;
             run.name.clone_from(&name);
             run.seed = Some(seed);
-            if let Ok(plan) = self.space.plan(run) {
+            if let Ok(mut plan) = self.space.plan(run) {
+                // Such a moment is usable only if the machine and the target allow tracing.
+                plan.traces_files = parts.iter().any(|name| name == TRACED)
+                    && self.usable().any(|part| part.awaited_call().is_some());
                 return Some(Proposal { plan, parts });
             }
         }
@@ -296,6 +334,12 @@ impl Planner {
     }
 
     fn obstacle(&self, part: &Part) -> Option<Obstacle> {
+        if self.awaits_absent_call(part) {
+            return Some(Obstacle::Target(
+                "the runs that recorded its file operations had no such call".to_string(),
+            ));
+        }
+
         let why = match self.unusable.get(&part.name)? {
             Refusal::Machine(why) => return Some(Obstacle::Machine(why.clone())),
             Refusal::Unsupported(why) | Refusal::Malformed(why) => why.clone(),
@@ -308,6 +352,14 @@ impl Planner {
         let is_of_other_kind =
             self.failover != Some(Failover::Missing) && !self.is_possible_if_faster(part);
         Some(if is_of_other_kind { Obstacle::Target(why) } else { Obstacle::Failover(why) })
+    }
+
+    fn awaits_absent_call(&self, moment: &Part) -> bool {
+        let Some(call) = moment.awaited_call() else { return false };
+
+        let states = self.states_of(moment);
+        !states.is_empty()
+            && states.iter().all(|state| self.coverage.file_calls.is_absent(&state.name, call))
     }
 
     fn is_possible_if_faster(&self, part: &Part) -> bool {

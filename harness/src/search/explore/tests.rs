@@ -11,6 +11,7 @@ use crate::search::subject::Given;
 use crate::search::{from_yaml, to_yaml};
 use crate::store::description::Description;
 use crate::suite::tests::kinds;
+use crate::testbed::FileCall;
 
 /// A target with nearly everything that a part can need.
 fn full() -> Description {
@@ -46,7 +47,7 @@ impl Search {
         Search { planner: explorer.planner, log }
     }
 
-    /// Returns the next plan, and logs that it has passed and measured this failover time.
+    /// Returns the next plan, and logs that it has passed, renamed a file and measured this failover time.
     fn step(&mut self, failover: Option<Time>) -> Proposal {
         let situation = Situation {
             log: &self.log,
@@ -57,7 +58,10 @@ impl Search {
         let proposal = self.planner.next(&situation).unwrap();
 
         let passed = Trial::new(proposal.plan.name.clone(), RunResult::Pass, String::new());
-        self.log.trials.push(Trial { parts: proposal.parts.clone(), failover, ..passed });
+        let file_calls = Some([FileCall::Rename].into());
+        let trial = Trial { parts: proposal.parts.clone(), failover, file_calls, ..passed };
+        self.planner.coverage.finish(&trial);
+        self.log.trials.push(trial);
         self.planner.learn_failover(&self.log);
         proposal
     }
@@ -92,6 +96,22 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
         part.obstacle.is_none() && search.planner.coverage.count(&part.name, &part.name) == 0
     });
     assert!(unused.len() <= 8, "{unused:?}");
+}
+
+#[test]
+fn no_plan_waits_for_a_file_operation_that_its_state_does_not_have() {
+    let mut search = Search::new(full(), 1, with_election(400));
+    if crate::testbed::host::local::intercept::unavailable().is_some() {
+        return;
+    }
+
+    assert!(search.plans(80)[0].plan.traces_files);
+
+    let count = |name| search.planner.coverage.count(name, name);
+    assert!(count("file-rename") > 0);
+    assert_eq!(count("file-deletion"), 0);
+    let offered = search.planner.offer().parts;
+    assert!(offered.iter().any(|part| part.name == "file-deletion" && part.obstacle.is_some()));
 }
 
 #[test]
