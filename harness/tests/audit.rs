@@ -19,12 +19,19 @@ fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("set")
         .flaw("renames-entry=8")
-        .ends(FAIL, &["the list has this element, but its key does not"]);
+        .ends(FAIL, &["a listed element was not at its key"]);
 }
 
 #[test]
 fn a_pass_names_the_elements_that_were_not_read_by_their_keys() {
     Toy::new().workload("{ set: { key-reads: 3 } }").ends(PASS, &["beyond 3 elements of a list"]);
+}
+
+#[test]
+fn a_follower_that_never_read_an_element_by_its_key_is_not_blamed() {
+    let toy = Toy::new().nodes(2).with_positions().workload("set").flaw("refuse-reads");
+
+    toy.ends(PASS, &["where they did not work before the load"]);
 }
 
 #[test]

@@ -60,3 +60,16 @@ fn a_sweep_without_a_point_does_not_pass() {
         sweep(Toy::new(), "load", UNDECIDED, &["load has no file operation of its own"]);
     }
 }
+
+#[test]
+fn a_known_crash_point_passes_only_beside_one_that_was_verified() {
+    if !can_intercept() {
+        return;
+    }
+    let known =
+        "explore: { known: [{ symptoms: [came-back, no-crash, settled], issue: number-7 }] }";
+    let toy = || toy().flaw("empty-identity").target(known);
+
+    sweep(toy(), "first-start", PASS, &["Known bugs showed in 1 of 2 crashes"]);
+    sweep(toy(), "first-start --part 1/2", UNDECIDED, &["Known bugs showed in 1 of 1 crashes"]);
+}

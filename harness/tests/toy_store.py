@@ -226,6 +226,9 @@ class Handler(BaseHTTPRequestHandler):
         # refuse: a follower refuses what it would forward.
         if "refuse" in FLAWS and not IS_LEADER and not request.get("local"):
             return self.reply(503, {"error": "not-leader", "leader": "n1"})
+        # refuse-reads: a follower serves lists, but no read of a key.
+        if "refuse-reads" in FLAWS and not IS_LEADER and kind == "read":
+            return self.reply(503, {"error": "not-leader", "leader": "n1"})
         # refuse-after-restart=REGEX: a restarted node refuses all but local reads of these keys.
         if WAS_RESTARTED and not request.get("local"):
             if re.fullmatch(FLAWS.get("refuse-after-restart", ""), request["key"]):

@@ -39,7 +39,6 @@ pub mod signals;
 mod starvation;
 mod trials;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use anyhow::Context as _;
@@ -175,7 +174,7 @@ async fn begin<'a>(
             cluster,
             clients,
             generator,
-            has_key_reads: AtomicBool::new(false),
+            readable_levels: Default::default(),
             _ports: ports,
         }
     });
@@ -193,7 +192,7 @@ struct Run<'a> {
     cluster: Arc<Cluster>,
     clients: Arc<ClientPool>,
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
-    /// Whether the preflight could read an element of a set by its key.
-    has_key_reads: AtomicBool,
+    /// How the preflight could read an element of a set by its key; `None` if it has not tried.
+    readable_levels: parking_lot::Mutex<Option<audit::ReadableLevels>>,
     _ports: Vec<fixed_ports::PortLock>,
 }

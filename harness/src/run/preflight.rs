@@ -4,7 +4,6 @@
 //! A mistake in the description makes any store look broken. While all nodes are healthy, it can
 //! still be distinguished from a bug of the store.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
@@ -67,9 +66,7 @@ impl Run<'_> {
         if !usage.is_shipped {
             self.await_replication(&runner.local_reads).await;
         }
-        if self.wants_key_reads() {
-            self.has_key_reads.store(runner.reads_last_write().await, Ordering::Relaxed);
-        }
+        self.try_key_reads(runner.last_write).await;
         Ok(())
     }
 

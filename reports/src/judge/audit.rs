@@ -197,14 +197,18 @@ fn nodes_without_baseline(run: &Facts<'_>) -> Option<Check> {
 fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
     let Some(Serving::Served(probed)) = run.serving else { return None };
 
-    let why = match probed.key_reads? {
-        KeyReads::All => return None,
-        KeyReads::Limited(limit) => {
-            format!("beyond {} elements of a list", units::count(limit.into()))
-        }
-        KeyReads::Unsupported => "no element could be read by its key before the load".to_string(),
-    };
-    Some(Check::not_measured("key-reads", "each listed element is at its key", &why))
+    let KeyReads { limit, is_unsupported } = probed.key_reads?;
+
+    let mut gaps = Vec::new();
+    if let Some(limit) = limit {
+        gaps.push(format!("beyond {} elements of a list", units::count(limit.into())));
+    }
+    if is_unsupported {
+        gaps.push("where they did not work before the load".to_string());
+    }
+
+    let rule = "each listed element is at its key";
+    (!gaps.is_empty()).then(|| Check::not_measured("key-reads", rule, &gaps.join(", and ")))
 }
 
 /// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.

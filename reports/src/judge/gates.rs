@@ -14,7 +14,7 @@ use crate::measure::starvation::Starvation;
 use crate::measure::{RunMeasures, Window};
 use crate::record::GateOutcome::{Broken, Held, NotMeasured};
 use crate::record::{
-    Bound, Comparison, Convergence, Event, Gate, GateOutcome, GateRecord, Metric, Quantity,
+    Bound, Comparison, Convergence, Event, Gate, GateOutcome, GateRecord, Metric, Phase, Quantity,
     Settling, StopRecord,
 };
 use crate::units;
@@ -322,7 +322,8 @@ fn sample(
         }
         Metric::Convergence => match &measures.convergence {
             Some(Convergence::After { at_least, at_most, .. }) => {
-                Sample::Between(*at_least, *at_most)
+                // The store may or may not have needed the connections for which the audit has waited.
+                Sample::Between(*at_least, Micros(at_most.0 + wait_for_backoff(run).0))
             }
             Some(Convergence::Never { at_least, differing, of, .. }) => {
                 Sample::AtLeast(*at_least, wording::difference(*differing, *of))
@@ -332,6 +333,21 @@ fn sample(
             }
         },
     }
+}
+
+/// Returns the time from the end of the load and of all faults to the start of the audit.
+fn wait_for_backoff(run: &Facts<'_>) -> Micros {
+    let mut healed = None;
+    for record in run.events {
+        match record.event {
+            Event::Phase(Phase::Heal) | Event::FaultEnded(_) => healed = Some(record.us),
+            Event::Phase(Phase::Quiesce) => {
+                return Micros(healed.map_or(0, |healed| record.us.0.saturating_sub(healed.0)));
+            }
+            _ => {}
+        }
+    }
+    Micros(0)
 }
 
 fn compare(gate: &Gate, sample: &Sample) -> Reading {
@@ -383,7 +399,9 @@ fn compare(gate: &Gate, sample: &Sample) -> Reading {
         (Sample::Between(low, high), Bound::Time(bound)) => {
             let (from, to) = (units::duration(*low), units::duration(*high));
             match (comparison.holds(*low, bound), comparison.holds(*high, bound)) {
-                (true, false) => not_measured(format!("between {from} and {to}")),
+                (true, false) => not_measured(format!(
+                    "between {from} and {to}; the nodes were not compared in that time, for example while TCP backed off"
+                )),
                 (_, holds) => (outcome(holds), to, Some(Quantity::Micros(*high))),
             }
         }

@@ -366,8 +366,30 @@ fn a_gate_that_holds_only_without_the_backoff_of_tcp_is_undecided() {
 
 #[test]
 fn a_pass_names_reads_by_key_that_never_worked() {
-    let record =
-        judge_case("pass", &[(r#""keys":2}"#, r#""keys":2,"key_reads":"unsupported"}"#)], &[]);
+    let record = judge_case(
+        "pass",
+        &[(r#""keys":2}"#, r#""keys":2,"key_reads":{"is_unsupported":true}}"#)],
+        &[],
+    );
 
     assert!(render(&record).contains("key-reads NotMeasured"), "{}", render(&record));
+}
+
+#[test]
+fn the_wait_for_tcp_before_the_audit_does_not_help_the_gate_convergence() {
+    let gate = (r#""metric":"p99""#, r#""metric":"convergence""#);
+    let second = (r#"{"time":1000}"#, r#"{"time":1000000}"#);
+    let audit = [
+        r#"{"phase":"quiesce"}"#,
+        r#"{"compared":{"began":7700000,"ended":7800000,"compared":1,"differing":0}}"#,
+        r#"{"compared":{"began":9700000,"ended":9800000,"compared":1,"differing":0}}"#,
+        r#"{"phase":"final-reads"}"#,
+    ];
+    let healed_earlier = (r#"{"us":7100000"#, r#"{"us":5000000"#);
+
+    assert_eq!(judge_case("gate-broken", &[gate, second], &audit).result, RunResult::Pass);
+    assert_eq!(
+        judge_case("gate-broken", &[gate, second, healed_earlier], &audit).result,
+        RunResult::Undecided
+    );
 }

@@ -63,7 +63,11 @@ pub fn restored(
             ServiceLevel { after: Micros(from.0 - healed.0), share: throughput.min(speed) }
         });
     let seconds: Vec<ServiceLevel> = seconds.collect();
-    if seconds.is_empty() { Err("the load ended with the last fault") } else { Ok(seconds) }
+    if seconds.is_empty() {
+        Err("the load ended with the last fault, or with the backoff of TCP after it")
+    } else {
+        Ok(seconds)
+    }
 }
 
 fn median(answered: &[(Micros, Micros)]) -> f64 {

@@ -41,16 +41,14 @@ pub struct Probed {
     pub key_reads: Option<KeyReads>,
 }
 
-/// How many elements of the final lists were also read by their keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum KeyReads {
-    /// Every element of every list.
-    All,
-    /// At most this many of each list.
-    Limited(u32),
-    /// None, because such a read did not work before the load either.
-    Unsupported,
+/// Which elements of the final lists were not also read by their keys. By default all were.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeyReads {
+    /// The most elements that were read of each list, if one had more.
+    pub limit: Option<u32>,
+    /// Whether such reads failed at some node or level before the load, and so were not required there.
+    pub is_unsupported: bool,
 }
 
 /// The last attempt of a probe that never succeeded.
@@ -87,6 +85,8 @@ pub enum ProbeScope {
 pub enum ProbeFailure {
     /// The operation was not served.
     Error(String),
+    /// A list has an element, but a read of its key returned something else.
+    NotAtKey(String),
     /// Healthy nodes refuse this operation too, but none did so for this reason before the faults.
     NewRefusal(String),
     /// The node reported success with an invalid answer. The store or its description is wrong.

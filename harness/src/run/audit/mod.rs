@@ -32,6 +32,7 @@ use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::task::spawn_blocking;
 
 pub(super) use self::compare::convergence_timeout;
+pub(super) use self::elements::ReadableLevels;
 use super::Run;
 use super::evaluate::read_history;
 use crate::testbed::status::ClusterStatus;

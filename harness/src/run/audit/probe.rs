@@ -313,9 +313,9 @@ impl Miss {
     fn into_record(self, requirement: &Requirement) -> Unserved {
         let may_refuse = !requirement.refusals.are_excluded();
         let failure = match &self.outcome {
-            Outcome::Ok(Reply::Read(_)) => {
-                ProbeFailure::Error("the list has this element, but its key does not".to_string())
-            }
+            Outcome::Ok(Reply::Read(held)) => ProbeFailure::NotAtKey(
+                held.map_or("nothing".to_string(), |value| value.to_string()),
+            ),
             Outcome::Ok(reply) => {
                 let why =
                     why_ineffective(reply).unwrap_or("no event for a change while it was open");

@@ -2,7 +2,7 @@
 //! and each key.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
 use splitbrain_reports::measure::Window;
@@ -11,7 +11,6 @@ use splitbrain_reports::record::{
 };
 use splitbrain_workloads::history::{History, Kind, Micros};
 use splitbrain_workloads::operation::{Key, Op, OpKind};
-use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::probe::{FIRST_VALUE, ProbeContext, Prober};
 use super::requirements::{self, Refusals, Requirement};
@@ -104,26 +103,6 @@ impl Run<'_> {
             }
         }
         stages
-    }
-
-    fn key_reads(&self, history: &History) -> Option<(Vec<Requirement>, KeyReads)> {
-        let WorkloadSpec::Set(set) = &self.plan.workload else { return None };
-        if !self.wants_key_reads() {
-            return None;
-        }
-
-        if self.has_key_reads.load(Ordering::Relaxed) {
-            Some(elements::requirements(history, set.key_reads))
-        } else {
-            Some((Vec::new(), KeyReads::Unsupported))
-        }
-    }
-
-    /// Returns whether the load only lists the elements of a set, although the target may have reads.
-    pub(in crate::run) fn wants_key_reads(&self) -> bool {
-        let description = self.target.description();
-        self.plan.workload.kind() == Kind::Set
-            && (description.driver.is_some() || description.http.contains_key(&OpKind::Read))
     }
 
     /// Returns the time from the first step of a fault to the last; `None` if there was none.

@@ -52,7 +52,8 @@ pub(in crate::run) struct Runner<'a> {
     /// The same for local reads.
     replicas: VecDeque<NodeId>,
     scratch: Scratch<'a>,
-    last_write: Option<(Key, Value)>,
+    /// The latest write that met its expectation.
+    pub(in crate::run) last_write: Option<(Key, Value)>,
     /// The local reads that met their expectation, each with the node that answered.
     pub(in crate::run) local_reads: Vec<(NodeId, Op)>,
 }
@@ -121,15 +122,6 @@ impl<'a> Runner<'a> {
             }
             _ => Err(rejection),
         }
-    }
-
-    /// Returns whether the last write of a trial can be read by its key, at every level of the run.
-    pub(in crate::run) async fn reads_last_write(&mut self) -> bool {
-        let Some((key, value)) = self.last_write.clone() else { return false };
-
-        let read = |consistency| (Op::Read { key: key.clone(), consistency }, Expect::Value(value));
-        let reads = self.scratch.usage.levels().map(read).collect();
-        self.send_all(reads, FIRST_PATIENCE).await.is_ok()
     }
 
     /// Sends probes in order. Each read may take `patience` to meet its expectation.
