@@ -85,7 +85,7 @@ BUGS = [
     Published("etcd/20418", "etcd", ("stale-read",), unless=LOST),
     Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
     Published("etcd/20221", "etcd", ("nonmonotonic-poll",)),
-    Published("etcd/18089", "etcd --set options=--auto-compaction-retention=1s", ("poll-skip",), unless=("divergence",)),
+    Published("etcd/18089", "etcd", ("poll-skip",), unless=("divergence",), plan="name: compact"),
     Published("etcd/12578", "etcd --set nodes=1", ("came-back",), why="failed to publish", is_swept=True),
     Published("etcd/14685", "etcd --set program=etcd-3.5.1", ("inconsistent-offsets", "duplicate"), plan="name: defragment"),
     Published("nats/7567", "nats --set program=nats-2.12.1", ("lost-write",), plan="disk-(loss|torn):"),
