@@ -211,7 +211,7 @@ fn has_refused_damage(run: &FinishedRun) -> bool {
 /// Nothing starts a crashed node again, so its data may be fine unless it has crashed in a start.
 fn has_tried_to_recover(run: &FinishedRun) -> bool {
     crashed_nodes(run).next().is_none()
-        || run.record.faults.iter().any(|fault| fault.failure.is_some())
+        || run.record.faults.iter().any(|fault| fault.may_restart && fault.failure.is_some())
 }
 
 /// Without one leader, a single silent node leaves the writes unverified, so that says nothing.
