@@ -50,8 +50,8 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 
 #[test]
 fn a_known_bug_does_not_fail_a_search() {
-    let known =
-        "explore: { known: [{ symptoms: [no-crash, settled], log: lease, issue: number-7 }] }";
+    // `came-back` breaks too if the node has crashed before the heal has seen it run.
+    let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
     let toy = Toy::new().flaw("panic-after-pause").target(known);
 
     explore(toy, "--shape own-kill --shape own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);

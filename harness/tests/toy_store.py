@@ -204,7 +204,8 @@ def end(how):
 
 
 def panic(message):
-    print(f"panic: {message}", flush=True)
+    # One write, because a second signal can interrupt `print` in the middle of the line.
+    os.write(1, f"panic: {message}\n".encode())
     end("2")
 
 
