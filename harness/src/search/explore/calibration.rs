@@ -1,6 +1,8 @@
 //! Scales plans to the store: how long its failover takes, and how much load it can serve.
 
-use splitbrain_reports::record::{FaultRecord, RunRecord, RunResult, WaitResult};
+use splitbrain_reports::record::{
+    Event, EventRecord, FaultRecord, Role, RunRecord, RunResult, WaitResult,
+};
 use splitbrain_workloads::history::Micros;
 
 use super::template::Units;
@@ -51,14 +53,10 @@ impl Cause {
     }
 
     /// Returns the failover time in a run of its shape. Longer ones may include a split vote.
-    pub(super) fn measure(self, record: &RunRecord) -> Option<Time> {
-        let until_other_leader = |fault: &FaultRecord| {
-            let time = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
-            (fault.end_wait == Some(WaitResult::Met)).then_some(time)
-        };
+    pub(super) fn measure(self, record: &RunRecord, events: &[EventRecord]) -> Option<Time> {
         let micros = match self {
             Cause::Outage => record.unavailability?.0,
-            _ => record.faults.iter().filter_map(until_other_leader).min()?,
+            _ => record.faults.iter().filter_map(|fault| until_new_leader(fault, events)).min()?,
         };
         (micros > 0).then(|| Time::from_millis((micros / 1000) as u32).max(ELECTION_MIN))
     }
@@ -68,6 +66,19 @@ impl Cause {
         let mut runs = log.plans().filter(|trial| trial.has_part(self.shape()));
         runs.clone().count() < ATTEMPTS && runs.all(|trial| trial.result == RunResult::Environment)
     }
+}
+
+/// Returns the microseconds for which a fault waited for another leader, if one was elected meanwhile. In a
+/// store without epochs, a deposed leader that has not noticed yet ends that wait at once.
+fn until_new_leader(fault: &FaultRecord, events: &[EventRecord]) -> Option<u64> {
+    let active = fault.requested?..=fault.healed.unwrap_or(Micros(u64::MAX));
+    let has_election = events.iter().any(|record| {
+        active.contains(&record.us)
+            && matches!(record.event, Event::Role { role: Role::Leader, .. })
+    });
+
+    let time = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
+    (has_election && fault.end_wait == Some(WaitResult::Met)).then_some(time)
 }
 
 /// What is known about the failover of a store.
@@ -175,5 +186,30 @@ impl Calibration {
             Some(Failover::Measured(cause, _)) => cause == wanted,
             Some(Failover::Missing | Failover::NotMeasurable) => false,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::record::FaultId;
+
+    use super::*;
+
+    #[test]
+    fn a_leader_from_before_the_fault_is_no_failover() {
+        let cut = FaultRecord {
+            requested: Some(Micros(100)),
+            in_force: Some(Micros(100)),
+            heal_requested: Some(Micros(300)),
+            healed: Some(Micros(300)),
+            end_wait: Some(WaitResult::Met),
+            ..FaultRecord::pending(FaultId(1), "partition")
+        };
+        let leads = r#"{"role":{"node":"n2","role":"leader","epoch":null,"leader":"n2"}}"#;
+        let elected =
+            |us| [EventRecord { us: Micros(us), event: serde_json::from_str(leads).unwrap() }];
+
+        assert_eq!(until_new_leader(&cut, &elected(290)), Some(200));
+        assert_eq!(until_new_leader(&cut, &elected(50)), None);
     }
 }
