@@ -50,7 +50,7 @@ fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
 
 #[test]
 fn a_known_bug_does_not_fail_a_search() {
-    // `came-back` breaks too if the node has crashed before the heal has seen it run.
+    // The crash races with the check that the node has resumed, so `came-back` may break too.
     let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
     let toy = Toy::new().flaw("panic-after-pause").target(known);
 

@@ -77,15 +77,15 @@ fn has_faulty_peer_link(node: NodeId, faults: &[FaultRecord]) -> bool {
     links.any(|link| link.is_between_nodes() && [link.from, link.to].contains(&Party::Node(node)))
 }
 
-/// Makes the gates undecided that hold only because a `backoff` of TCP is excluded. Nothing tells whether
-/// the store really waited for those connections. `unexcused` are the same gates without that exclusion.
+/// Marks a gate as not measured if it holds only with TCP backoff excluded, because it is unknown whether
+/// the store was waiting for those connections. `unexcused` are the same gates without that exclusion.
 pub(super) fn withdraw_excused(
     gates: &mut [GateRecord],
     unexcused: &[GateRecord],
     backoff: Micros,
 ) {
     for (gate, unexcused) in gates.iter_mut().zip(unexcused) {
-        if gate.outcome == GateOutcome::Held && unexcused.outcome == GateOutcome::Broken {
+        if gate.outcome == GateOutcome::Held && unexcused.outcome != GateOutcome::Held {
             let observed = format!(
                 "{}, but TCP backed off for up to {}; `action: stall` measures without that",
                 unexcused.observed,
@@ -116,12 +116,28 @@ fn mentions_connection_failure(error: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::FaultId;
+    use crate::judge::gates::implicit;
+    use crate::record::{FaultId, Quantity};
 
     fn is_undecided(finding: NetworkFinding, link: &str) -> bool {
         let links = vec![link.parse().unwrap()];
         let fault = FaultRecord { links, ..FaultRecord::pending(FaultId(1), "partition") };
         evidence(&[finding], &[fault]).unwrap().shortfall.is_some()
+    }
+
+    #[test]
+    fn a_gate_stays_held_only_if_it_also_holds_with_the_backoff() {
+        use GateOutcome::{Broken, Held, NotMeasured};
+        let gate =
+            |outcome| implicit("recovery", "", Quantity::Count(0), (outcome, String::new(), None));
+
+        for (unexcused, expected) in
+            [(Held, Held), (Broken, NotMeasured), (NotMeasured, NotMeasured)]
+        {
+            let mut gates = [gate(Held)];
+            withdraw_excused(&mut gates, &[gate(unexcused)], Micros(1));
+            assert_eq!(gates[0].outcome, expected);
+        }
     }
 
     #[test]

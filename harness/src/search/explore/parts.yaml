@@ -5,7 +5,7 @@
 #   share       instead, for a shape with long plans: its share of the time of all runs. One runs at a time.
 #   only        the parts of other dimensions with which it combines, by their names or by what they `is`
 #   needs       properties of the store; see `Need` in catalog.rs
-#   awaits      for a moment: a file operation, without which in a state the two are not combined
+#   awaits      for a moment: the file operation that it waits for; states without it are skipped
 #   choose      variables, of whose options a plan takes one. The part of the earlier dimension has priority.
 #
 # Faults are written as in a suite, with these additions:
