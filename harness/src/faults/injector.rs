@@ -689,9 +689,9 @@ impl FaultTask {
         };
 
         let victims = self.shared.owners(victims);
-        let led = victims.iter().flat_map(|node| self.before.led_by(*node)).collect();
+        let before = self.before.clone();
         let scope =
-            Scope { group: self.group, victims, led, baseline: activation.baseline, blocked };
+            Scope { group: self.group, victims, before, baseline: activation.baseline, blocked };
         Some(Wait::new(&self.shared.injector, &self.shared.faults, condition, scope))
     }
 

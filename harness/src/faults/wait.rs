@@ -15,6 +15,7 @@ use super::Injector;
 use super::occurrences::{Occurrence, Occurrences};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
+use crate::testbed::status::ClusterStatus;
 
 /// How often a condition is polled. The counters of acknowledged writes send no notifications.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -51,8 +52,8 @@ pub(super) struct Scope {
     pub group: Option<GroupId>,
     /// The nodes that are hit. A sidecar counts as its node.
     pub victims: BTreeSet<NodeId>,
-    /// The groups that they led.
-    pub led: Vec<GroupId>,
+    /// The status just before the fault.
+    pub before: ClusterStatus,
     /// The writes that do not count, because they were acknowledged earlier.
     pub baseline: WriteCounts,
     pub blocked: Blocked,
@@ -222,9 +223,15 @@ impl<'a> Wait<'a> {
     }
 
     fn has_other_leader(&self) -> bool {
-        let Scope { group, victims, led, .. } = &self.scope;
+        let Scope { group, victims, before, .. } = &self.scope;
+        let groups = match group {
+            Some(group) => vec![*group],
+            None => victims.iter().flat_map(|node| before.led_by(*node)).collect(),
+        };
+
         let status = self.injector.status.borrow();
-        let groups = if group.is_some() { group.as_slice() } else { led };
-        groups.iter().all(|group| status.leaders(*group).any(|(node, _)| !victims.contains(&node)))
+        groups.into_iter().all(|group| {
+            status.leaders_not_deposed(group, before).any(|node| !victims.contains(&node))
+        })
     }
 }

@@ -172,6 +172,7 @@ impl Run<'_> {
         let mut certain = pin!(self.outcome_is_certain(injection.ended(), injection.failed()));
         *unfinished = CleanupState { injection: Some(injection), load: true };
         let (stop, is_stopped) = watch::channel(false);
+        let router = load.router.clone();
         let mut clients = pin!(load.drive(plan.duration.duration(), is_stopped));
         // The run continues after a failed backup, because it may still prove a violation.
         let backup = async {
@@ -189,7 +190,7 @@ impl Run<'_> {
         };
         let mut backup = pin!(backup.fuse());
         let mut sampling = pin!(self.sample_replicas());
-        let mut retiring = pin!(self.retire_keys_at_faults());
+        let mut adjusting = pin!(self.adjust_load_to_faults(&router));
         let shed = loop {
             // While a branch below runs, `clients` is not polled and starts no operation.
             tokio::select! {
@@ -201,7 +202,7 @@ impl Run<'_> {
                 }
                 () = &mut backup => continue,
                 never = &mut sampling => match never {},
-                never = &mut retiring => match never {},
+                never = &mut adjusting => match never {},
                 kind = live_check.proven() => self.stop_early(kind).await?,
                 () = &mut certain, if plan.stop == Stop::AfterFaults && plan.backup.is_none() => {}
                 () = self.interrupted() => {}
@@ -237,14 +238,16 @@ impl Run<'_> {
         })
     }
 
-    /// Makes the workload keep the last writes before each fault, and the last ones during it.
-    async fn retire_keys_at_faults(&self) -> Infallible {
+    /// Makes the workload keep the last writes before each fault, and the last ones during it, and makes sure
+    /// that no client sleeps through one.
+    async fn adjust_load_to_faults(&self, router: &Router) -> Infallible {
         let mut events = self.events.subscribe();
         while let Some(record) = events.recv().await {
             if let Event::Fault { step: FaultStep::InForce | FaultStep::HealRequested, .. } =
                 record.event
             {
                 self.generator.lock().expect("a generator does not panic").retire_keys();
+                router.wake_clients();
             }
         }
         std::future::pending().await

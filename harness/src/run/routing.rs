@@ -3,14 +3,11 @@
 //! Clients begin spread over the nodes, and stay there if every node serves. If followers refuse writes,
 //! most of the load would only be refused, so clients then move as their [`Policy`] says.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
-use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::sync::{Notify, watch};
 
 use crate::store::description::Routing;
 use crate::testbed::status::ClusterStatus;
@@ -19,7 +16,7 @@ use crate::testbed::status::ClusterStatus;
 /// that only the leader serves. One refusal may be a conflict.
 const REFUSALS: u8 = 3;
 
-/// The longest pause of a refused client. It must still meet short faults while the store serves no one.
+/// The longest pause of a refused client. It limits the wait while the store serves no one.
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
 /// When a client moves to the leader.
@@ -54,8 +51,7 @@ pub(super) struct Router {
     successes: watch::Sender<usize>,
     status: watch::Receiver<ClusterStatus>,
     followers: Mutex<Followers>,
-    /// When each node was first seen as the leader, since it was last seen in another role.
-    leading_since: Mutex<BTreeMap<NodeId, Instant>>,
+    wake_up: Notify,
 }
 
 impl Router {
@@ -67,7 +63,7 @@ impl Router {
     ) -> Router {
         let successes = watch::Sender::new(0);
         let followers = Mutex::new(Followers::Unknown(0));
-        Router { routing, nodes, successes, status, followers, leading_since: Mutex::default() }
+        Router { routing, nodes, successes, status, followers, wake_up: Notify::new() }
     }
 
     /// Returns the node at which the client in `slot` must continue, if it follows the leader now.
@@ -88,10 +84,17 @@ impl Router {
         if self.must_back_off(slot, node) {
             let mut successes = self.successes.subscribe();
             let goal = *successes.borrow() + self.nodes;
-            tokio::time::timeout(BACKOFF_MAX, successes.wait_for(|count| *count >= goal))
-                .await
-                .ok();
+            tokio::select! {
+                _ = successes.wait_for(|count| *count >= goal) => {}
+                () = self.wake_up.notified() => {}
+                () = tokio::time::sleep(BACKOFF_MAX) => {}
+            }
         }
+    }
+
+    /// Ends the pauses of [`Self::back_off`], which can be longer than a fault.
+    pub(super) fn wake_clients(&self) {
+        self.wake_up.notify_waiters();
     }
 
     fn must_back_off(&self, slot: usize, node: NodeId) -> bool {
@@ -131,28 +134,19 @@ impl Router {
         }
     }
 
-    /// Returns the leader of a store with one group. Of several, it is the one with the highest epoch,
-    /// and then the newest, because many stores report no epoch.
+    /// Returns the leader of a store with one group.
     fn leader(&self) -> Option<NodeId> {
         let status = self.status.borrow();
         let mut groups = status.groups().into_iter();
         let (Some(group), None) = (groups.next(), groups.next()) else { return None };
-        let mut since = self.leading_since.lock().expect("no holder of this lock panics");
-        for (node, replica) in status.replicas(group) {
-            if replica.role == Role::Leader {
-                since.entry(node).or_insert_with(Instant::now);
-            } else {
-                since.remove(&node);
-            }
-        }
-        let newest = status.leaders(group).max_by_key(|(node, leader)| (leader.epoch, since[node]));
-        newest.map(|(node, _)| node)
+        status.leader(group)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::Role::{Follower, Leader};
+    use futures_util::FutureExt;
+    use splitbrain_reports::record::Role::{self, Follower, Leader};
     use splitbrain_workloads::operation::{Key, Reason, Reply, Value};
 
     use super::*;
@@ -198,6 +192,16 @@ mod tests {
         assert!(!router.must_back_off(0, NodeId(1)));
     }
 
+    #[tokio::test]
+    async fn a_refused_client_can_be_woken_while_nothing_succeeds() {
+        let (router, _status) = after(Routing::Mixed, &refusals());
+        let mut pause = Box::pin(router.back_off(0, NodeId(1)));
+        assert!(pause.as_mut().now_or_never().is_none());
+
+        router.wake_clients();
+        assert!(pause.now_or_never().is_some());
+    }
+
     #[test]
     fn a_description_can_make_all_clients_stay() {
         assert!(moving(&after(Routing::Stay, &refusals()).0, true).is_empty());
@@ -207,7 +211,7 @@ mod tests {
     fn of_two_leaders_without_epochs_clients_follow_the_newer() {
         let (router, status) = after(Routing::Mixed, &refusals());
         assert_eq!(router.destination(4, false), Some(NodeId(2)));
-        status.send_replace(cluster([Leader, Leader, Follower]));
+        status.send_modify(|status| status.extend([(NodeId(1), Some(Replica::new(Leader)))]));
         assert_eq!(router.destination(4, false), Some(NodeId(1)));
     }
 }

@@ -50,14 +50,20 @@ impl Coverage {
 }
 
 /// Counts the operations that were pending at each victim at some time between the start of the
-/// fault and the request to heal it, whatever their outcome.
+/// fault and the request to heal it, whatever their outcome. If the fault stops or starts processes, the
+/// shutdown and the restart count too.
 ///
 /// For a victim without clients, such as a lock service, all operations count, because all nodes
 /// use it. The result is empty if the fault never took effect.
 pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
-    let Some(from) = fault.in_force else { return BTreeMap::new() };
-    let to = fault.heal_requested.or(fault.healed).unwrap_or(Micros(u64::MAX));
-    let window = Window { from, to };
+    let Some(in_force) = fault.in_force else { return BTreeMap::new() };
+    let (from, to) = if fault.may_restart {
+        (fault.requested.unwrap_or(in_force), fault.healed)
+    } else {
+        (in_force, fault.heal_requested.or(fault.healed))
+    };
+    let window = Window { from, to: to.unwrap_or(Micros(u64::MAX)) };
+
     let served: Vec<NodeId> = history.header.client_nodes().collect();
     let mut asked: BTreeMap<NodeId, u64> = fault.victims.iter().map(|node| (*node, 0)).collect();
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {
@@ -93,6 +99,18 @@ mod tests {
         builder.write_unknown(0, 1, "r0", 3, 4_000, 5_000, "timeout");
         builder.final_read(0, 3, "r0", Some(1), 9_000, 9_100);
         builder.history()
+    }
+
+    #[test]
+    fn an_operation_during_a_shutdown_meets_the_fault() {
+        let count = |may_restart| {
+            let requested = Some(Micros(2_400));
+            let stop =
+                FaultRecord { may_restart, requested, ..fault(1, "stop", &[2], 2_700, 2_800) };
+            operations_during(&history(), &stop)[&NodeId(2)]
+        };
+
+        assert_eq!((count(true), count(false)), (1, 0));
     }
 
     #[test]

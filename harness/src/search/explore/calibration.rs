@@ -1,8 +1,6 @@
 //! Scales plans to the store: how long its failover takes, and how much load it can serve.
 
-use splitbrain_reports::record::{
-    Event, EventRecord, FaultRecord, Role, RunRecord, RunResult, WaitResult,
-};
+use splitbrain_reports::record::{FaultRecord, RunRecord, RunResult, WaitResult};
 use splitbrain_workloads::history::Micros;
 
 use super::template::Units;
@@ -53,10 +51,10 @@ impl Cause {
     }
 
     /// Returns the failover time in a run of its shape. Longer ones may include a split vote.
-    pub(super) fn measure(self, record: &RunRecord, events: &[EventRecord]) -> Option<Time> {
+    pub(super) fn measure(self, record: &RunRecord) -> Option<Time> {
         let micros = match self {
             Cause::Outage => record.unavailability?.0,
-            _ => record.faults.iter().filter_map(|fault| until_new_leader(fault, events)).min()?,
+            _ => record.faults.iter().filter_map(time_until_met).min()?,
         };
         (micros > 0).then(|| Time::from_millis((micros / 1000) as u32).max(ELECTION_MIN))
     }
@@ -68,17 +66,10 @@ impl Cause {
     }
 }
 
-/// Returns the microseconds for which a fault waited for another leader, if one was elected meanwhile. In a
-/// store without epochs, a deposed leader that has not noticed yet ends that wait at once.
-fn until_new_leader(fault: &FaultRecord, events: &[EventRecord]) -> Option<u64> {
-    let active = fault.requested?..=fault.healed.unwrap_or(Micros(u64::MAX));
-    let has_election = events.iter().any(|record| {
-        active.contains(&record.us)
-            && matches!(record.event, Event::Role { role: Role::Leader, .. })
-    });
-
+/// Returns the microseconds for which a fault waited for its `until`, if that was met.
+fn time_until_met(fault: &FaultRecord) -> Option<u64> {
     let time = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
-    (has_election && fault.end_wait == Some(WaitResult::Met)).then_some(time)
+    (fault.end_wait == Some(WaitResult::Met)).then_some(time)
 }
 
 /// What is known about the failover of a store.
@@ -186,30 +177,5 @@ impl Calibration {
             Some(Failover::Measured(cause, _)) => cause == wanted,
             Some(Failover::Missing | Failover::NotMeasurable) => false,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_reports::record::FaultId;
-
-    use super::*;
-
-    #[test]
-    fn a_leader_from_before_the_fault_is_no_failover() {
-        let cut = FaultRecord {
-            requested: Some(Micros(100)),
-            in_force: Some(Micros(100)),
-            heal_requested: Some(Micros(300)),
-            healed: Some(Micros(300)),
-            end_wait: Some(WaitResult::Met),
-            ..FaultRecord::pending(FaultId(1), "partition")
-        };
-        let leads = r#"{"role":{"node":"n2","role":"leader","epoch":null,"leader":"n2"}}"#;
-        let elected =
-            |us| [EventRecord { us: Micros(us), event: serde_json::from_str(leads).unwrap() }];
-
-        assert_eq!(until_new_leader(&cut, &elected(290)), Some(200));
-        assert_eq!(until_new_leader(&cut, &elected(50)), None);
     }
 }

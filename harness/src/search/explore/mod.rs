@@ -175,7 +175,7 @@ impl Strategy for Explorer<'_> {
             run.trial.result = RunResult::Pass;
         }
         if let Some(cause) = Cause::of(&run.trial.parts) {
-            run.trial.failover = cause.measure(&run.record, &run.events);
+            run.trial.failover = cause.measure(&run.record);
             // That no other node took over is a result too.
             run.trial.is_complete = run.record.faults.iter().any(FaultRecord::took_effect);
         }

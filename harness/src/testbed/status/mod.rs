@@ -3,6 +3,7 @@
 //! One [`StatusPoller`] asks the nodes. All other code reads or waits on the [`ClusterStatus`] that it
 //! publishes, so waiting adds no load to the store under test.
 
+mod claims;
 mod invariants;
 mod lag;
 mod owners;
@@ -16,6 +17,7 @@ use std::time::Instant;
 use splitbrain_reports::record::Role;
 use splitbrain_workloads::operation::{Key, NodeId};
 
+use self::claims::Claims;
 pub use self::poller::Polling;
 use crate::store::{GroupId, NodeStatus, Position, Replica};
 
@@ -31,6 +33,8 @@ pub struct ClusterStatus {
     samples: BTreeMap<NodeId, Sample>,
     /// The groups in each node's last answer, so that a silent node remains a member.
     hosted: BTreeMap<NodeId, Vec<GroupId>>,
+    /// The replicas that claimed to lead in their last answers.
+    claims: Claims,
     /// `None` if the store is not sharded.
     owners: Option<Arc<Owners>>,
 }
@@ -48,17 +52,30 @@ struct Sample {
 /// Builds the current status of a cluster with one replica per node; `None` is a silent node.
 impl FromIterator<(NodeId, Option<Replica>)> for ClusterStatus {
     fn from_iter<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(nodes: I) -> ClusterStatus {
-        let sample = |replica: Option<Replica>| Sample {
-            asked: Instant::now(),
-            status: replica.map(NodeStatus::from),
-            is_spare: false,
-        };
-        let samples = nodes.into_iter().map(|(node, replica)| (node, sample(replica)));
-        ClusterStatus { samples: samples.collect(), ..ClusterStatus::default() }
+        let mut status = ClusterStatus::default();
+        status.extend(nodes);
+        status
+    }
+}
+
+/// Adds newer answers.
+impl Extend<(NodeId, Option<Replica>)> for ClusterStatus {
+    fn extend<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(&mut self, nodes: I) {
+        for (node, replica) in nodes {
+            let status = replica.map(NodeStatus::from);
+            self.insert(node, Sample { asked: Instant::now(), status, is_spare: false });
+        }
     }
 }
 
 impl ClusterStatus {
+    fn insert(&mut self, node: NodeId, sample: Sample) {
+        if let Some(status) = &sample.status {
+            self.claims.update(node, status);
+        }
+        self.samples.insert(node, sample);
+    }
+
     /// Returns the initial members, and the spares that answer.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         let samples = self.samples.iter();
@@ -152,14 +169,28 @@ impl ClusterStatus {
         self.replicas(group).filter(|(_, replica)| replica.role == Role::Leader)
     }
 
-    /// Returns the leader with the highest epoch.
+    /// Returns the leader with the highest epoch. Of several, it is the one that began to lead last.
     pub fn leader(&self, group: GroupId) -> Option<NodeId> {
         self.leading_replica(group).map(|(node, _)| node)
     }
 
-    /// Returns the leader with the highest epoch, and its replica.
+    /// Returns the [`leader`](Self::leader), and its replica.
     pub fn leading_replica(&self, group: GroupId) -> Option<(NodeId, &Replica)> {
-        self.leaders(group).max_by_key(|(_, replica)| replica.epoch)
+        self.leaders(group)
+            .max_by_key(|(node, replica)| (replica.epoch, self.claims.number(*node, group)))
+    }
+
+    /// Returns the leaders of a group, without those that had already been replaced at the time of
+    /// `before` and have not noticed since.
+    pub fn leaders_not_deposed(
+        &self,
+        group: GroupId,
+        before: &ClusterStatus,
+    ) -> impl Iterator<Item = NodeId> {
+        self.leaders(group).map(|(node, _)| node).filter(move |&node| {
+            let is_new = self.claims.number(node, group) != before.claims.number(node, group);
+            is_new || before.leader(group).is_none_or(|leader| leader == node)
+        })
     }
 
     /// Returns the highest epoch that any replica of a group reports.

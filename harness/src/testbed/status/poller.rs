@@ -86,8 +86,8 @@ impl StatusPoller {
         let samples = nodes().map(silent).collect();
         self.status.send_replace(ClusterStatus {
             samples,
-            hosted: BTreeMap::new(),
             owners: owners.clone(),
+            ..ClusterStatus::default()
         });
         if let Some(owners) = owners {
             tasks.spawn(owners.poll(
@@ -207,7 +207,7 @@ impl NodePoller {
                 status.hosted.insert(self.node, groups.clone());
             }
             let sample = Sample { asked, status: answer, is_spare: self.is_spare };
-            status.samples.insert(self.node, sample);
+            status.insert(self.node, sample);
 
             // Inside the closure, so that the events precede any reaction to the new status.
             self.emit_changes(status, &groups, asked_at);
