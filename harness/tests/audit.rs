@@ -22,6 +22,23 @@ fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
         .ends(FAIL, &["a listed element was not at its key"]);
 }
 
+fn with_a_follower_that_hides_a_key() -> Toy {
+    Toy::new().nodes(2).with_positions().target("timeouts: { settle: 5s }").flaw("hides-entry=15")
+}
+
+#[test]
+fn a_follower_must_return_each_listed_element_by_its_key() {
+    with_a_follower_that_hides_a_key().workload("set").ends(FAIL, &["not at its key"]);
+}
+
+#[test]
+fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
+    with_a_follower_that_hides_a_key()
+        .workload("{ register: { keys: 500 } }")
+        .run("consistency: sequential")
+        .ends(FAIL, &["two nodes answered a read differently"]);
+}
+
 #[test]
 fn a_pass_names_the_elements_that_were_not_read_by_their_keys() {
     Toy::new().workload("{ set: { key-reads: 3 } }").ends(PASS, &["beyond 3 elements of a list"]);

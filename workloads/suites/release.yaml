@@ -48,6 +48,7 @@ runs:
   # Several faults, one after the other, while a set grows. A lost element would be noticed.
   - name: mixed
     workload: set
+    rate: 200
     faults:
       - kill: { node: follower, at: 1s, for: 800ms }
       - partition: { leader-side: minority, scope: peers+clients, at: 2200ms, for: 1500ms }

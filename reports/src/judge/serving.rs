@@ -54,7 +54,10 @@ pub(super) fn accepts_writes(run: &Facts<'_>, gate: &GateRecord) -> GateOutcome 
 }
 
 fn is_certain(unserved: &Unserved) -> bool {
-    matches!(unserved.failure, ProbeFailure::Error(_) | ProbeFailure::NotAtKey(_))
+    matches!(
+        unserved.failure,
+        ProbeFailure::Error(_) | ProbeFailure::NotAtKey(_) | ProbeFailure::Differs(_)
+    )
 }
 
 fn describe_probed(Probed { kinds, nodes, keys, .. }: Probed) -> String {
@@ -74,13 +77,18 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
         _ if matches!(failure, ProbeFailure::NotAtKey(_)) => {
             "a listed element was not at its key".to_string()
         }
+        _ if matches!(failure, ProbeFailure::Differs(_)) => {
+            "two nodes answered a read differently".to_string()
+        }
         ProbeScope::Kind => "no node served an operation".to_string(),
         ProbeScope::Node(node) => format!("{node} did not serve"),
         ProbeScope::Key if shown.is_write => "a key accepted no write".to_string(),
         ProbeScope::Key => "a key could not be read".to_string(),
     };
     let answer = match failure {
-        ProbeFailure::Error(why) | ProbeFailure::NotUnderstood(why) => why.clone(),
+        ProbeFailure::Error(why)
+        | ProbeFailure::Differs(why)
+        | ProbeFailure::NotUnderstood(why) => why.clone(),
         ProbeFailure::NotAtKey(held) => format!("it returned {held}"),
         ProbeFailure::NewRefusal(why) => format!(
             "{why}, which no healthy node had answered; if only its wording varies, point `reason` at a code"

@@ -87,6 +87,8 @@ pub enum ProbeFailure {
     Error(String),
     /// A list has an element, but a read of its key returned something else.
     NotAtKey(String),
+    /// Another node answered the same read differently, in the way that the text says.
+    Differs(String),
     /// Healthy nodes refuse this operation too, but none did so for this reason before the faults.
     NewRefusal(String),
     /// The node reported success with an invalid answer. The store or its description is wrong.

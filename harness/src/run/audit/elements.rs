@@ -9,7 +9,7 @@ use std::time::Duration;
 use splitbrain_reports::record::{KeyReads, ProbeScope, Purpose};
 use splitbrain_workloads::history::{History, Kind};
 use splitbrain_workloads::operation::{
-    Consistency, Key, Op, OpKind, Outcome, Reason, Reply, Value,
+    Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Value,
 };
 use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::time::Instant;
@@ -26,8 +26,17 @@ const ERROR_PATIENCE: Duration = Duration::from_secs(1);
 /// The pause before the preflight repeats a read.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The levels at which some node returned an element before the load, each with the refusals of the others.
-pub(in crate::run) type ReadableLevels = HashMap<Consistency, BTreeSet<Reason>>;
+/// The levels at which some node returned an element before the load.
+pub(in crate::run) type ReadableLevels = HashMap<Consistency, Readers>;
+
+/// How the healthy nodes answered a read of an element.
+#[derive(Clone, Default)]
+pub(in crate::run) struct Readers {
+    /// The nodes that served it.
+    nodes: BTreeSet<NodeId>,
+    /// The refusals of the others.
+    refusals: BTreeSet<Reason>,
+}
 
 impl Run<'_> {
     /// Finds out at which levels a key can be read, given the last write of the preflight.
@@ -44,28 +53,34 @@ impl Run<'_> {
             let local = self.target.reads_locally().then_some(Consistency::Local);
             for consistency in [Consistency::Linearizable].into_iter().chain(local) {
                 let read = Op::Read { key: key.clone(), consistency };
-                let refusals = self.await_value(&read, value).await;
-                levels.extend(refusals.map(|refusals| (consistency, refusals)));
+                let readers = self.await_value(&read, value).await;
+                levels.extend(readers.map(|readers| (consistency, readers)));
             }
         }
         *self.readable_levels.lock() = Some(levels);
     }
 
-    /// Sends a read to all nodes until one returns `value`. Returns the refusals of the others, or `None` if
-    /// time is up.
-    async fn await_value(&self, read: &Op, value: Value) -> Option<BTreeSet<Reason>> {
+    /// Sends a read to all nodes until one returns `value`. Returns `None` if time is up.
+    async fn await_value(&self, read: &Op, value: Value) -> Option<Readers> {
         let began = Instant::now();
         loop {
-            let mut outcomes = Vec::new();
+            let mut readers = Readers::default();
+            let mut is_found = false;
             for node in self.target.client_nodes() {
-                outcomes.push(self.clients.direct(node).call(read).await);
+                match self.clients.direct(node).call(read).await {
+                    Outcome::Ok(reply) => {
+                        readers.nodes.insert(node);
+                        is_found |= reply == Reply::Read(Some(value));
+                    }
+                    other if other.is_no_replica() && read.is_local() => {}
+                    other => readers.refusals.extend(refusal(&other).cloned()),
+                }
             }
-            if outcomes.contains(&Outcome::Ok(Reply::Read(Some(value)))) {
-                let of_replicas = outcomes.iter().filter(|outcome| !outcome.is_no_replica());
-                return Some(of_replicas.filter_map(refusal).cloned().collect());
+            if is_found {
+                return Some(readers);
             }
 
-            let may_be_late = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Ok(_)));
+            let may_be_late = !readers.nodes.is_empty();
             let patience = if may_be_late { self.settle_timeout() } else { ERROR_PATIENCE };
             if began.elapsed() >= patience {
                 return None;
@@ -84,28 +99,45 @@ impl Run<'_> {
 
         let mut requirements = Vec::new();
         let mut extent = KeyReads::default();
-        for FinalList { scope, consistency, values } in self.final_lists(history) {
-            let Some(usual) = levels.get(&consistency) else {
+        for list in self.final_lists(history) {
+            let Some(readers) = levels.get(&list.consistency) else {
                 extent.is_unsupported = true;
                 continue;
             };
-
-            let refusals = if scope == ProbeScope::Key { BTreeSet::new() } else { usual.clone() };
-            extent.is_unsupported |= !refusals.is_empty();
-            if values.len() > limit as usize {
+            if list.values.len() > limit as usize {
                 extent.limit = Some(limit);
             }
 
-            for &key in evenly_spaced(values, limit).filter_map(|value| keys.get(value)) {
-                let example = Op::Read { key: key.clone(), consistency };
-                requirements.push(Requirement {
-                    example,
-                    scope,
-                    refusals: Refusals::Usual(refusals.clone()),
-                });
+            let places = self.where_to_read(&list, readers);
+            extent.is_unsupported |= places.iter().any(|(_, refusals)| !refusals.are_excluded());
+
+            for &key in evenly_spaced(list.values, limit).filter_map(|value| keys.get(value)) {
+                requirements.extend(places.iter().cloned().map(|(scope, refusals)| {
+                    let example = Op::Read { key: key.clone(), consistency: list.consistency };
+                    Requirement { example, scope, refusals, same_as: None }
+                }));
             }
         }
         Some((requirements, extent))
+    }
+
+    /// Returns who must answer the reads of a list's elements, and how each may refuse.
+    fn where_to_read(&self, list: &FinalList, readers: &Readers) -> Vec<(ProbeScope, Refusals)> {
+        let at = |node| (ProbeScope::Node(node), Refusals::Usual(readers.refusals.clone()));
+        if let ProbeScope::Node(node) = list.scope {
+            return vec![at(node)];
+        }
+
+        // A single reader was the leader, and may no longer be.
+        let at_leader = (ProbeScope::Key, Refusals::Usual(BTreeSet::new()));
+        if readers.nodes.len() < 2 {
+            return vec![at_leader];
+        }
+
+        let mut places: Vec<_> = self.target.client_nodes().into_iter().map(at).collect();
+        let may_all_refuse = !readers.refusals.is_empty();
+        places.extend(may_all_refuse.then_some(at_leader));
+        places
     }
 
     /// Returns the last final list of each replica, and the ordinary one. Without one leader, each node has its

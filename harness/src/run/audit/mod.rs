@@ -9,10 +9,12 @@
 //! The order matters: an ordinary read can repair a replica, and a write can repair a key. The audit
 //! decides only when to stop waiting, and whether to [`resume`] the load after the first comparison.
 
+mod answers;
 mod compare;
 mod connections;
 mod elements;
 mod final_reads;
+mod followers;
 mod probe;
 mod replicas;
 mod requirements;
@@ -82,7 +84,7 @@ impl Run<'_> {
         self.events.emit(Event::Phase(Phase::FinalReads));
         let reads = self.reads_of_all_data(Consistency::Linearizable);
         if !matches!(settling, Settling::Never { .. }) {
-            self.sample_followers(&reads).await?;
+            self.read_at_followers(&reads).await?;
         }
 
         loop {

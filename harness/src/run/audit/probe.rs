@@ -16,6 +16,7 @@ use splitbrain_workloads::operation::{
     Transaction, Value,
 };
 
+use super::answers;
 use super::connections::Connections;
 use super::requirements::{Requirement, refusal};
 use super::retry::Attempt;
@@ -59,6 +60,11 @@ impl Attempt<Requirement> for Prober<'_> {
     type Failure = Unserved;
 
     async fn attempt(&mut self, requirement: &Requirement) -> Result<(), Unserved> {
+        if let (ProbeScope::Node(node), Some(reference)) = (requirement.scope, requirement.same_as)
+        {
+            return self.compare(node, reference, requirement).await;
+        }
+
         let nodes = match requirement.scope {
             ProbeScope::Node(node) => vec![node],
             ProbeScope::Kind | ProbeScope::Key => self.connections.nodes_for(&requirement.example),
@@ -68,6 +74,10 @@ impl Attempt<Requirement> for Prober<'_> {
         let mut first_miss = None;
         for node in nodes {
             match self.probe(node, requirement).await {
+                // The right answer of another node does not make up for a wrong one.
+                Err(miss @ Miss { outcome: Outcome::Ok(Reply::Read(_)), .. }) => {
+                    return Err(miss.into_record(requirement));
+                }
                 Err(miss) if !requirement.refusals.allow(&miss.outcome) => {
                     first_miss.get_or_insert(miss)
                 }
@@ -134,6 +144,30 @@ impl<'a> Prober<'a> {
             Err(miss) if !miss.outcome.is_no_replica() => Err(miss),
             _ => Ok(()),
         }
+    }
+
+    /// Sends a read to two nodes, which must answer alike.
+    async fn compare(
+        &mut self,
+        node: NodeId,
+        reference: NodeId,
+        requirement: &Requirement,
+    ) -> Result<(), Unserved> {
+        let read = &requirement.example;
+        let unserved = |miss: Miss| miss.into_record(requirement);
+        let expected = self.prepare(reference, read.clone()).await.map_err(unserved)?;
+        let answer = self.prepare(node, read.clone()).await.map_err(unserved)?;
+        if answer.has_same_data(&expected, read) {
+            return Ok(());
+        }
+
+        Err(Unserved {
+            scope: requirement.scope,
+            operation: read.to_string(),
+            is_write: false,
+            node,
+            failure: ProbeFailure::Differs(answers::describe(&answer, reference, &expected)),
+        })
     }
 
     /// Returns a transfer of nothing between the accounts of `example`, at their current balances.

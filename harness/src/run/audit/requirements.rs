@@ -27,6 +27,8 @@ pub(super) struct Requirement {
     pub scope: ProbeScope,
     /// The refusals that also meet the requirement.
     pub refusals: Refusals,
+    /// A node that must give the same answer.
+    pub same_as: Option<NodeId>,
 }
 
 /// The refusals that a healthy node may give.
@@ -42,7 +44,7 @@ pub(super) enum Refusals {
 
 impl Requirement {
     pub(super) fn without_refusals(scope: ProbeScope, example: Op) -> Requirement {
-        Requirement { example, scope, refusals: Refusals::Usual(BTreeSet::new()) }
+        Requirement { example, scope, refusals: Refusals::Usual(BTreeSet::new()), same_as: None }
     }
 }
 
@@ -109,28 +111,6 @@ pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Req
     requirements
 }
 
-/// Returns the nodes that must answer a kind of read, if followers served it before the faults.
-pub(super) fn readers(
-    history: &History,
-    faults: Window,
-    kinds: &BTreeSet<OpKind>,
-) -> Vec<(NodeId, OpKind)> {
-    let baseline = Baseline::before(history, faults.from);
-
-    let mut readers = Vec::new();
-    for &kind in kinds.iter().filter(|kind| !is_stream(**kind)) {
-        let nodes: Vec<NodeId> = history
-            .header
-            .client_nodes()
-            .filter(|node| baseline.serves(*node, kind) && !baseline.reads_only_weakly(*node))
-            .collect();
-        if nodes.len() >= 2 {
-            readers.extend(nodes.into_iter().map(|node| (node, kind)));
-        }
-    }
-    readers
-}
-
 /// Returns a requirement for each combination of node, kind and key that last failed after the faults.
 /// All combinations would be too many, and these are the ones that the history gives a reason to doubt.
 pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
@@ -189,7 +169,7 @@ pub(super) fn refusal(outcome: &Outcome) -> Option<&Reason> {
 
 /// How the nodes answered before the faults.
 #[derive(Default)]
-struct Baseline {
+pub(super) struct Baseline {
     answered: BTreeMap<(NodeId, OpKind), usize>,
     served: BTreeSet<(NodeId, OpKind)>,
     /// For each node that served reads, whether any of them was a strong one.
@@ -201,7 +181,7 @@ struct Baseline {
 }
 
 impl Baseline {
-    fn before(history: &History, first_fault: Micros) -> Baseline {
+    pub(super) fn before(history: &History, first_fault: Micros) -> Baseline {
         let is_before = |one: &Operation| one.completed.is_some_and(|end| end.at < first_fault);
         let mut baseline = Baseline::default();
         let mut refused = BTreeMap::<_, usize>::new();
@@ -244,12 +224,18 @@ impl Baseline {
         self.served.contains(&(node, if is_like_writes { OpKind::Write } else { kind }))
     }
 
+    /// Returns whether a node served a kind of strong read, and not only because it led.
+    pub(super) fn serves_as_follower(&self, node: NodeId, kind: OpKind) -> bool {
+        let serves = |node| self.serves(node, kind) && !self.reads_only_weakly(node);
+        serves(node) && self.served.iter().any(|(other, _)| *other != node && serves(*other))
+    }
+
     /// A standby that serves the load's stale reads may still refuse the strong ones of the audit.
     fn reads_only_weakly(&self, node: NodeId) -> bool {
         self.reads_strongly.get(&node) == Some(&false)
     }
 
-    fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
+    pub(super) fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
         // Of two nodes, at least one was a follower.
         let nodes = self.answered.keys().filter(|(_, kind)| *kind == example.kind()).count();
         let usual = self.refusals.iter().filter(|(is_read, _)| *is_read == example.is_read());
@@ -257,7 +243,12 @@ impl Baseline {
 
         let refusals =
             if nodes >= 2 { Refusals::Usual(usual) } else { self.of_others(node, example.kind()) };
-        Requirement { example: example.clone(), scope: ProbeScope::Node(node), refusals }
+        Requirement {
+            example: example.clone(),
+            scope: ProbeScope::Node(node),
+            refusals,
+            same_as: None,
+        }
     }
 
     fn of_others(&self, node: NodeId, kind: OpKind) -> Refusals {

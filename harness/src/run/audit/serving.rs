@@ -14,7 +14,7 @@ use splitbrain_workloads::operation::{Key, Op, OpKind};
 
 use super::probe::{FIRST_VALUE, ProbeContext, Prober};
 use super::requirements::{self, Refusals, Requirement};
-use super::{elements, retry};
+use super::{answers, elements, retry};
 use crate::run::Run;
 
 /// The number of clients that share the probes of keys.
@@ -27,6 +27,8 @@ const FAILURES_MAX: usize = 10;
 /// would make the narrower requirements fail too.
 #[derive(Default)]
 struct Stages {
+    /// First, because a write could repair the key.
+    differences: Vec<Requirement>,
     kinds: Vec<Requirement>,
     nodes: Vec<Requirement>,
     /// Before `keys`, whose writes could repair a key that a node cannot read.
@@ -45,17 +47,26 @@ impl Run<'_> {
         }
 
         let history = self.history_so_far().await?;
-        let stages = self.requirements(&history);
+        let mut stages = self.requirements(&history);
         if stages.kinds.is_empty() {
             return Ok(Serving::Skipped("no operation of the load succeeded".to_string()));
         }
+
+        // A lost write or a divergence already explains why the answers differ.
+        if !stages.differences.is_empty() && self.final_state_fails().await? {
+            stages.differences.clear();
+        }
+
         let probed = stages.summary();
         let context = probe_context(&history);
         let may_write = self.may_write();
 
         // The probes of kinds and nodes share keys, and would disturb each other.
-        let Stages { kinds, nodes, last_failures, elements, keys, keys_at_nodes, .. } = stages;
+        let Stages {
+            differences, kinds, nodes, last_failures, elements, keys, keys_at_nodes, ..
+        } = stages;
         for (mut requirements, clients) in [
+            (differences, CLIENTS),
             (kinds, 1),
             (nodes, 1),
             (last_failures, CLIENTS),
@@ -88,8 +99,10 @@ impl Run<'_> {
         }
 
         if self.plan.purpose == Purpose::Test {
-            let now = self.clock.now();
-            let faults = self.time_of_faults().unwrap_or(Window { from: now, to: now });
+            let faults = self.time_of_faults_or_now();
+            if self.must_answer_alike(history) {
+                stages.differences = answers::of_differences(history);
+            }
             stages.last_failures = requirements::of_last_failures(history, faults);
             if let Some((elements, extent)) = self.key_reads(history) {
                 stages.elements = elements;
@@ -103,6 +116,20 @@ impl Run<'_> {
             }
         }
         stages
+    }
+
+    /// Without one leader, a write of unknown outcome may stay on some replicas only. If the promise allows
+    /// that, two quorums can answer differently for ever.
+    fn must_answer_alike(&self, history: &History) -> bool {
+        let is_convergent = self.plan.consistency.is_some_and(|level| level.is_convergent())
+            || history.header.kind == Kind::CounterWithoutSums;
+        self.target.description().leaders.is_one() || !is_convergent
+    }
+
+    /// Returns the time of the faults. In a run without any, all of the load came before it.
+    pub(super) fn time_of_faults_or_now(&self) -> Window {
+        let now = self.clock.now();
+        self.time_of_faults().unwrap_or(Window { from: now, to: now })
     }
 
     /// Returns the time from the first step of a fault to the last; `None` if there was none.
