@@ -7,10 +7,11 @@ runs:
   # The primary is cut off from its replicas, but not from its clients. Later it becomes a replica.
   - name: primary-cut-off
     workload: { set: { lists: 0 } }
+    duration: 10s
     faults:
-      - partition: { isolate: n1, scope: peers, at: 1s, for: 3s }
+      - partition: { isolate: n1, scope: peers, at: 1s, until: { other_leader: true }, at_most: 7s }
       - promote: { node: follower, at: 2s, for: 2s }
-      - stop: { node: n1, at: 5s, for: 100ms }
+      - stop: { node: n1, trigger: { event: fault-healed, match: partition, delay: 1s }, at_most: 9500ms, for: 100ms }
     expect: { fail: lost-write }
     control: { set: { semi-sync: 1 } }
 
@@ -18,10 +19,11 @@ runs:
   - name: semi-sync-timeout
     target: { set: { semi-sync: 1, semi-sync-timeout: 500 } }
     workload: { set: { lists: 0 } }
+    duration: 10s
     faults:
-      - partition: { isolate: n1, scope: peers, at: 1s, for: 3s }
+      - partition: { isolate: n1, scope: peers, at: 1s, until: { other_leader: true }, at_most: 7s }
       - promote: { node: follower, at: 2s, for: 2s }
-      - stop: { node: n1, at: 5s, for: 100ms }
+      - stop: { node: n1, trigger: { event: fault-healed, match: partition, delay: 1s }, at_most: 9500ms, for: 100ms }
     expect: { fail: lost-write }
     control: { set: { semi-sync-timeout: 10000 } }
 
