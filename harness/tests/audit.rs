@@ -22,8 +22,9 @@ fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
         .ends(FAIL, &["a listed element was not at its key"]);
 }
 
+/// Returns a store that hides an element of a set, or a register that the load writes once and never reads.
 fn with_a_follower_that_hides_a_key() -> Toy {
-    Toy::new().nodes(2).with_positions().target("timeouts: { settle: 5s }").flaw("hides-entry=15")
+    Toy::new().nodes(2).with_positions().target("timeouts: { settle: 5s }").flaw("hides=.+[-0]2")
 }
 
 #[test]
@@ -34,9 +35,23 @@ fn a_follower_must_return_each_listed_element_by_its_key() {
 #[test]
 fn a_follower_must_end_with_the_answers_of_the_leader_even_if_stale_reads_are_allowed() {
     with_a_follower_that_hides_a_key()
-        .workload("{ register: { keys: 500 } }")
         .run("consistency: sequential")
         .ends(FAIL, &["two nodes answered a read differently"]);
+}
+
+#[test]
+fn a_follower_must_serve_every_key_also_in_a_run_without_faults() {
+    with_a_follower_that_hides_a_key()
+        .flaw("hides-with=corrupt")
+        .ends(FAIL, &["n2 did not serve", "corrupt"]);
+}
+
+#[test]
+fn a_pass_names_a_follower_that_refuses_a_key_for_a_usual_reason() {
+    with_a_follower_that_hides_a_key()
+        .flaw("throttles")
+        .flaw("hides-with=slow-down")
+        .ends(PASS, &["that were refused at n2"]);
 }
 
 #[test]

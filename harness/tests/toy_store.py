@@ -234,10 +234,17 @@ class Handler(BaseHTTPRequestHandler):
         if WAS_RESTARTED and not request.get("local"):
             if re.fullmatch(FLAWS.get("refuse-after-restart", ""), request["key"]):
                 return self.reply(503, {"error": "unreadable"})
-        # hides-entry=N: a follower answers "absent" to an ordinary read of that entry's key.
-        if "hides-entry" in FLAWS and not IS_LEADER and kind == "read" and not request.get("local"):
-            if request["key"] in [key for key, _ in log[int(FLAWS["hides-entry"]) :][:1]]:
-                return self.reply(404, {})
+        # throttles: a follower refuses every other ordinary read.
+        if "throttles" in FLAWS and not IS_LEADER and kind == "read" and not request.get("local"):
+            requests["throttled", request["key"]] += 1
+            if requests["throttled", request["key"]] % 2:
+                return self.reply(503, {"error": "slow-down"})
+        # hides=REGEX: a follower answers "absent" to an ordinary read of these keys.
+        # hides-with=ERROR: it refuses that read instead.
+        if "hides" in FLAWS and not IS_LEADER and kind == "read" and not request.get("local"):
+            if re.fullmatch(FLAWS["hides"], request["key"]):
+                error = FLAWS.get("hides-with")
+                return self.reply(503, {"error": error}) if error else self.reply(404, {})
         # redirect: a follower answers with status 307 and the leader's address.
         if "redirect" in FLAWS and not IS_LEADER and not request.get("local"):
             head = f"HTTP/1.1 307 -\r\nLocation: http://{LEADER}/\r\nContent-Length: 0\r\n\r\n"

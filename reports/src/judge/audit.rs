@@ -44,6 +44,7 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
     }
     checks.extend(no_load_after_faults(run));
     checks.extend(missing_key_reads(run));
+    checks.extend(refused_final_reads(run));
     checks
 }
 
@@ -209,6 +210,25 @@ fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
 
     let rule = "each listed element is at its key";
     (!gaps.is_empty()).then(|| Check::not_measured("key-reads", rule, &gaps.join(", and ")))
+}
+
+/// Notes if a node that serves ordinary reads never answered one of the final ones.
+fn refused_final_reads(run: &Facts<'_>) -> Option<Check> {
+    let Some(Serving::Served(_)) = run.serving else { return None };
+
+    let mut by_node = BTreeMap::<_, BTreeMap<_, bool>>::new();
+    for read in run.history.operations.iter().filter(|read| read.is_final && !read.op.is_local()) {
+        if let Some(node) = read.first_node().filter(|_| !read.outcome.is_no_replica()) {
+            let is_answered = by_node.entry(node).or_default().entry(read.op.key()).or_default();
+            *is_answered |= read.reply().is_some();
+        }
+    }
+
+    by_node.retain(|_, keys| keys.values().any(|ok| *ok) && keys.values().any(|ok| !ok));
+    let nodes: Vec<String> = by_node.keys().map(ToString::to_string).collect();
+    let rule = "a node that serves reads answers for each key";
+    let why = format!("those that were refused at {}", nodes.join(", "));
+    (!nodes.is_empty()).then(|| Check::not_measured("node-reads", rule, &why))
 }
 
 /// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.

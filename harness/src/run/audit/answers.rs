@@ -9,7 +9,7 @@ use splitbrain_reports::record::ProbeScope;
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::operation::{NodeId, Op, OpKind, Reply, Value};
 
-use super::requirements::Requirement;
+use super::requirements::{Refusals, Requirement};
 
 /// Returns a requirement for each node whose answer to a final read differs from the last answer.
 pub(super) fn of_differences(history: &History) -> Vec<Requirement> {
@@ -27,9 +27,12 @@ pub(super) fn of_differences(history: &History) -> Vec<Requirement> {
         let (reference, read, expected) = of_read.pop().expect("an entry has an answer");
         for (node, _, reply) in of_read {
             if !reply.has_same_data(expected, read) {
-                let requirement =
-                    Requirement::without_refusals(ProbeScope::Node(node), read.clone());
-                requirements.push(Requirement { same_as: Some(reference), ..requirement });
+                requirements.push(Requirement {
+                    example: read.clone(),
+                    scope: ProbeScope::Node(node),
+                    refusals: Refusals::Unknown,
+                    same_as: Some(reference),
+                });
             }
         }
     }

@@ -14,7 +14,7 @@ use super::retry::{self, Attempt};
 use crate::run::Run;
 
 /// The number of clients that share the reads.
-pub(super) const CLIENTS: usize = 4;
+const CLIENTS: usize = 4;
 
 impl Run<'_> {
     /// Sends these reads, each until it is answered or time is up.
@@ -37,7 +37,7 @@ impl Run<'_> {
         try_join_all(nodes.chunks(1).map(|node| self.read_at_any(node, reads))).await.map(drop)
     }
 
-    async fn read_at_any(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
+    pub(super) async fn read_at_any(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
         if !nodes.is_empty() && !reads.is_empty() {
             let mut clients = self.connect(CLIENTS.min(reads.len()), nodes).await?;
             let began = self.clock.now();

@@ -155,8 +155,8 @@ impl<'a> Prober<'a> {
     ) -> Result<(), Unserved> {
         let read = &requirement.example;
         let unserved = |miss: Miss| miss.into_record(requirement);
-        let expected = self.prepare(reference, read.clone()).await.map_err(unserved)?;
-        let answer = self.prepare(node, read.clone()).await.map_err(unserved)?;
+        let expected = self.send(reference, read.clone()).await.map_err(unserved)?;
+        let answer = self.send(node, read.clone()).await.map_err(unserved)?;
         if answer.has_same_data(&expected, read) {
             return Ok(());
         }

@@ -27,7 +27,7 @@ pub(super) struct Requirement {
     pub scope: ProbeScope,
     /// The refusals that also meet the requirement.
     pub refusals: Refusals,
-    /// A node that must give the same answer.
+    /// A node that must give the same answer. A refusal then meets nothing, but is no proof either.
     pub same_as: Option<NodeId>,
 }
 
@@ -111,6 +111,13 @@ pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Req
     requirements
 }
 
+/// Returns the nodes that served strong reads before the faults; none if only the leader did.
+pub(super) fn readers(history: &History, faults: Window) -> Vec<NodeId> {
+    let mut readers = Baseline::before(history, faults.from).reads_strongly;
+    readers.retain(|_, is_strong| *is_strong);
+    if readers.len() >= 2 { readers.into_keys().collect() } else { Vec::new() }
+}
+
 /// Returns a requirement for each combination of node, kind and key that last failed after the faults.
 /// All combinations would be too many, and these are the ones that the history gives a reason to doubt.
 pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
@@ -120,14 +127,22 @@ pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Require
         last.insert((operation.first_node(), operation.op.kind(), operation.op.key()), operation);
     }
 
+    let final_reads = last.iter().filter(|(_, read)| read.is_final && read.reply().is_some());
+    let final_readers: BTreeSet<_> =
+        final_reads.map(|((node, kind, _), _)| (*node, *kind)).collect();
+    let must_serve = |node, op: &Op| {
+        let is_too_strong = is_strong_read(op) && baseline.reads_only_weakly(node);
+        (baseline.serves(node, op.kind()) && !is_too_strong)
+            || final_readers.contains(&(Some(node), op.kind()))
+    };
+
     let mut requirements = Vec::new();
     for ((node, kind, _), operation) in last {
         if let Some(node) = node
             && !is_served(operation)
             && !operation.outcome.is_not_offered()
             && !is_stream(kind)
-            && baseline.serves(node, kind)
-            && !(is_strong_read(&operation.op) && baseline.reads_only_weakly(node))
+            && must_serve(node, &operation.op)
         {
             let requirement = baseline.requirement(node, &operation.op);
             if !requirement.refusals.allow(&operation.outcome) {
@@ -169,7 +184,7 @@ pub(super) fn refusal(outcome: &Outcome) -> Option<&Reason> {
 
 /// How the nodes answered before the faults.
 #[derive(Default)]
-pub(super) struct Baseline {
+struct Baseline {
     answered: BTreeMap<(NodeId, OpKind), usize>,
     served: BTreeSet<(NodeId, OpKind)>,
     /// For each node that served reads, whether any of them was a strong one.
@@ -181,7 +196,7 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
-    pub(super) fn before(history: &History, first_fault: Micros) -> Baseline {
+    fn before(history: &History, first_fault: Micros) -> Baseline {
         let is_before = |one: &Operation| one.completed.is_some_and(|end| end.at < first_fault);
         let mut baseline = Baseline::default();
         let mut refused = BTreeMap::<_, usize>::new();
@@ -224,18 +239,12 @@ impl Baseline {
         self.served.contains(&(node, if is_like_writes { OpKind::Write } else { kind }))
     }
 
-    /// Returns whether a node served a kind of strong read, and not only because it led.
-    pub(super) fn serves_as_follower(&self, node: NodeId, kind: OpKind) -> bool {
-        let serves = |node| self.serves(node, kind) && !self.reads_only_weakly(node);
-        serves(node) && self.served.iter().any(|(other, _)| *other != node && serves(*other))
-    }
-
     /// A standby that serves the load's stale reads may still refuse the strong ones of the audit.
     fn reads_only_weakly(&self, node: NodeId) -> bool {
         self.reads_strongly.get(&node) == Some(&false)
     }
 
-    pub(super) fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
+    fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
         // Of two nodes, at least one was a follower.
         let nodes = self.answered.keys().filter(|(_, kind)| *kind == example.kind()).count();
         let usual = self.refusals.iter().filter(|(is_read, _)| *is_read == example.is_read());

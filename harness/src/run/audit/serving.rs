@@ -99,7 +99,7 @@ impl Run<'_> {
         }
 
         if self.plan.purpose == Purpose::Test {
-            let faults = self.time_of_faults_or_now();
+            let faults = self.time_of_faults_or_end(history);
             if self.must_answer_alike(history) {
                 stages.differences = answers::of_differences(history);
             }
@@ -126,10 +126,14 @@ impl Run<'_> {
         self.target.description().leaders.is_one() || !is_convergent
     }
 
-    /// Returns the time of the faults. In a run without any, all of the load came before it.
-    pub(super) fn time_of_faults_or_now(&self) -> Window {
-        let now = self.clock.now();
-        self.time_of_faults().unwrap_or(Window { from: now, to: now })
+    /// Returns the time of the faults. In a run without any it is the end of the load, so that the audit is
+    /// compared with the load.
+    pub(super) fn time_of_faults_or_end(&self, history: &History) -> Window {
+        self.time_of_faults().unwrap_or_else(|| {
+            let load = history.operations.iter().filter(|operation| !operation.is_final);
+            let end = load.map(|operation| operation.invoked.at).max().unwrap_or_default();
+            Window { from: end, to: end }
+        })
     }
 
     /// Returns the time from the first step of a fault to the last; `None` if there was none.
