@@ -73,7 +73,7 @@ runs:
   - name: decision-in-memory
     target:
       store: { profile: sharded, set: { shards: 2, in-doubt-timeout: 1s, commit-delay: 200ms, commit-decision: memory } }
-    workload: { bank: { accounts: 32, reads: 12 } }
+    workload: { bank: { accounts: 32, reads: 25 } }
     clients: 9
     rate: 30
     duration: 18s

@@ -204,7 +204,8 @@ runs:
   # The old leader reports jobs as done, so no successor does them.
   - name: canary-jobs-never-done
     target: { store: { profile: raft, set: { replication: async } } }
-    workload: jobs
+    # Crashed workers pause, and the old leader could be left without any.
+    workload: { jobs: { crashes: 2 } }
     faults:
       - partition: { isolate: leader, at: 1s, until: { acknowledged_by_victim: 30, other_leader: true }, at_most: 3s }
     expect: { fail: lost-write }
