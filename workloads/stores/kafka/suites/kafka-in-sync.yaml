@@ -2,7 +2,7 @@
 # n1 and n2 are brokers, and n3 is the controller. When n2 is cut off, n1 becomes the leader of all partitions.
 suite: kafka-in-sync
 target: { kafka: { nodes: 3 } }
-defaults: { clients: 16, rate: 15, duration: 13s, timeout: 1s }
+defaults: { clients: 16, rate: 25, duration: 13s, timeout: 1s }
 runs:
   # With one in-sync replica, acks=all means one copy, in memory. n1 leads again, and n2 truncates its log.
   - name: canary-last-replica-loses-power
