@@ -51,7 +51,30 @@ fn a_pass_names_a_follower_that_refuses_a_key_for_a_usual_reason() {
     with_a_follower_that_hides_a_key()
         .flaw("throttles")
         .flaw("hides-with=slow-down")
-        .ends(PASS, &["that were refused at n2"]);
+        .ends(PASS, &["node-reads", "at n2"]);
+}
+
+#[test]
+fn a_pass_says_that_followers_answered_no_final_read() {
+    let toy = Toy::new().nodes(2).with_positions().flaw("refuse");
+
+    toy.ends(PASS, &["only one node answered"]);
+}
+
+/// Returns a store whose followers refuse some final lists, and then omit an element.
+fn with_short_lists_after(refusals: u32) -> Toy {
+    let toy = Toy::new().nodes(3).with_positions().target("timeouts: { settle: 5s }");
+    toy.workload("{ set: { lists: 0 } }").flaw(&format!("short-lists={refusals}"))
+}
+
+#[test]
+fn a_follower_that_refuses_a_final_read_once_is_asked_again() {
+    with_short_lists_after(1).ends(FAIL, &["two nodes answered a read differently"]);
+}
+
+#[test]
+fn a_follower_that_answers_a_final_read_only_when_it_is_probed_is_still_compared() {
+    with_short_lists_after(5).ends(FAIL, &["two nodes answered a read differently"]);
 }
 
 #[test]

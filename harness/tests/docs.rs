@@ -141,9 +141,6 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     std::io::stdout().write_all(screen.as_bytes()).unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    // On a busy machine the leader can miss a final read, which another node then answers.
-    let is_usual = |line: &&str| !line.contains("Not checked: node-reads");
-    let screen: String = screen.split_inclusive('\n').filter(is_usual).collect();
     // Gates that came close are listed too. How many there are depends on the machine.
     let sections = screen.split_inclusive("\n\n").filter(|section| !section.starts_with("CLOSE"));
     let lines = sections.flat_map(str::lines).count();

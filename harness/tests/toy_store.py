@@ -245,6 +245,15 @@ class Handler(BaseHTTPRequestHandler):
             if re.fullmatch(FLAWS["hides"], request["key"]):
                 error = FLAWS.get("hides-with")
                 return self.reply(503, {"error": error}) if error else self.reply(404, {})
+        # short-lists=N: a follower refuses its first N ordinary lists of the workload's set, and omits an
+        # element from the later ones.
+        if "short-lists" in FLAWS and not IS_LEADER and kind == "list" and not request.get("local"):
+            listed = json.loads(ask_leader(self.path, request)[1]).get("values", [])
+            if len(listed) > HEALTHY_WRITES:
+                requests["short-lists"] += 1
+                if requests["short-lists"] <= int(FLAWS["short-lists"]):
+                    return self.reply(503, {"error": f"{args.node}-is-busy"})
+                return self.reply(200, {"values": listed[1:]})
         # redirect: a follower answers with status 307 and the leader's address.
         if "redirect" in FLAWS and not IS_LEADER and not request.get("local"):
             head = f"HTTP/1.1 307 -\r\nLocation: http://{LEADER}/\r\nContent-Length: 0\r\n\r\n"

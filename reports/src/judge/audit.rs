@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use splitbrain_workloads::checker::needs_final_reads;
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome};
+use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, OpKind, Outcome};
 use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
@@ -41,10 +41,10 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
     if run.history.header.client_nodes().count() > 1 {
         checks.push(replicas(run, &written, &local_reads));
         checks.extend(nodes_without_baseline(run));
+        checks.extend(unanswered_node_reads(run, &reads));
     }
     checks.extend(no_load_after_faults(run));
     checks.extend(missing_key_reads(run));
-    checks.extend(refused_final_reads(run));
     checks
 }
 
@@ -212,23 +212,43 @@ fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
     (!gaps.is_empty()).then(|| Check::not_measured("key-reads", rule, &gaps.join(", and ")))
 }
 
-/// Notes if a node that serves ordinary reads never answered one of the final ones.
-fn refused_final_reads(run: &Facts<'_>) -> Option<Check> {
-    let Some(Serving::Served(_)) = run.serving else { return None };
-
-    let mut by_node = BTreeMap::<_, BTreeMap<_, bool>>::new();
-    for read in run.history.operations.iter().filter(|read| read.is_final && !read.op.is_local()) {
-        if let Some(node) = read.first_node().filter(|_| !read.outcome.is_no_replica()) {
-            let is_answered = by_node.entry(node).or_default().entry(read.op.key()).or_default();
-            *is_answered |= read.reply().is_some();
-        }
+/// Notes every node that left an ordinary final read unanswered, whether or not it was sent there.
+fn unanswered_node_reads(run: &Facts<'_>, reads: &[Op]) -> Option<Check> {
+    if run.setup.purpose != Purpose::Test {
+        return None;
     }
 
-    by_node.retain(|_, keys| keys.values().any(|ok| *ok) && keys.values().any(|ok| !ok));
-    let nodes: Vec<String> = by_node.keys().map(ToString::to_string).collect();
-    let rule = "a node that serves reads answers for each key";
-    let why = format!("those that were refused at {}", nodes.join(", "));
-    (!nodes.is_empty()).then(|| Check::not_measured("node-reads", rule, &why))
+    let answered = answered_reads(run.history);
+    let mut silent = BTreeSet::new();
+    let mut most_answers = 0;
+    for read in reads {
+        let nodes = run.history.header.client_nodes();
+        let (answering, others): (Vec<_>, Vec<_>) =
+            nodes.partition(|node| answered.contains(&(*node, read.kind(), read.key())));
+        most_answers = most_answers.max(answering.len());
+        silent.extend(others);
+    }
+
+    // Where only leaders serve, the names would differ from run to run and say nothing.
+    let names: Vec<String> = silent.iter().map(ToString::to_string).collect();
+    let why = match most_answers {
+        1 => "only one node answered each final read".to_string(),
+        _ => format!("final reads without an answer at {}", names.join(", ")),
+    };
+    let rule = "each node answers each final read";
+    (!silent.is_empty()).then(|| Check::not_measured("node-reads", rule, &why))
+}
+
+/// Returns the ordinary final reads that each node has answered; a stream only if it was read to its end.
+fn answered_reads(history: &History) -> BTreeSet<(NodeId, OpKind, &Key)> {
+    let is_partial =
+        |read: &Operation| read.reply().is_some_and(|reply| read.op.continuation(reply).is_some());
+
+    let reads = history.operations.iter().filter(|read| read.is_final && !read.op.is_local());
+    reads
+        .filter(|read| is_answered(read) && !is_partial(read))
+        .filter_map(|read| Some((read.first_node()?, read.op.kind(), read.op.key())))
+        .collect()
 }
 
 /// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.

@@ -1,4 +1,4 @@
-//! Finds the ordinary final reads that two nodes answered differently.
+//! Finds the ordinary final reads that two nodes did not answer alike.
 //!
 //! Durability is judged by the last answer, and many promises allow another node's to be stale. But it must
 //! not stay so. A write of unknown outcome may have taken effect between the two, so a probe asks both again.
@@ -7,36 +7,61 @@ use std::collections::BTreeMap;
 
 use splitbrain_reports::record::ProbeScope;
 use splitbrain_workloads::history::History;
-use splitbrain_workloads::operation::{NodeId, Op, OpKind, Reply, Value};
+use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind, Reply, Value};
 
-use super::requirements::{Refusals, Requirement};
+use super::requirements::{Goal, Refusals, Requirement};
 
-/// Returns a requirement for each node whose answer to a final read differs from the last answer.
-pub(super) fn of_differences(history: &History) -> Vec<Requirement> {
-    let mut answers = BTreeMap::<_, Vec<_>>::new();
-    for read in history.operations.iter().filter(|read| read.is_final && is_comparable(&read.op)) {
-        if let (Some(node), Some(reply)) = (read.node, read.reply()) {
-            let of_read = answers.entry((read.op.kind(), read.op.key())).or_default();
-            of_read.retain(|(other, _, _)| *other != node);
-            of_read.push((node, &read.op, reply));
-        }
-    }
+/// The last answer of each node to each ordinary final read, in the order of time.
+pub(super) struct FinalAnswers<'a>(BTreeMap<(OpKind, &'a Key), Vec<Answer<'a>>>);
 
-    let mut requirements = Vec::new();
-    for mut of_read in answers.into_values() {
-        let (reference, read, expected) = of_read.pop().expect("an entry has an answer");
-        for (node, _, reply) in of_read {
-            if !reply.has_same_data(expected, read) {
-                requirements.push(Requirement {
-                    example: read.clone(),
-                    scope: ProbeScope::Node(node),
-                    refusals: Refusals::Unknown,
-                    same_as: Some(reference),
-                });
+struct Answer<'a> {
+    node: NodeId,
+    read: &'a Op,
+    reply: &'a Reply,
+}
+
+impl<'a> FinalAnswers<'a> {
+    pub(super) fn of(history: &'a History) -> Self {
+        let mut answers = BTreeMap::<_, Vec<Answer>>::new();
+        for read in history.operations.iter().filter(|one| one.is_final && is_comparable(&one.op)) {
+            if let (Some(node), Some(reply)) = (read.node, read.reply()) {
+                let of_read = answers.entry((read.op.kind(), read.op.key())).or_default();
+                of_read.retain(|earlier| earlier.node != node);
+                of_read.push(Answer { node, read: &read.op, reply });
             }
         }
+        FinalAnswers(answers)
     }
-    requirements
+
+    /// Returns a requirement for each node whose answer to a read differs from the last answer.
+    pub(super) fn differences(&self) -> Vec<Requirement> {
+        let mut requirements = Vec::new();
+        for of_read in self.0.values() {
+            let (last, others) = of_read.split_last().expect("an entry has an answer");
+            for other in others {
+                if !other.reply.has_same_data(last.reply, last.read) {
+                    requirements.push(Requirement {
+                        example: last.read.clone(),
+                        goal: Goal::SameAnswer { node: other.node, reference: last.node },
+                        refusals: Refusals::Inconclusive,
+                    });
+                }
+            }
+        }
+        requirements
+    }
+
+    /// If a requirement repeats a final read that another node has answered, returns one that also demands
+    /// the same answer. No checker sees the answer to a probe.
+    pub(super) fn as_comparison(&self, requirement: &Requirement) -> Option<Requirement> {
+        let Goal::Served(ProbeScope::Node(node)) = requirement.goal else { return None };
+        let read = &requirement.example;
+        let answers = self.0.get(&(read.kind(), read.key()))?;
+        let last = answers.iter().rfind(|answer| answer.node != node && answer.read == read)?;
+
+        let goal = Goal::SameAnswer { node, reference: last.node };
+        Some(Requirement { goal, ..requirement.clone() })
+    }
 }
 
 /// Says how an answer differs from the one of the node `reference`.

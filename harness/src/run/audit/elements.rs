@@ -14,7 +14,7 @@ use splitbrain_workloads::operation::{
 use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::time::Instant;
 
-use super::requirements::{Refusals, Requirement, refusal};
+use super::requirements::{Goal, Refusals, Requirement, refusal};
 use crate::run::Run;
 
 /// The default of `key-reads`. It keeps the audit of a long run short.
@@ -114,7 +114,7 @@ impl Run<'_> {
             for &key in evenly_spaced(list.values, limit).filter_map(|value| keys.get(value)) {
                 requirements.extend(places.iter().cloned().map(|(scope, refusals)| {
                     let example = Op::Read { key: key.clone(), consistency: list.consistency };
-                    Requirement { example, scope, refusals, same_as: None }
+                    Requirement { example, goal: Goal::Served(scope), refusals }
                 }));
             }
         }
@@ -128,9 +128,10 @@ impl Run<'_> {
             return vec![at(node)];
         }
 
-        // A single reader was the leader, and may no longer be.
+        // A single reader was the leader, and may no longer be. The judge names the others, unless they
+        // answered the list.
         let at_leader = (ProbeScope::Key, Refusals::Usual(BTreeSet::new()));
-        if readers.nodes.len() < 2 {
+        if readers.nodes.len() < 2 && list.nodes.len() < 2 {
             return vec![at_leader];
         }
 
@@ -145,7 +146,7 @@ impl Run<'_> {
     fn final_lists<'a>(&self, history: &'a History) -> Vec<FinalList<'a>> {
         let has_one_leader = self.target.description().leaders.is_one();
 
-        let mut lists = BTreeMap::new();
+        let mut lists = BTreeMap::<_, FinalList>::new();
         for list in history.operations.iter().filter(|operation| operation.is_final) {
             let Op::List { prefix, consistency } = &list.op else { continue };
             let Some(Reply::Listed(values)) = list.reply() else { continue };
@@ -155,7 +156,9 @@ impl Run<'_> {
             };
             // An ordinary read can repair a replica, so the local ones come first.
             let order = (!list.op.is_local(), scope, prefix);
-            lists.insert(order, FinalList { scope, consistency: *consistency, values });
+            let mut nodes = lists.remove(&order).map(|earlier| earlier.nodes).unwrap_or_default();
+            nodes.extend(list.node);
+            lists.insert(order, FinalList { scope, consistency: *consistency, values, nodes });
         }
         lists.into_values().collect()
     }
@@ -165,6 +168,8 @@ struct FinalList<'a> {
     scope: ProbeScope,
     consistency: Consistency,
     values: &'a [Value],
+    /// The nodes that answered this request at any attempt.
+    nodes: BTreeSet<NodeId>,
 }
 
 /// Returns the value that the load has written to each key of a set.

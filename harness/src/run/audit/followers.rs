@@ -1,24 +1,34 @@
 //! Sends the final reads to the followers of a store with one leader. A follower can hold the right data
 //! and still answer its clients wrongly, and the load no longer reads the keys that it has retired.
+//!
+//! Many followers serve no reads by design, so this module may give up on a node. The judge names every
+//! node that left a read unanswered, whatever the reason.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use splitbrain_reports::record::Purpose;
 use splitbrain_workloads::operation::{NodeId, Op, OpKind};
+use tokio::time::Instant;
 
 use super::compare::is_answer;
 use super::requirements;
 use crate::run::Run;
 
-/// How many reads a follower gets to show that it serves them, if the load has not shown that.
-const TRIAL_READS: usize = 3;
+/// A node that the load has not shown to serve reads gets at least this many attempts.
+const ATTEMPTS_MIN: usize = 3;
+
+/// Beyond those, it gets each read once, unless its refusals have taken this long.
+const REFUSING_MAX: Duration = Duration::from_millis(500);
 
 impl Run<'_> {
-    /// Sends these reads to each follower that serves reads, until they are answered or time is up.
+    /// Sends these reads to each node that serves reads, until they are answered or time is up. That
+    /// includes the leader, which may be a follower by the time of [`Run::final_reads`].
     pub(super) async fn read_at_followers(&self, reads: &[Op]) -> anyhow::Result<()> {
         let description = self.target.description();
-        if self.plan.purpose != Purpose::Test || !description.leaders.is_one() {
+        let has_followers = description.leaders.is_one() && self.target.client_nodes().len() > 1;
+        if self.plan.purpose != Purpose::Test || !has_followers {
             return Ok(());
         }
 
@@ -28,12 +38,12 @@ impl Run<'_> {
         let reading = self.running_nodes().await.into_iter().map(|node| {
             // A node of a sharded store may have served only the groups that it led.
             let is_reader = readers.contains(&node) && !description.is_sharded();
-            self.read_at_follower(node, reads, is_reader)
+            self.read_if_served(node, reads, is_reader)
         });
         try_join_all(reading).await.map(drop)
     }
 
-    async fn read_at_follower(
+    async fn read_if_served(
         &self,
         node: NodeId,
         reads: &[Op],
@@ -41,10 +51,8 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         let status = self.cluster.status().borrow().clone();
         let mut by_group = BTreeMap::<_, Vec<Op>>::new();
-        for read in reads {
-            if read.kind() != OpKind::Watch && status.leader_of(read.key()) != Some(node) {
-                by_group.entry(status.owner(read.key())).or_default().push(read.clone());
-            }
+        for read in reads.iter().filter(|read| read.kind() != OpKind::Watch) {
+            by_group.entry(status.owner(read.key())).or_default().push(read.clone());
         }
 
         let mut served = Vec::new();
@@ -58,7 +66,13 @@ impl Run<'_> {
 
     async fn answers_any(&self, node: NodeId, reads: &[Op]) -> anyhow::Result<bool> {
         let mut client = self.clients.auditor(node).await?;
-        for read in reads.iter().take(TRIAL_READS) {
+        let began = Instant::now();
+
+        for (attempts, read) in reads.iter().cycle().enumerate() {
+            let is_over = attempts >= reads.len() || began.elapsed() >= REFUSING_MAX;
+            if is_over && attempts >= ATTEMPTS_MIN {
+                break;
+            }
             if is_answer(&client.final_read(read).await) {
                 return Ok(true);
             }

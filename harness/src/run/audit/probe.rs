@@ -18,7 +18,7 @@ use splitbrain_workloads::operation::{
 
 use super::answers;
 use super::connections::Connections;
-use super::requirements::{Requirement, refusal};
+use super::requirements::{Goal, Requirement, refusal};
 use super::retry::Attempt;
 
 /// The first value of probes. It is above those of any load, and fits into 32 bits.
@@ -60,14 +60,12 @@ impl Attempt<Requirement> for Prober<'_> {
     type Failure = Unserved;
 
     async fn attempt(&mut self, requirement: &Requirement) -> Result<(), Unserved> {
-        if let (ProbeScope::Node(node), Some(reference)) = (requirement.scope, requirement.same_as)
-        {
-            return self.compare(node, reference, requirement).await;
-        }
-
-        let nodes = match requirement.scope {
-            ProbeScope::Node(node) => vec![node],
-            ProbeScope::Kind | ProbeScope::Key => self.connections.nodes_for(&requirement.example),
+        let nodes = match requirement.goal {
+            Goal::SameAnswer { node, reference } => {
+                return self.compare(node, reference, requirement).await;
+            }
+            Goal::Served(ProbeScope::Node(node)) => vec![node],
+            Goal::Served(_) => self.connections.nodes_for(&requirement.example),
         };
 
         // The first node is the leader, whose answer says more than the refusal of a follower.
@@ -155,14 +153,19 @@ impl<'a> Prober<'a> {
     ) -> Result<(), Unserved> {
         let read = &requirement.example;
         let unserved = |miss: Miss| miss.into_record(requirement);
+        let answer = match self.send(node, read.clone()).await {
+            Err(miss) if requirement.refusals.allow(&miss.outcome) => return Ok(()),
+            Err(miss) if miss.outcome.is_no_replica() => return Ok(()),
+            other => other.map_err(unserved)?,
+        };
+
         let expected = self.send(reference, read.clone()).await.map_err(unserved)?;
-        let answer = self.send(node, read.clone()).await.map_err(unserved)?;
         if answer.has_same_data(&expected, read) {
             return Ok(());
         }
 
         Err(Unserved {
-            scope: requirement.scope,
+            scope: requirement.scope(),
             operation: read.to_string(),
             is_write: false,
             node,
@@ -218,7 +221,7 @@ impl<'a> Prober<'a> {
     /// Acquires a lock, renews it if that is the requirement, and releases it.
     async fn probe_lock(&mut self, node: NodeId, requirement: &Requirement) -> Result<(), Miss> {
         // The load may have left its locks held, and only the probe of a key must wait for that.
-        let lock = match requirement.scope {
+        let lock = match requirement.scope() {
             ProbeScope::Key => requirement.example.key().clone(),
             _ => Key::new(format!("{}-{}", requirement.example.key(), self.new_value())),
         };
@@ -369,7 +372,7 @@ impl Miss {
         };
 
         Unserved {
-            scope: requirement.scope,
+            scope: requirement.scope(),
             operation: self.op.to_string(),
             is_write: !self.op.is_read(),
             node: self.node,

@@ -24,11 +24,18 @@ const NEW_ELEMENTS: usize = 40;
 pub(super) struct Requirement {
     /// An operation of the load, on which the probe is modelled.
     pub example: Op,
-    pub scope: ProbeScope,
+    pub goal: Goal,
     /// The refusals that also meet the requirement.
     pub refusals: Refusals,
-    /// A node that must give the same answer. A refusal then meets nothing, but is no proof either.
-    pub same_as: Option<NodeId>,
+}
+
+/// What a probe must show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// The operation takes effect.
+    Served(ProbeScope),
+    /// `node` answers a read as `reference` does.
+    SameAnswer { node: NodeId, reference: NodeId },
 }
 
 /// The refusals that a healthy node may give.
@@ -40,11 +47,21 @@ pub(super) enum Refusals {
     OfOthers(BTreeSet<Reason>),
     /// There are also too few other nodes to tell, so any refusal is accepted.
     Unknown,
+    /// No refusal is accepted, but neither does one prove a failure.
+    Inconclusive,
 }
 
 impl Requirement {
     pub(super) fn without_refusals(scope: ProbeScope, example: Op) -> Requirement {
-        Requirement { example, scope, refusals: Refusals::Usual(BTreeSet::new()), same_as: None }
+        let refusals = Refusals::Usual(BTreeSet::new());
+        Requirement { example, goal: Goal::Served(scope), refusals }
+    }
+
+    pub(super) fn scope(&self) -> ProbeScope {
+        match self.goal {
+            Goal::Served(scope) => scope,
+            Goal::SameAnswer { node, .. } => ProbeScope::Node(node),
+        }
     }
 }
 
@@ -161,6 +178,7 @@ impl Refusals {
                 refusal(outcome).is_some_and(|reason| reasons.contains(reason))
             }
             Refusals::Unknown => refusal(outcome).is_some(),
+            Refusals::Inconclusive => false,
         }
     }
 
@@ -254,9 +272,8 @@ impl Baseline {
             if nodes >= 2 { Refusals::Usual(usual) } else { self.of_others(node, example.kind()) };
         Requirement {
             example: example.clone(),
-            scope: ProbeScope::Node(node),
+            goal: Goal::Served(ProbeScope::Node(node)),
             refusals,
-            same_as: None,
         }
     }
 

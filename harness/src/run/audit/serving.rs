@@ -12,9 +12,10 @@ use splitbrain_reports::record::{
 use splitbrain_workloads::history::{History, Kind, Micros};
 use splitbrain_workloads::operation::{Key, Op, OpKind};
 
+use super::answers::FinalAnswers;
 use super::probe::{FIRST_VALUE, ProbeContext, Prober};
 use super::requirements::{self, Refusals, Requirement};
-use super::{answers, elements, retry};
+use super::{elements, retry};
 use crate::run::Run;
 
 /// The number of clients that share the probes of keys.
@@ -100,10 +101,10 @@ impl Run<'_> {
 
         if self.plan.purpose == Purpose::Test {
             let faults = self.time_of_faults_or_end(history);
-            if self.must_answer_alike(history) {
-                stages.differences = answers::of_differences(history);
-            }
             stages.last_failures = requirements::of_last_failures(history, faults);
+            if self.must_answer_alike(history) {
+                stages.add_comparisons(&FinalAnswers::of(history));
+            }
             if let Some((elements, extent)) = self.key_reads(history) {
                 stages.elements = elements;
                 stages.key_reads = Some(extent);
@@ -179,10 +180,21 @@ impl Run<'_> {
 }
 
 impl Stages {
+    /// Requires equal answers to each final read that a node answered differently, or failed to answer.
+    fn add_comparisons(&mut self, answers: &FinalAnswers) {
+        self.differences = answers.differences();
+        for failure in std::mem::take(&mut self.last_failures) {
+            match answers.as_comparison(&failure) {
+                Some(comparison) => self.differences.push(comparison),
+                None => self.last_failures.push(failure),
+            }
+        }
+    }
+
     fn summary(&self) -> Probed {
         let kinds: BTreeSet<OpKind> = self.kinds.iter().map(|one| one.example.kind()).collect();
         let compared = self.nodes.iter().filter(|one| one.refusals != Refusals::Unknown);
-        let nodes: BTreeSet<ProbeScope> = compared.map(|one| one.scope).collect();
+        let nodes: BTreeSet<ProbeScope> = compared.map(Requirement::scope).collect();
         let keys: BTreeSet<&Key> = self.keys.iter().flat_map(|one| one.example.keys()).collect();
         Probed {
             kinds: kinds.len() as u64,
