@@ -11,7 +11,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::host::breakpoints::Breakpoints;
 use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
-use super::host::{ExitStatus, ProcessInfo, Program, Replacement};
+use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
 use crate::store::clock::ClockReading;
@@ -30,6 +30,8 @@ pub enum NodeChange {
     Terminate,
     /// Stop all processes, and wait until the kernel reports them stopped.
     Pause,
+    /// Stop some processes, without waiting for them.
+    PauseSome(ProcessSample),
     /// Continue all processes.
     Resume,
     /// Start the node without waiting for it.

@@ -18,7 +18,7 @@ pub mod status;
 
 pub use host::breakpoints::{FileCall, HeldCall};
 pub use host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
-pub use host::{ExitStatus, Instrument, ProcessInfo, Program, Replacement};
+pub use host::{ExitStatus, Instrument, ProcessInfo, ProcessSample, Program, Replacement};
 pub use interface::{NodeChange, Testbed};
 pub use network::LinkChange;
 pub use placement::Placement;

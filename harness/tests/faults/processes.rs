@@ -39,12 +39,17 @@ async fn a_no_op_kill_or_pause_has_no_effect() {
 const UNCHANGED: &str = "the voters did not change: n1 n2 n3";
 
 /// Faults, each with its expected evidence, and with the expected reason if it is a no-op.
-const PROCESS_FAULTS: [(&str, &str, &str); 11] = [
+const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
     ("stop: { node: n1, at: 100ms, for: 300ms }", "(signal SIGTERM)", "still process"),
     (
         "slow: { node: n1, stopped: 30ms, running: 20ms, at: 100ms, for: 1s }",
         "% of the time",
         "was stopped at the end of only 0 of",
+    ),
+    (
+        "slow: { node: n1, processes: 90%, stopped: 30ms, running: 20ms, at: 100ms, for: 2s }",
+        "reported stopped processes in",
+        "a process was stopped in only 0 of",
     ),
     (
         "rolling-restart: { down: 30ms, at: 100ms, for: 3s }",

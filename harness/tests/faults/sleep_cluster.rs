@@ -127,6 +127,7 @@ impl Testbed for SleepCluster {
                 self.running(node).terminate(Signal::SIGTERM, &[], LOAD_MAX).await.map(drop)?
             }
             NodeChange::Pause => self.running(node).pause().await?,
+            NodeChange::PauseSome(sample) => self.running(node).pause_some(sample),
             NodeChange::Resume => self.running(node).resume().await?,
             NodeChange::Start | NodeChange::Restart => self.spawn(node).await,
             NodeChange::AwaitReady => {}

@@ -1,18 +1,24 @@
 //! The `slow` fault: alternating SIGSTOP and SIGCONT, so that a node stays alive but responds late.
+//!
+//! If only some processes of a node are stopped, the others overtake them. That makes the window of a race
+//! between processes as long as a phase.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use splitbrain_workloads::seed::Stream;
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::{Seed, Stream};
 
-use crate::config::units::Time;
+use crate::config::units::{Percent, Time};
 use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Resource, Selector, Skip, VictimKinds,
 };
-use crate::testbed::NodeChange;
+use crate::testbed::{NodeChange, ProcessSample};
 
 /// The shortest phase. Delivering a signal takes up to milliseconds on a busy machine, which would
 /// dominate a shorter one.
@@ -31,12 +37,15 @@ pub struct Slow {
     pub stopped: Time,
     /// The length of each running phase, 5ms to 10s.
     pub running: Time,
+    /// The chance of each process of a node to be stopped in a phase. Default: all are stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processes: Option<Percent>,
 }
 
 impl Fault for Slow {
     fn examples() -> Vec<Self> {
         let (stopped, running) = (Time::from_millis(60), Time::from_millis(30));
-        Selector::ROLES.map(|node| Slow { node, stopped, running }).into()
+        Selector::ROLES.map(|node| Slow { node, stopped, running, processes: None }).into()
     }
 
     fn needs(&self) -> Needs {
@@ -48,7 +57,9 @@ impl Fault for Slow {
     }
 
     fn describe(&self) -> String {
-        format!("{}, {} stopped of {}", self.node, self.stopped, self.stopped.plus(self.running))
+        let which = self.processes.map(|share| format!("{share} of the processes of "));
+        let cycle = self.stopped.plus(self.running);
+        format!("{}{}, {} stopped of {cycle}", which.unwrap_or_default(), self.node, self.stopped)
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {
@@ -62,19 +73,33 @@ impl Fault for Slow {
             let what = format!("a phase of {phase} is out of range: {PHASE_MIN} to {PHASE_MAX}");
             Problem::found(&[(is_invalid, &[key], &what, "for one long stop, use `pause`")])
         });
-        problems.concat()
+
+        let is_empty = self.processes.is_some_and(|share| share.hundredths() == 0);
+        let what = "with 0% no process would be stopped";
+        let of_share = Problem::found(&[(is_empty, &["processes"], what, "try 15%")]);
+        [problems.concat(), of_share].concat()
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let (fault, stops, runs) = (self.clone(), PhaseStats::default(), PhaseStats::default());
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, SlowAction { fault, stops, runs }))
+        let victims = self.node.pick(view, rng)?;
+        let action = SlowAction {
+            fault: self.clone(),
+            rng: Seed(rng.random()).stream("processes"),
+            stops: PhaseStats::default(),
+            runs: PhaseStats::default(),
+            stops_seen: BTreeMap::new(),
+        };
+        Ok(ResolvedFault::new(victims, action))
     }
 }
 
 struct SlowAction {
     fault: Slow,
+    rng: Stream,
     stops: PhaseStats,
     runs: PhaseStats,
+    /// For each victim, the number of stopped phases at whose end any of its processes was stopped.
+    stops_seen: BTreeMap<NodeId, u32>,
 }
 
 /// Statistics of the stopped phases, or of the running phases.
@@ -88,6 +113,12 @@ struct PhaseStats {
 }
 
 impl SlowAction {
+    /// Returns the change that begins the next stopped phase.
+    fn next_pause(&mut self) -> NodeChange {
+        let Some(probability) = self.fault.processes else { return NodeChange::Pause };
+        NodeChange::PauseSome(ProcessSample { probability, seed: Seed(self.rng.random()) })
+    }
+
     /// Waits for the end of one phase and records it. Returns whether the fault is still active.
     async fn phase(
         &mut self,
@@ -101,9 +132,13 @@ impl SlowAction {
         let mut confirmed = true;
         for node in ctx.victims {
             let processes = ctx.processes(*node).await;
-            confirmed &= ctx.is_killed(*node)
-                || processes.iter().all(|process| process.is_stopped == stopped)
-                    && !(stopped && processes.is_empty());
+            let count = processes.iter().filter(|process| process.is_stopped).count();
+            let is_expected = count == if stopped { processes.len().max(1) } else { 0 };
+            confirmed &= is_expected || ctx.is_killed(*node);
+
+            if stopped && count > 0 && !ctx.is_killed(*node) {
+                *self.stops_seen.entry(*node).or_default() += 1;
+            }
         }
         let phases = if stopped { &mut self.stops } else { &mut self.runs };
         phases.count += 1;
@@ -111,12 +146,24 @@ impl SlowAction {
         phases.lasted += began.elapsed();
         is_active
     }
+
+    /// A sample may be empty, so the stopped phases have no expected state.
+    fn evidence_of_samples(&self, victims: &[NodeId]) -> Evidence {
+        let seen = victims.iter().map(|node| self.stops_seen.get(node).copied().unwrap_or(0));
+        let fewest = seen.min().unwrap_or(0);
+        let phases = self.stops.count;
+
+        if fewest < 2 {
+            return Err(format!("a process was stopped in only {fewest} of {phases} phases"));
+        }
+        Ok(format!("the kernel reported stopped processes in {fewest} of {phases} phases"))
+    }
 }
 
 #[async_trait]
 impl Action for SlowAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        ctx.change_victims(NodeChange::Pause).await
+        ctx.change_victims(self.next_pause()).await
     }
 
     async fn sustain(
@@ -129,7 +176,7 @@ impl Action for SlowAction {
             if !self.phase(ctx, period, false).await {
                 break;
             }
-            ctx.change_victims(NodeChange::Pause).await?;
+            ctx.change_victims(self.next_pause()).await?;
         }
         Ok(())
     }
@@ -138,7 +185,11 @@ impl Action for SlowAction {
         ctx.change_victims(NodeChange::Resume).await
     }
 
-    async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        if self.fault.processes.is_some() {
+            return self.evidence_of_samples(ctx.victims);
+        }
+
         let SlowAction { stops, runs, .. } = self;
         for (phases, what) in [(stops, "stopped"), (runs, "running")] {
             if phases.confirmed < phases.count {

@@ -20,8 +20,8 @@ parts:
       parts: *all
       only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
 
-    # Many transactions wait for each other, for the replicas and for a processor, and then continue at almost
-    # the same time. That changes the order of steps which usually follow each other within microseconds.
+    # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
+    # other. That changes the order of steps which usually follow each other within microseconds.
     - name: contention
       weight: 0
       share: 0.3
@@ -34,7 +34,7 @@ parts:
         stop: [at-end]
         jitter: [null, $both, $both, $both]
         both:
-          - - slow: { node: leader, stopped: 10ms, running: 5ms, for: 13s }
+          - - slow: { node: leader, processes: 15%, stopped: 60ms..120ms, running: 5ms, for: 13s }
             - partition: { isolate: leader, direction: inbound, action: stall, flap: { cut: 20ms..40ms, healed: 10ms }, for: 13s }
       faults: [$jitter]
 

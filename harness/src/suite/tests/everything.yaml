@@ -34,7 +34,7 @@ runs:
       - stop: { node: minority, at: 24s, for: 1s }
       - rolling-restart: { down: 100ms, apart: 100ms, at: 25s, for: 2s }
       - wipe: { node: follower, at: 25s, for: 1s }
-      - slow: { node: leader, stopped: 40ms, running: 20ms, at: 26s, for: 1s }
+      - slow: { node: leader, stopped: 40ms, running: 20ms, processes: 50%, at: 26s, for: 1s }
       - delay: { node: majority, by: 20ms, spread: 5ms, direction: outbound, at: 26s, for: 1s }
       - bandwidth: { node: n3, limit: 64kB, scope: peers+clients, at: 27s, for: 1s }
       - reset: { node: all, again: 100ms, at: 27s, for: 1s }

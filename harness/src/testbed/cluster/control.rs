@@ -44,6 +44,7 @@ impl Testbed for Cluster {
             NodeChange::Kill => self.signal(node, Signal::Kill).await?,
             NodeChange::Terminate => self.terminate(node).await?,
             NodeChange::Pause => self.signal(node, Signal::Pause).await?,
+            NodeChange::PauseSome(sample) => self.signal(node, Signal::PauseSome(sample)).await?,
             NodeChange::Resume => {
                 let _guard = self.activity.read().await;
                 self.signal(node, Signal::Resume).await?;

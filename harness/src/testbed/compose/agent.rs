@@ -132,6 +132,11 @@ impl Agent {
             (ProcessCall::SignalAll(number), _) => {
                 processes.all.iter().try_for_each(|process| signal(process.pid, number))?
             }
+            (ProcessCall::PauseSome(sample), _) => {
+                let mut chosen =
+                    processes.all.iter().filter(|process| sample.contains(process.pid));
+                chosen.try_for_each(|process| signal(process.pid, Signal::SIGSTOP as i32))?
+            }
             (ProcessCall::SignalMain(number), Some(main)) => signal(main.pid, number)?,
             (ProcessCall::ForbidWrites(forbid), Some(main)) => {
                 // The store may be the child of a wrapper. Other processes can exit at any time.

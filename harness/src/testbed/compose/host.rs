@@ -369,6 +369,9 @@ impl Host for ComposeHost {
                 }
                 return Ok(());
             }
+            Signal::PauseSome(sample) => {
+                return self.call(node, ProcessCall::PauseSome(sample)).await.map(drop);
+            }
             Signal::Pause => {
                 let paused =
                     self.signal_until(node, UnixSignal::SIGSTOP, |process| process.is_stopped);

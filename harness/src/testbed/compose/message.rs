@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::wiring::Interface;
+use crate::testbed::ProcessSample;
 use crate::testbed::host::ProcessInfo;
 use crate::testbed::network::remote::LinksCall;
 
@@ -43,6 +44,8 @@ pub(super) enum ProcessCall {
     SignalAll(i32),
     /// Send it to the main process only.
     SignalMain(i32),
+    /// Send SIGSTOP to some processes.
+    PauseSome(ProcessSample),
     /// Forbid or allow file writes by the main process.
     ForbidWrites(bool),
 }

@@ -71,7 +71,7 @@ impl Host for ExternalHost {
                 // A supervisor may replace the process at once.
                 self.operate(node, &description.kill, |now| now.is_none() || now != before).await
             }
-            Signal::Terminate => bail!(UNSUPPORTED),
+            Signal::Terminate | Signal::PauseSome(_) => bail!(UNSUPPORTED),
             Signal::Pause => {
                 self.set_undo(node, description.resume.as_deref()).await?;
                 self.operate(node, &description.pause, is_stopped).await

@@ -11,6 +11,7 @@ pub(super) mod external;
 pub mod files;
 pub mod local;
 pub mod log_tail;
+mod sample;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -23,6 +24,7 @@ use splitbrain_workloads::operation::NodeId;
 use crate::results::secret;
 use crate::store::{Target, Topology};
 use files::NodeFiles;
+pub use sample::ProcessSample;
 
 /// The time between two checks while waiting for a node to change its state.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -154,6 +156,8 @@ pub enum Signal {
     Terminate,
     /// SIGSTOP.
     Pause,
+    /// SIGSTOP to some of its processes, without waiting for them. The node does not count as paused.
+    PauseSome(ProcessSample),
     /// SIGCONT.
     Resume,
 }

@@ -122,6 +122,10 @@ impl Host for LocalHost {
                     Err(error) => Err(error.into()),
                 };
             }
+            Signal::PauseSome(sample) => {
+                process.pause_some(sample);
+                return Ok(());
+            }
             Signal::Pause => (process.pause().await, ProcessChange::Stopped),
             Signal::Resume => (process.resume().await, ProcessChange::Continued),
         };

@@ -23,6 +23,7 @@ use super::process_table::{ProcessStat, ProcessTable, Root};
 use super::reaper;
 use super::reaper_client::{Connection, State, lock};
 use super::stopping::StopRequest;
+use crate::testbed::ProcessSample;
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
 
@@ -286,6 +287,13 @@ impl Process {
             self.signal(Signal::SIGSTOP, "pause").await?;
         }
         Ok(())
+    }
+
+    /// Sends SIGSTOP to the members of the family that are in `sample`, and does not wait.
+    pub fn pause_some(&self, sample: ProcessSample) {
+        for member in self.family().iter().filter(|member| sample.contains(member.pid)) {
+            member.signal(Signal::SIGSTOP);
+        }
     }
 
     /// Sends SIGCONT to the whole family, and waits until the main process runs.
