@@ -15,6 +15,15 @@ fn writes_that_are_dropped_only_after_the_load_has_ended_are_lost() {
 }
 
 #[test]
+fn a_write_to_a_retired_key_must_take_effect() {
+    for workload in ["register", "counter"] {
+        let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
+
+        toy.flaw("drops-rewrites=[rn].-[1-9]").ends(FAIL, &["write of the audit was missing"]);
+    }
+}
+
+#[test]
 fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("set")

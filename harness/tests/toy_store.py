@@ -117,6 +117,10 @@ def serve(kind, request):
     # drops-after-restart: acknowledges every write after the first restart, but executes none.
     if is_write and "drops-after-restart" in FLAWS and WAS_RESTARTED:
         return 200, {}
+    # drops-rewrites=REGEX: acknowledges a write to one of these keys, but executes only the first.
+    if is_write and request["key"] in values and re.fullmatch(FLAWS.get("drops-rewrites", ""), request["key"]):
+        held = values[request["key"]]
+        return 200, {"swapped": True, "value": held + 1 if kind == "increment" else held}
     # outage=FROM-TO: refuses everything between these seconds of the load.
     if "outage" in FLAWS and len(log) > HEALTHY_WRITES:
         start, end = map(float, FLAWS["outage"].split("-"))

@@ -206,7 +206,10 @@ impl Testbed for StoreNode {
             NodeChange::AdvanceMonotonicClock(by) => {
                 self.skew(|clock| clock.steady_offset_ms += by.as_millis() as u64).await
             }
-            NodeChange::Terminate | NodeChange::PauseSome(_) | NodeChange::Install(_) | NodeChange::Join => unreachable!(),
+            NodeChange::Terminate
+            | NodeChange::PauseSome(_)
+            | NodeChange::Install(_)
+            | NodeChange::Join => unreachable!(),
         }
         Ok(())
     }

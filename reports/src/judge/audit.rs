@@ -51,7 +51,8 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
 /// Requires an answer to every final read, at any attempt; to a local read from every node.
 fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
     let mut best_attempts: HashMap<(String, Option<NodeId>), &Operation> = HashMap::new();
-    for read in history.operations.iter().filter(|read| read.is_final) {
+    let is_outdated = history.precedes_last_write();
+    for read in history.operations.iter().filter(|read| read.is_final && !is_outdated(read)) {
         let node = if read.op.is_local() { read.node } else { None };
         let best = best_attempts.entry((read.op.to_string(), node)).or_insert(read);
         if !is_answered(best) {
@@ -176,8 +177,9 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Che
 /// Returns the nodes that answered a final local read of each key.
 fn compared_replicas(history: &History) -> BTreeMap<&Key, BTreeSet<NodeId>> {
     let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
+    let is_outdated = history.precedes_last_write();
     for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
-        if read.reply().is_some() {
+        if read.reply().is_some() && !is_outdated(read) {
             replicas.entry(read.op.key()).or_default().extend(read.node);
         }
     }

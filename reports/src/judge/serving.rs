@@ -56,7 +56,10 @@ pub(super) fn accepts_writes(run: &Facts<'_>, gate: &GateRecord) -> GateOutcome 
 fn is_certain(unserved: &Unserved) -> bool {
     matches!(
         unserved.failure,
-        ProbeFailure::Error(_) | ProbeFailure::NotAtKey(_) | ProbeFailure::Differs(_)
+        ProbeFailure::Error(_)
+            | ProbeFailure::NotAtKey(_)
+            | ProbeFailure::Differs(_)
+            | ProbeFailure::WriteNotShown
     )
 }
 
@@ -80,6 +83,9 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
         _ if matches!(failure, ProbeFailure::Differs(_)) => {
             "two nodes answered a read differently".to_string()
         }
+        _ if *failure == ProbeFailure::WriteNotShown => {
+            "an acknowledged write of the audit was missing".to_string()
+        }
         ProbeScope::Kind => "no node served an operation".to_string(),
         ProbeScope::Node(node) => format!("{node} did not serve"),
         ProbeScope::Key if shown.is_write => "a key accepted no write".to_string(),
@@ -89,6 +95,7 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
         ProbeFailure::Error(why)
         | ProbeFailure::Differs(why)
         | ProbeFailure::NotUnderstood(why) => why.clone(),
+        ProbeFailure::WriteNotShown => "the answer lacked it".to_string(),
         ProbeFailure::NotAtKey(held) => format!("it returned {held}"),
         ProbeFailure::NewRefusal(why) => format!(
             "{why}, which no healthy node had answered; if only its wording varies, point `reason` at a code"

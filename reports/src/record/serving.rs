@@ -89,6 +89,8 @@ pub enum ProbeFailure {
     NotAtKey(String),
     /// Another node answered the same read differently, in the way that the text says.
     Differs(String),
+    /// A probe's write was acknowledged, but a read of its key does not show it.
+    WriteNotShown,
     /// Healthy nodes refuse this operation too, but none did so for this reason before the faults.
     NewRefusal(String),
     /// The node reported success with an invalid answer. The store or its description is wrong.

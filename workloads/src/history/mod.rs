@@ -223,6 +223,13 @@ impl History {
         self.header.nodes == 0 || self.operation(last_read).is_final
     }
 
+    /// Returns whether a read was sent before the last write, as a predicate. The audit may resume the
+    /// load after its first final reads, which then no longer show the final state.
+    pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<> {
+        let last = self.operations.iter().rfind(|one| !one.op.is_read()).map(|write| write.id);
+        move |read| last.is_some_and(|last| read.id < last)
+    }
+
     /// Returns the number of operations, not counting those that set up initial values.
     pub fn client_operations(&self) -> usize {
         let initial = self.operations.iter().take_while(|op| op.client == ClientId::INITIAL);

@@ -4,7 +4,7 @@
 //! Many followers serve no reads by design, so this module may give up on a node. The judge names every
 //! node that left a read unanswered, whatever the reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -32,14 +32,15 @@ impl Run<'_> {
             return Ok(());
         }
 
-        let history = self.history_so_far().await?;
-        let readers = requirements::readers(&history, self.time_of_faults_or_end(&history));
+        // A node of a sharded store may have served only the groups that it led.
+        let mut readers = BTreeSet::new();
+        if !description.is_sharded() {
+            let history = self.history_so_far().await?;
+            readers = requirements::readers(&history, self.time_of_faults_or_end(&history));
+        }
 
-        let reading = self.running_nodes().await.into_iter().map(|node| {
-            // A node of a sharded store may have served only the groups that it led.
-            let is_reader = readers.contains(&node) && !description.is_sharded();
-            self.read_if_served(node, reads, is_reader)
-        });
+        let nodes = self.running_nodes().await;
+        let reading = nodes.into_iter().map(|node| self.read_if_served(node, reads, &readers));
         try_join_all(reading).await.map(drop)
     }
 
@@ -47,17 +48,17 @@ impl Run<'_> {
         &self,
         node: NodeId,
         reads: &[Op],
-        is_reader: bool,
+        readers: &BTreeSet<(NodeId, OpKind)>,
     ) -> anyhow::Result<()> {
         let status = self.cluster.status().borrow().clone();
-        let mut by_group = BTreeMap::<_, Vec<Op>>::new();
+        let mut batches = BTreeMap::<_, Vec<Op>>::new();
         for read in reads.iter().filter(|read| read.kind() != OpKind::Watch) {
-            by_group.entry(status.owner(read.key())).or_default().push(read.clone());
+            batches.entry((status.owner(read.key()), read.kind())).or_default().push(read.clone());
         }
 
         let mut served = Vec::new();
-        for reads in by_group.into_values() {
-            if is_reader || self.answers_any(node, &reads).await? {
+        for ((_, kind), reads) in batches {
+            if readers.contains(&(node, kind)) || self.answers_any(node, &reads).await? {
                 served.extend(reads);
             }
         }

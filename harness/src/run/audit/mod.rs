@@ -16,6 +16,7 @@ mod elements;
 mod final_reads;
 mod followers;
 mod probe;
+mod read_back;
 mod replicas;
 mod requirements;
 mod resume;

@@ -18,6 +18,7 @@ use splitbrain_workloads::operation::{
 
 use super::answers;
 use super::connections::Connections;
+use super::read_back::Effect;
 use super::requirements::{Goal, Requirement, refusal};
 use super::retry::Attempt;
 
@@ -64,6 +65,7 @@ impl Attempt<Requirement> for Prober<'_> {
             Goal::SameAnswer { node, reference } => {
                 return self.compare(node, reference, requirement).await;
             }
+            Goal::Shows(ref effect) => return self.read_back(effect, requirement).await,
             Goal::Served(ProbeScope::Node(node)) => vec![node],
             Goal::Served(_) => self.connections.nodes_for(&requirement.example),
         };
@@ -164,13 +166,27 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
 
-        Err(Unserved {
-            scope: requirement.scope(),
-            operation: read.to_string(),
-            is_write: false,
-            node,
-            failure: ProbeFailure::Differs(answers::describe(&answer, reference, &expected)),
-        })
+        let difference = answers::describe(&answer, reference, &expected);
+        Err(unserved_read(requirement, node, ProbeFailure::Differs(difference)))
+    }
+
+    /// Sends a read to one node after another, until an answer shows `effect`.
+    async fn read_back(
+        &mut self,
+        effect: &Effect,
+        requirement: &Requirement,
+    ) -> Result<(), Unserved> {
+        let read = &requirement.example;
+        let mut first_failure = None;
+        for node in self.connections.nodes_for(read) {
+            let failure = match self.send(node, read.clone()).await {
+                Ok(reply) if effect.is_shown_by(&reply) => return Ok(()),
+                Ok(_) => unserved_read(requirement, node, ProbeFailure::WriteNotShown),
+                Err(miss) => miss.into_record(requirement),
+            };
+            first_failure.get_or_insert(failure);
+        }
+        Err(first_failure.expect("a cluster has a node"))
     }
 
     /// Returns a transfer of nothing between the accounts of `example`, at their current balances.
@@ -332,6 +348,11 @@ impl<'a> Prober<'a> {
     fn new_value(&self) -> Value {
         Value(self.context.next_value.fetch_add(1, Ordering::Relaxed))
     }
+}
+
+fn unserved_read(requirement: &Requirement, node: NodeId, failure: ProbeFailure) -> Unserved {
+    let operation = requirement.example.to_string();
+    Unserved { scope: requirement.scope(), operation, is_write: false, node, failure }
 }
 
 /// Describes a valid reply that does not show that the store serves.

@@ -12,6 +12,8 @@ use splitbrain_workloads::operation::{
     Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Step,
 };
 
+use super::read_back::Effect;
+
 /// A refusal is usual if a healthy node gave it to at least one of this many operations of a kind.
 const USUAL_ONE_IN: usize = 4;
 
@@ -30,12 +32,14 @@ pub(super) struct Requirement {
 }
 
 /// What a probe must show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// The operation takes effect.
+    /// The operation succeeds.
     Served(ProbeScope),
     /// `node` answers a read as `reference` does.
     SameAnswer { node: NodeId, reference: NodeId },
+    /// Some node answers a read with the effect of the earlier probes.
+    Shows(Effect),
 }
 
 /// The refusals that a healthy node may give.
@@ -61,6 +65,7 @@ impl Requirement {
         match self.goal {
             Goal::Served(scope) => scope,
             Goal::SameAnswer { node, .. } => ProbeScope::Node(node),
+            Goal::Shows(_) => ProbeScope::Key,
         }
     }
 }
@@ -128,11 +133,13 @@ pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Req
     requirements
 }
 
-/// Returns the nodes that served strong reads before the faults; none if only the leader did.
-pub(super) fn readers(history: &History, faults: Window) -> Vec<NodeId> {
-    let mut readers = Baseline::before(history, faults.from).reads_strongly;
-    readers.retain(|_, is_strong| *is_strong);
-    if readers.len() >= 2 { readers.into_keys().collect() } else { Vec::new() }
+/// Returns the kinds of operation that each node with strong reads served before the faults; none if only
+/// the leader served such reads.
+pub(super) fn readers(history: &History, faults: Window) -> BTreeSet<(NodeId, OpKind)> {
+    let Baseline { mut reads_strongly, mut served, .. } = Baseline::before(history, faults.from);
+    reads_strongly.retain(|_, is_strong| *is_strong);
+    served.retain(|(node, _)| reads_strongly.len() >= 2 && reads_strongly.contains_key(node));
+    served
 }
 
 /// Returns a requirement for each combination of node, kind and key that last failed after the faults.

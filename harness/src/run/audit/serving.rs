@@ -15,7 +15,8 @@ use splitbrain_workloads::operation::{Key, Op, OpKind};
 use super::answers::FinalAnswers;
 use super::probe::{FIRST_VALUE, ProbeContext, Prober};
 use super::requirements::{self, Refusals, Requirement};
-use super::{elements, retry};
+use super::{elements, read_back, retry};
+use crate::faults::Resource;
 use crate::run::Run;
 
 /// The number of clients that share the probes of keys.
@@ -37,6 +38,7 @@ struct Stages {
     elements: Vec<Requirement>,
     key_reads: Option<KeyReads>,
     keys: Vec<Requirement>,
+    effects: Vec<Requirement>,
     keys_at_nodes: Vec<Requirement>,
 }
 
@@ -63,17 +65,15 @@ impl Run<'_> {
         let may_write = self.may_write();
 
         // The probes of kinds and nodes share keys, and would disturb each other.
-        let Stages {
-            differences, kinds, nodes, last_failures, elements, keys, keys_at_nodes, ..
-        } = stages;
         for (mut requirements, clients) in [
-            (differences, CLIENTS),
-            (kinds, 1),
-            (nodes, 1),
-            (last_failures, CLIENTS),
-            (elements, CLIENTS),
-            (keys, CLIENTS),
-            (keys_at_nodes, CLIENTS),
+            (stages.differences, CLIENTS),
+            (stages.kinds, 1),
+            (stages.nodes, 1),
+            (stages.last_failures, CLIENTS),
+            (stages.elements, CLIENTS),
+            (stages.keys, CLIENTS),
+            (stages.effects, CLIENTS),
+            (stages.keys_at_nodes, CLIENTS),
         ] {
             requirements.retain(|requirement| may_write || !needs_write(requirement));
 
@@ -109,6 +109,9 @@ impl Run<'_> {
                 stages.elements = elements;
                 stages.key_reads = Some(extent);
             }
+            if self.may_write() && !self.may_prefer_older_writes() {
+                stages.effects = read_back::requirements(history, &stages.keys);
+            }
             if !self.target.description().leaders.is_one() {
                 stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
             }
@@ -125,6 +128,13 @@ impl Run<'_> {
         let is_convergent = self.plan.consistency.is_some_and(|level| level.is_convergent())
             || history.header.kind == Kind::CounterWithoutSums;
         self.target.description().leaders.is_one() || !is_convergent
+    }
+
+    /// A weak promise lets a store order writes by their timestamps, which a wrong clock puts in the future.
+    fn may_prefer_older_writes(&self) -> bool {
+        let mut faults = self.plan.faults.iter();
+        self.plan.consistency.is_some_and(|level| !level.is_strongest())
+            && faults.any(|planned| planned.fault.needs().resource() == Resource::Clock)
     }
 
     /// Returns the time of the faults. In a run without any it is the end of the load, so that the audit is

@@ -1,7 +1,8 @@
 //! Selects the reads that show the final state of each key.
 //!
 //! The harness repeats the final local reads until the nodes agree, so only the last answer of each
-//! node counts. Under `eventual` and `regular`, ordinary final reads count as well:
+//! node counts, and none from before the last write.
+//! Under `eventual` and `regular`, ordinary final reads count as well:
 //!
 //! - after the last local reads of their key, because the nodes had converged by then;
 //! - instead of local reads, if the history does not tell nodes apart, as in an imported one;
@@ -62,12 +63,14 @@ impl<'h> FinalReads<'h> {
         let level = convergent_level(history);
         let mut last: BTreeMap<(&str, bool), LastReads<'_>> = BTreeMap::new();
         let mut nodes = BTreeSet::new();
+        let is_outdated = history.precedes_last_write();
         for read in history.operations.iter().filter(|read| read.is_final && read.op.is_read()) {
             let key = (read.op.key().as_str(), matches!(read.op, Op::List { .. }));
             if let Some(node) = read.node.filter(|_| read.op.is_local()) {
                 let answers = last.entry(key).or_default();
                 nodes.insert(node);
-                if read.reply().is_some() || read.outcome.is_no_replica() {
+                let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
+                if is_answered && !is_outdated(read) {
                     answers.local.insert(node, read);
                 }
             } else if level.is_some() && read.reply().is_some() {
