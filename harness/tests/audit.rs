@@ -24,6 +24,13 @@ fn a_write_to_a_retired_key_must_take_effect() {
 }
 
 #[test]
+fn a_store_that_can_create_no_more_keys_does_not_serve() {
+    let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=14");
+
+    toy.ends(FAIL, &["a key accepted no write", "index-full"]);
+}
+
+#[test]
 fn one_element_that_is_listed_but_has_moved_to_another_key_does_not_pass() {
     killed_until_the_end(1)
         .workload("set")

@@ -121,6 +121,9 @@ def serve(kind, request):
     if is_write and request["key"] in values and re.fullmatch(FLAWS.get("drops-rewrites", ""), request["key"]):
         held = values[request["key"]]
         return 200, {"swapped": True, "value": held + 1 if kind == "increment" else held}
+    # keys-max=N: refuses to create a key once it has N.
+    if is_write and request["key"] not in values and len(values) >= int(FLAWS.get("keys-max", 1 << 62)):
+        return 503, {"error": "index-full"}
     # outage=FROM-TO: refuses everything between these seconds of the load.
     if "outage" in FLAWS and len(log) > HEALTHY_WRITES:
         start, end = map(float, FLAWS["outage"].split("-"))

@@ -94,7 +94,7 @@ pub(super) fn of_nodes(history: &History, faults: Window) -> Vec<Requirement> {
     requirements
 }
 
-/// Returns a requirement for each key that the load may have changed: it must accept the same kinds of
+/// Returns a requirement for each key that the load has tried to change: it must accept the same kinds of
 /// write again.
 pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
     let mut writes: BTreeMap<(OpKind, &Key), Op> = BTreeMap::new();
@@ -104,12 +104,16 @@ pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
         }
     }
 
-    // A write that a fault has interrupted is the most likely one to leave its key locked.
+    // A write that a fault has interrupted is the most likely one to leave its key locked, and a store that
+    // can create no more keys has only refused them.
     let kinds: BTreeSet<OpKind> = writes.keys().map(|(kind, _)| *kind).collect();
-    let interrupted = load(history).filter(|write| matches!(write.outcome, Outcome::Info(_)));
-    for write in interrupted.filter(|write| kinds.contains(&write.op.kind())) {
+    let unserved = load(history).filter(|write| !is_served(write));
+    for write in unserved.filter(|write| kinds.contains(&write.op.kind())) {
         for (key, op) in writes_by_key(&write.op) {
-            writes.entry((op.kind(), key)).or_insert(op);
+            // A sharded store may refuse some combinations of keys by design.
+            if op.keys().len() == 1 || matches!(write.outcome, Outcome::Info(_)) {
+                writes.entry((op.kind(), key)).or_insert(op);
+            }
         }
     }
 
