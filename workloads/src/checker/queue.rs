@@ -135,8 +135,8 @@ struct QueueHistory {
     /// Whether the assignment to dequeues of unknown outcome explains all missing elements and
     /// empty results.
     explained: bool,
-    /// The number of operations, and whether an element was enqueued twice or the queue was read
-    /// twice.
+    /// The number of operations, and whether an element was enqueued twice or two reads of the
+    /// queue differ.
     calls: usize,
     is_irregular: bool,
 }
@@ -226,12 +226,25 @@ impl QueueHistory {
             (Op::Dequeue { .. }, Outcome::Info(_)) => self.unknown.push(time),
             (Op::Dequeue { .. }, Outcome::Fail(_)) => {}
             (Op::ReadQueue { .. }, Outcome::Ok(Reply::Listed(values))) => {
-                self.is_irregular |= self.final_read.replace((time, values.clone())).is_some();
+                self.record_read(time, values);
             }
             (Op::ReadQueue { .. }, _) => {}
             (other, _) => return Err(format!("a queue with \"{other}\" is undecided")),
         }
         Ok(())
+    }
+
+    /// The audit reads a queue at every node. After all other operations, reads with equal answers are
+    /// equivalent to one read from their first invocation to their first completion.
+    fn record_read(&mut self, time: Interval, values: &[Value]) {
+        match &mut self.final_read {
+            Some((earlier, held)) if held == values => {
+                if time.end < earlier.end {
+                    *earlier = Interval { begin: earlier.begin, ..time };
+                }
+            }
+            other => self.is_irregular |= other.replace((time, values.to_vec())).is_some(),
+        }
     }
 
     /// Returns whether comparing intervals cannot decide this queue.
