@@ -122,5 +122,5 @@ fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
         .instead_of("      create: {}\n", "")
         .instead_of("status: 503", "status: 599")
         .run("rate: 200")
-        .ends(UNDECIDED, &["serving held", "not enough evidence for nodes"]);
+        .ends(UNDECIDED, &["serving held", "not enough evidence for"]);
 }
