@@ -43,7 +43,7 @@ runs:
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { register: { keys: 8 } }
     faults:
-      - kill: { node: n1, at: 2s, for: 2s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 6s }
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }
 
