@@ -42,8 +42,9 @@ runs:
   - name: primary-killed
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { register: { keys: 8 } }
+    duration: 10s
     faults:
-      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 6s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 7s }
       - promote: { node: follower, at: 2500ms, for: 2s }
     gates: { lost-writes: "= 0" }
 
@@ -52,8 +53,9 @@ runs:
   - name: primary-killed-in-transactions
     target: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
     workload: { append: { steps: 4, reads: 85 } }
+    duration: 10s
     faults:
-      - kill: { node: n1, at: 2s, for: 2s }
+      - kill: { node: n1, at: 2s, until: { trigger: { event: fault-healed, match: promote } }, at_most: 7s }
       - promote: { node: follower, at: 2500ms, for: 2s }
 
   # With the default isolation, read committed, a transaction can read a row and then write it without
