@@ -50,16 +50,14 @@ fn a_correct_store_passes_although_it_replicates_slowly() {
 }
 
 #[test]
-fn writes_that_leave_a_queue_late_break_the_gate_and_are_not_lost() {
-    // The gate is broken only if the run did not take the agreement on an empty set for the end.
-    let run = [SET, "gates: { convergence: <= 2s }"];
-    gossip(
-        "0.2 queued",
-        MANY,
-        &run,
-        FAIL,
-        &["gate convergence: required <= 2.00 s", "lost-write pass"],
-    );
+fn writes_that_leave_a_queue_late_delay_the_convergence_and_are_not_lost() {
+    let report = gossip("0.2 queued", MANY, &[SET], PASS, &["lost-write pass"]);
+
+    // The nodes agree on an empty set at once, which must not count. A gate cannot show that, since a busy
+    // machine would excuse the delay.
+    let (_, rest) = report.split_once("all nodes held the same data ").expect(&report);
+    let seconds = rest.split_once(" s after the heal").and_then(|(time, _)| time.parse().ok());
+    assert!(seconds > Some(2.0), "{report}");
 }
 
 #[test]

@@ -145,13 +145,13 @@ fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
     let suite = "\
 suite: hangs
 target: { like: store, timeouts: { start: 15s } }
-defaults: { clients: 3, rate: 100, duration: 4s, timeout: 500ms }
+defaults: { clients: 3, rate: 100, duration: 30s, timeout: 500ms }
 runs:
   - name: it
     workload: { register: { keys: 1 } }
     faults:
       - upgrade: { node: n2, to: ./starts-once, back: false, at: 500ms, for: 1s }
-      - kill: { node: n2, at: 3s, for: 200ms }
+      - kill: { node: n2, trigger: { event: fault-healed, match: upgrade }, at_most: 28s, for: 200ms }
 ";
     std::fs::write(scratch.path().join("hangs.yaml"), suite).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
