@@ -67,6 +67,10 @@ pub fn main(args: &Args) -> anyhow::Result<ExitCode> {
     let ran = right + undecided + wrong;
     ensure!(ran > 0, "no cell that applies has a name with {:?}", args.only);
 
+    // A log that is cut to its last lines must still name the wrong cells.
+    for (name, outcome) in outcomes.iter().filter(|(_, one)| matches!(one, Outcome::Wrong(_))) {
+        println!("{name}: {}", label(*outcome));
+    }
     println!(
         "{right} right, {undecided} undecided, {wrong} wrong; {} do not apply",
         outcomes.len() - ran
@@ -121,10 +125,12 @@ fn run_cell(args: &Args, cell: &Cell) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
-/// Runs a command of `splitbrain`, and saves its screen in a file such as `run.txt`.
+/// Runs a command of `splitbrain`, and saves its screen in a file such as `run.txt`. Prints the
+/// first paragraph of a wrong verdict.
 fn splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Result<Outcome> {
     let program = env::current_exe()?.with_file_name("splitbrain");
-    let screen = File::create(directory.join(arguments[0]).with_extension("txt"))?;
+    let path = directory.join(arguments[0]).with_extension("txt");
+    let screen = File::create(&path)?;
 
     let mut command = Command::new(&program);
     command
@@ -135,11 +141,16 @@ fn splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Re
         .stderr(screen);
     let status = command.status().with_context(|| format!("cannot run {}", program.display()))?;
 
-    Ok(match (status.code(), cell.settings.flaw) {
+    let outcome = match (status.code(), cell.settings.flaw) {
         (Some(0), None) | (Some(1), Some(_)) => Outcome::Right,
         (Some(3), _) => Outcome::Undecided,
         (code, _) => Outcome::Wrong(code),
-    })
+    };
+    if let Outcome::Wrong(_) = outcome {
+        let screen = fs::read_to_string(path)?;
+        eprintln!("{}", screen.split("\n\n").next().unwrap_or_default());
+    }
+    Ok(outcome)
 }
 
 fn label(outcome: Outcome) -> String {
