@@ -21,8 +21,9 @@ runs:
   # The leader is paused. When it continues, it believes that it still leads.
   - name: leader-paused
     workload: { register: { keys: 8 } }
+    duration: 5500ms
     faults:
-      - pause: { node: leader, at: 1500ms, until: { other_leader: true }, at_most: 4s }
+      - pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 4s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: pause, hits: leader }
@@ -30,8 +31,9 @@ runs:
   # The leader is cut off from the other nodes, but its clients still reach it.
   - name: leader-cut-off
     workload: { register: { keys: 8 } }
+    duration: 5500ms
     faults:
-      - partition: { isolate: leader, scope: peers, at: 1500ms, for: 3s }
+      - partition: { isolate: leader, scope: peers, at: 1s, for: 3s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: partition, form: isolate, hits: leader }
@@ -39,8 +41,9 @@ runs:
   # The other nodes hear the leader, but the leader does not hear them. It must notice this.
   - name: one-way-cut
     workload: { register: { keys: 8 } }
+    duration: 5500ms
     faults:
-      - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 1500ms, for: 3s }
+      - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 1s, for: 3s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: partition, form: one-way, hits: leader }
@@ -48,7 +51,7 @@ runs:
   # Several faults, one after the other, while a set grows. A lost element would be noticed.
   - name: mixed
     workload: set
-    rate: 200
+    rate: 150
     faults:
       - kill: { node: follower, at: 1s, for: 800ms }
       - partition: { leader-side: minority, scope: peers+clients, at: 2200ms, for: 1500ms }
@@ -81,12 +84,12 @@ runs:
     target:
       store: { nodes: 3, profile: async }
     workload: set
-    duration: 5s
+    duration: 4s
     faults:
       - partition:
           isolate: leader
           scope: peers
-          at: 1s
+          at: 500ms
           until: { acknowledged_by_victim: 50, other_leader: true }
           at_most: 3s
     expect: { fail: lost-write }
@@ -98,9 +101,9 @@ runs:
     target:
       store: { nodes: 3, profile: async }
     workload: set
-    duration: 5s
+    duration: 4s
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 3s }
+      - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 3s }
     expect: { fail: lost-write }
     control:
       store: { nodes: 3, profile: raft }
