@@ -24,6 +24,15 @@ fn a_write_to_a_retired_key_must_take_effect() {
 }
 
 #[test]
+fn each_kind_of_write_of_the_audit_must_take_effect() {
+    for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
+        let toy = Toy::new().target("timeouts: { settle: 5s }").workload(workload);
+
+        toy.flaw(&format!("drops-in-audit={kind}")).ends(FAIL, &["write of the audit was missing"]);
+    }
+}
+
+#[test]
 fn a_store_that_can_create_no_more_keys_does_not_serve() {
     let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=14");
 
@@ -122,5 +131,5 @@ fn followers_are_not_blamed_for_a_refusal_that_the_description_does_not_list() {
         .instead_of("      create: {}\n", "")
         .instead_of("status: 503", "status: 599")
         .run("rate: 200")
-        .ends(UNDECIDED, &["serving held", "not enough evidence for"]);
+        .ends(UNDECIDED, &["serving held", "nodes NOT ENOUGH"]);
 }

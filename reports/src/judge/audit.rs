@@ -231,7 +231,7 @@ fn unanswered_node_reads(run: &Facts<'_>, reads: &[Op]) -> Option<Check> {
         silent.extend(others);
     }
 
-    // Where only leaders serve, the names would differ from run to run and say nothing.
+    // If only the leader serves, the silent nodes are just its followers, and are not worth naming.
     let names: Vec<String> = silent.iter().map(ToString::to_string).collect();
     let why = match most_answers {
         1 => "only one node answered each final read".to_string(),

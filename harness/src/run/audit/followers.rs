@@ -19,7 +19,7 @@ use crate::run::Run;
 /// A node that the load has not shown to serve reads gets at least this many attempts.
 const ATTEMPTS_MIN: usize = 3;
 
-/// Beyond those, it gets each read once, unless its refusals have taken this long.
+/// A node that refuses gets no further reads once its refusals have taken this long.
 const REFUSING_MAX: Duration = Duration::from_millis(500);
 
 impl Run<'_> {

@@ -12,6 +12,7 @@
 mod answers;
 mod compare;
 mod connections;
+mod effect;
 mod elements;
 mod final_reads;
 mod followers;

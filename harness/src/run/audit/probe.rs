@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,12 +19,10 @@ use splitbrain_workloads::operation::{
 
 use super::answers;
 use super::connections::Connections;
-use super::read_back::Effect;
+use super::effect::Effect;
+use super::read_back::WrittenKeys;
 use super::requirements::{Goal, Requirement, refusal};
 use super::retry::Attempt;
-
-/// The first value of probes. It is above those of any load, and fits into 32 bits.
-pub(super) const FIRST_VALUE: i64 = 1_000_000_000;
 
 /// How long a watch stays open at first, and at most. The time grows, because events may be delayed.
 const WATCH_MS_MIN: u32 = 400;
@@ -36,6 +35,15 @@ pub(super) struct ProbeContext {
     pub set: Option<HashMap<Key, Value>>,
     /// The time to live of the workload's locks, if it has any.
     pub ttl_ms: Option<u32>,
+    /// Whether a write may rightly lose a conflict with an earlier one that its node had not yet received.
+    pub has_conflicts: bool,
+    pub written: Mutex<WrittenKeys>,
+}
+
+impl ProbeContext {
+    pub(super) fn written(&self) -> MutexGuard<'_, WrittenKeys> {
+        self.written.lock().expect("no holder of this lock panics")
+    }
 }
 
 /// A client that sends probes.
@@ -65,7 +73,9 @@ impl Attempt<Requirement> for Prober<'_> {
             Goal::SameAnswer { node, reference } => {
                 return self.compare(node, reference, requirement).await;
             }
-            Goal::Shows(ref effect) => return self.read_back(effect, requirement).await,
+            Goal::Shows { effect, node, ref write } => {
+                return self.read_back(effect, node, write, requirement).await;
+            }
             Goal::Served(ProbeScope::Node(node)) => vec![node],
             Goal::Served(_) => self.connections.nodes_for(&requirement.example),
         };
@@ -170,23 +180,28 @@ impl<'a> Prober<'a> {
         Err(unserved_read(requirement, node, ProbeFailure::Differs(difference)))
     }
 
-    /// Sends a read to one node after another, until an answer shows `effect`.
+    /// Reads a key that `writer` has changed. If another write may have replaced the change, it is made
+    /// again for the next attempt.
     async fn read_back(
         &mut self,
-        effect: &Effect,
+        effect: Effect,
+        writer: NodeId,
+        write: &Requirement,
         requirement: &Requirement,
     ) -> Result<(), Unserved> {
         let read = &requirement.example;
-        let mut first_failure = None;
-        for node in self.connections.nodes_for(read) {
-            let failure = match self.send(node, read.clone()).await {
-                Ok(reply) if effect.is_shown_by(&reply) => return Ok(()),
-                Ok(_) => unserved_read(requirement, node, ProbeFailure::WriteNotShown),
-                Err(miss) => miss.into_record(requirement),
-            };
-            first_failure.get_or_insert(failure);
+        let answered = self.send_first_to(writer, read.clone()).await;
+        let (node, answer) = answered.map_err(|miss| miss.into_record(requirement))?;
+        if effect.is_shown_by(&answer) {
+            return Ok(());
         }
-        Err(first_failure.expect("a cluster has a node"))
+
+        if self.context.has_conflicts
+            || self.context.written().shows_late_write(read.key(), &answer)
+        {
+            self.attempt(write).await?;
+        }
+        Err(unserved_read(requirement, node, ProbeFailure::WriteNotShown))
     }
 
     /// Returns a transfer of nothing between the accounts of `example`, at their current balances.
@@ -294,23 +309,31 @@ impl<'a> Prober<'a> {
 
     /// Sends an operation that only prepares a probe at `node`, and so may go to other nodes too.
     async fn prepare(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
+        Ok(self.send_first_to(node, op).await?.1)
+    }
+
+    /// Sends an operation to `node`, and to the others if it refuses. Returns who served it, and the reply.
+    async fn send_first_to(&mut self, node: NodeId, op: Op) -> Result<(NodeId, Reply), Miss> {
         let miss = match self.send(node, op.clone()).await {
             Err(miss) if refusal(&miss.outcome).is_some() => miss,
-            other => return other,
+            other => return Ok((node, other?)),
         };
 
         for other in self.connections.nodes_for(&op) {
             if other != node
                 && let Ok(reply) = self.send(other, op.clone()).await
             {
-                return Ok(reply);
+                return Ok((other, reply));
             }
         }
         Err(miss)
     }
 
     async fn send(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
-        match self.connections.at(node).call(&op, Origin::Probe).await {
+        let outcome = self.connections.at(node).call(&op, Origin::Probe).await;
+        self.context.written().record(node, &op, &outcome);
+
+        match outcome {
             Outcome::Ok(reply) if why_ineffective(&reply).is_none() => Ok(reply),
             outcome => Err(Miss { op, node, outcome }),
         }

@@ -1,124 +1,141 @@
-//! Reads each key again after its probes. They are the only writes to a retired key since the faults, and
-//! no checker sees them, so a store could acknowledge and drop them unnoticed.
+//! Tracks the writes of probes, so that each can be read back. They are the only writes to a retired key
+//! since the faults, and no checker sees them, so a store could acknowledge and drop them unnoticed.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use splitbrain_workloads::history::History;
-use splitbrain_workloads::operation::{Key, Op, Outcome, Reply, Step, Value};
+use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind, Outcome, Reply, Step, Value};
 
-use super::probe::FIRST_VALUE;
+use super::effect::Effect;
 use super::requirements::{Goal, Refusals, Requirement};
 
-/// What a read of a key must show after the probes of that key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
-    /// A value that a probe has written.
-    NewValue {
-        /// Whether another probe may have removed it again, and left nothing.
-        may_be_empty: bool,
-        /// What the load's writes of unknown outcome may still put in its place; `None` for a delete.
-        late: BTreeSet<Option<Value>>,
-    },
-    /// A counter above this sum.
-    Above(Value),
+/// What is known about each key that has an answered final read of its own.
+#[derive(Default)]
+pub(super) struct WrittenKeys(HashMap<Key, WrittenKey>);
+
+struct WrittenKey {
+    read: Op,
+    /// If the key is a counter, its final value plus the acknowledged additions of probes.
+    sum: i64,
+    /// What writes of unknown outcome may still put there; `None` for a delete.
+    late: BTreeSet<Option<Value>>,
+    /// The last acknowledged write of a probe, unless it has been read back.
+    unread: Option<(OpKind, NodeId, Effect)>,
 }
 
-impl Effect {
-    pub(super) fn is_shown_by(&self, reply: &Reply) -> bool {
-        let held: Vec<Value> = match reply {
-            Reply::Read(held) => held.iter().copied().collect(),
-            Reply::Listed(held) => held.clone(),
-            Reply::Siblings(held) => held.values.iter().copied().collect(),
-            _ => return false,
-        };
-
-        match self {
-            Effect::Above(sum) => held.iter().any(|value| value > sum),
-            Effect::NewValue { may_be_empty, late } => {
-                held.iter().any(|value| value.0 >= FIRST_VALUE)
-                    || (*may_be_empty && held.is_empty())
-                    || matches!(reply, Reply::Read(value) if late.contains(value))
+impl WrittenKeys {
+    pub(super) fn of(history: &History) -> Self {
+        let mut keys = WrittenKeys::default();
+        for read in history.operations.iter().filter(|one| one.is_final && !one.op.is_local()) {
+            if let Some(reply) = read.reply() {
+                keys.0.insert(read.op.key().clone(), WrittenKey::new(read.op.clone(), reply));
             }
+        }
+
+        for operation in &history.operations {
+            if let Outcome::Info(_) = operation.outcome
+                && let Some(key) = keys.0.get_mut(operation.op.key())
+            {
+                key.record_unknown(&operation.op);
+            }
+        }
+        keys
+    }
+
+    /// Records the outcome of an operation that a probe has sent to `node`.
+    pub(super) fn record(&mut self, node: NodeId, op: &Op, outcome: &Outcome) {
+        let Some(key) = self.0.get_mut(op.key()) else { return };
+        match outcome {
+            Outcome::Info(_) => key.record_unknown(op),
+            Outcome::Ok(reply) if op.is_acknowledged_write(outcome) => {
+                key.unread = key.apply(op, reply).map(|effect| (op.kind(), node, effect));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the requirement to read back the write with which `probe` was met. There is none if it was
+    /// met by a refusal, or changed nothing.
+    pub(super) fn take_read_back(&mut self, probe: &Requirement) -> Option<Requirement> {
+        let key = self.0.get_mut(probe.example.key())?;
+        let (kind, node, effect) = key.unread.take()?;
+
+        (kind == probe.example.kind()).then(|| Requirement {
+            example: key.read.clone(),
+            goal: Goal::Shows { effect, node, write: Box::new(probe.clone()) },
+            refusals: Refusals::Usual(BTreeSet::new()),
+        })
+    }
+
+    /// Returns whether an answer shows a write of unknown outcome, which may have come after a probe's.
+    pub(super) fn shows_late_write(&self, key: &Key, answer: &Reply) -> bool {
+        matches!(answer, Reply::Read(held) if self.0[key].late.contains(held))
+    }
+}
+
+impl WrittenKey {
+    fn new(read: Op, answer: &Reply) -> Self {
+        let sum = if let Reply::Read(Some(value)) = answer { value.0 } else { 0 };
+        WrittenKey { read, sum, late: BTreeSet::new(), unread: None }
+    }
+
+    fn record_unknown(&mut self, op: &Op) {
+        match *op {
+            Op::Write { value, .. }
+            | Op::CompareAndSet { value, .. }
+            | Op::WriteGuarded { value, .. } => _ = self.late.insert(Some(value)),
+            Op::Delete { .. } => _ = self.late.insert(None),
+            _ => {}
+        }
+    }
+
+    /// Returns the effect of an acknowledged write. Accounts, logs and locks have none here: they are never
+    /// retired, so the checkers judge the load's writes to them after the faults.
+    fn apply(&mut self, write: &Op, reply: &Reply) -> Option<Effect> {
+        if let Reply::Dequeued(element) = reply {
+            return element.map(Effect::Dequeued);
+        }
+
+        match write {
+            Op::Write { value, .. }
+            | Op::CompareAndSet { value, .. }
+            | Op::WriteSiblings { value, .. }
+            | Op::WriteGuarded { value, .. }
+            | Op::Append { value, .. }
+            | Op::Enqueue { value, .. } => Some(Effect::AtLeast(*value)),
+            Op::Increment { by, .. } | Op::Add { by, .. } => {
+                self.sum = self.sum.saturating_add(*by);
+                Some(Effect::AtLeast(Value(self.sum)))
+            }
+            Op::Delete { .. } => Some(Effect::Deleted),
+            Op::Transaction(transaction) => match transaction.then[..] {
+                [Step::Append(_, value)] => Some(Effect::AtLeast(value)),
+                _ => None,
+            },
+            Op::Once { op, .. } => self.apply(op, reply),
+            _ => None,
         }
     }
 }
 
-/// Returns a requirement for each key that `probes` change and that has a final read of its own.
-pub(super) fn requirements(history: &History, probes: &[Requirement]) -> Vec<Requirement> {
-    let mut by_key = BTreeMap::<_, Vec<&Op>>::new();
-    for probe in probes {
-        by_key.entry(probe.example.key()).or_default().push(&probe.example);
-    }
-
-    let final_reads = final_reads(history);
-    let mut late_values = late_values(history);
-    let mut requirements = Vec::new();
-    for (key, writes) in by_key {
-        let Some(&(read, before)) = final_reads.get(key) else { continue };
-        let late = late_values.remove(key).unwrap_or_default();
-
-        requirements.extend(effect(&writes, before, late).map(|effect| Requirement {
-            example: read.clone(),
-            goal: Goal::Shows(effect),
-            refusals: Refusals::Usual(BTreeSet::new()),
-        }));
-    }
-    requirements
-}
-
-/// Returns `None` if these writes may leave the key as it was.
-fn effect(writes: &[&Op], before: &Reply, late: BTreeSet<Option<Value>>) -> Option<Effect> {
-    if let ([Op::Increment { .. }], Reply::Read(sum)) = (writes, before) {
-        return Some(Effect::Above(sum.unwrap_or(Value(0))));
-    }
-
-    let may_be_empty = writes.iter().any(|op| matches!(op, Op::Delete { .. } | Op::Dequeue { .. }));
-    writes.iter().any(|op| adds_value(op)).then_some(Effect::NewValue { may_be_empty, late })
-}
-
-/// A guarded write may rightly be refused for its old token, and a probe's transfer changes no balance.
-fn adds_value(write: &Op) -> bool {
-    match write {
-        Op::Write { .. }
-        | Op::CompareAndSet { .. }
-        | Op::WriteSiblings { .. }
-        | Op::Append { .. }
-        | Op::Enqueue { .. } => true,
-        Op::Transaction(transaction) => matches!(transaction.then[..], [Step::Append(..)]),
-        Op::Once { op, .. } => adds_value(op),
-        _ => false,
-    }
-}
-
-/// Returns the last ordinary final read of each key that was answered, with the answer.
-fn final_reads(history: &History) -> HashMap<&Key, (&Op, &Reply)> {
-    let reads = history.operations.iter().filter(|read| read.is_final && !read.op.is_local());
-    reads.filter_map(|read| Some((read.op.key(), (&read.op, read.reply()?)))).collect()
-}
-
-fn late_values(history: &History) -> HashMap<&Key, BTreeSet<Option<Value>>> {
-    let mut values = HashMap::<_, BTreeSet<_>>::new();
-    for write in history.operations.iter().filter(|one| matches!(one.outcome, Outcome::Info(_))) {
-        let value = match write.op {
-            Op::Write { value, .. } | Op::CompareAndSet { value, .. } => Some(value),
-            Op::Delete { .. } => None,
-            _ => continue,
-        };
-        values.entry(write.op.key()).or_default().insert(value);
-    }
-    values
-}
-
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::operation::{Consistency, Reason};
+
     use super::*;
 
     #[test]
     fn only_a_write_of_unknown_outcome_may_replace_the_value_of_a_probe() {
-        let effect = Effect::NewValue { may_be_empty: false, late: [Some(Value(7))].into() };
-        let accepts = |held: Option<i64>| effect.is_shown_by(&Reply::Read(held.map(Value)));
+        let key = Key::new("r0");
+        let read = Op::Read { key: key.clone(), consistency: Consistency::Linearizable };
+        let mut keys =
+            WrittenKeys([(key.clone(), WrittenKey::new(read, &Reply::Read(None)))].into());
 
-        assert!(accepts(Some(FIRST_VALUE)) && accepts(Some(7)));
-        assert!(!accepts(Some(6)) && !accepts(None));
+        let write = Op::Write { key: key.clone(), value: Value(7) };
+        keys.record(NodeId(1), &write, &Outcome::Info(Reason::new("timeout")));
+
+        let answers = [None, Some(6), Some(7)].map(|held| Reply::Read(held.map(Value)));
+        let are_late = answers.map(|answer| keys.shows_late_write(&key, &answer));
+        assert_eq!(are_late, [false, false, true]);
     }
 }

@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::{
     Consistency, Key, NodeId, Op, OpKind, Outcome, Reason, Reply, Step,
 };
 
-use super::read_back::Effect;
+use super::effect::Effect;
 
 /// A refusal is usual if a healthy node gave it to at least one of this many operations of a kind.
 const USUAL_ONE_IN: usize = 4;
@@ -32,14 +32,14 @@ pub(super) struct Requirement {
 }
 
 /// What a probe must show.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) enum Goal {
     /// The operation succeeds.
     Served(ProbeScope),
     /// `node` answers a read as `reference` does.
     SameAnswer { node: NodeId, reference: NodeId },
-    /// Some node answers a read with the effect of the earlier probes.
-    Shows(Effect),
+    /// A read shows the effect of the probe of `write`, which `node` has acknowledged.
+    Shows { effect: Effect, node: NodeId, write: Box<Requirement> },
 }
 
 /// The refusals that a healthy node may give.
@@ -65,7 +65,7 @@ impl Requirement {
         match self.goal {
             Goal::Served(scope) => scope,
             Goal::SameAnswer { node, .. } => ProbeScope::Node(node),
-            Goal::Shows(_) => ProbeScope::Key,
+            Goal::Shows { .. } => ProbeScope::Key,
         }
     }
 }

@@ -1,21 +1,25 @@
 //! Finds out whether the healed cluster serves what it served before: each kind of operation, each node
 //! and each key.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Mutex;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
-    Event, FaultStep, KeyReads, ProbeScope, Probed, Purpose, Serving, Settling, Unserved,
+    Event, FaultStep, KeyReads, ProbeScope, Probed, Purpose, Serving, Settling,
 };
 use splitbrain_workloads::history::{History, Kind, Micros};
 use splitbrain_workloads::operation::{Key, Op, OpKind};
 
 use super::answers::FinalAnswers;
-use super::probe::{FIRST_VALUE, ProbeContext, Prober};
+use super::effect::FIRST_VALUE;
+use super::probe::{ProbeContext, Prober};
+use super::read_back::WrittenKeys;
 use super::requirements::{self, Refusals, Requirement};
-use super::{elements, read_back, retry};
+use super::{elements, retry};
 use crate::faults::Resource;
 use crate::run::Run;
 
@@ -38,7 +42,6 @@ struct Stages {
     elements: Vec<Requirement>,
     key_reads: Option<KeyReads>,
     keys: Vec<Requirement>,
-    effects: Vec<Requirement>,
     keys_at_nodes: Vec<Requirement>,
 }
 
@@ -61,34 +64,43 @@ impl Run<'_> {
         }
 
         let probed = stages.summary();
-        let context = probe_context(&history);
-        let may_write = self.may_write();
+        let context = self.probe_context(&history);
+        let mut probers = self.probers(&context, &stages).await?;
+        if let ControlFlow::Break(failed) = self.probe_stages(&mut probers, stages, &context).await
+        {
+            return Ok(failed);
+        }
 
+        if !self.may_write() {
+            return Ok(Serving::Skipped("the description says `final-write: false`".to_string()));
+        }
+        Ok(Serving::Served(probed))
+    }
+
+    async fn probe_stages(
+        &self,
+        probers: &mut [Prober<'_>],
+        stages: Stages,
+        context: &ProbeContext,
+    ) -> ControlFlow<Serving> {
         // The probes of kinds and nodes share keys, and would disturb each other.
-        for (mut requirements, clients) in [
+        for (requirements, clients) in [
             (stages.differences, CLIENTS),
             (stages.kinds, 1),
             (stages.nodes, 1),
             (stages.last_failures, CLIENTS),
             (stages.elements, CLIENTS),
-            (stages.keys, CLIENTS),
-            (stages.effects, CLIENTS),
-            (stages.keys_at_nodes, CLIENTS),
         ] {
-            requirements.retain(|requirement| may_write || !needs_write(requirement));
-
-            let from = self.clock.now();
-            let mut failures = self.probe_all(requirements, clients, &context).await?;
-            if !failures.is_empty() {
-                failures.truncate(FAILURES_MAX);
-                return Ok(Serving::Failed { from, to: self.clock.now(), failures });
-            }
+            self.probe_all(&mut probers[..clients], requirements, context).await?;
         }
 
-        if !may_write {
-            return Ok(Serving::Skipped("the description says `final-write: false`".to_string()));
+        for writes in rounds(stages.keys).chain(rounds(stages.keys_at_nodes)) {
+            self.probe_all(probers, writes.clone(), context).await?;
+
+            let reads = writes.iter().filter_map(|write| context.written().take_read_back(write));
+            self.probe_all(probers, reads.collect(), context).await?;
         }
-        Ok(Serving::Served(probed))
+        ControlFlow::Continue(())
     }
 
     /// The expected anomaly of a canary may block its keys, and a control may take a node out of service
@@ -108,9 +120,6 @@ impl Run<'_> {
             if let Some((elements, extent)) = self.key_reads(history) {
                 stages.elements = elements;
                 stages.key_reads = Some(extent);
-            }
-            if self.may_write() && !self.may_prefer_older_writes() {
-                stages.effects = read_back::requirements(history, &stages.keys);
             }
             if !self.target.description().leaders.is_one() {
                 stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
@@ -162,30 +171,59 @@ impl Run<'_> {
         Some(Window { from: *steps.first()?, to: *steps.last()? })
     }
 
+    fn probe_context(&self, history: &History) -> ProbeContext {
+        let ttl_ms = history.operations.iter().find_map(|operation| match operation.op {
+            Op::Acquire { ttl_ms, .. } => Some(ttl_ms),
+            _ => None,
+        });
+
+        let is_weak = self.may_read_old_data() || history.header.kind == Kind::CounterWithoutSums;
+        let reads_back = self.plan.purpose == Purpose::Test && !self.may_prefer_older_writes();
+        let written = if reads_back { WrittenKeys::of(history) } else { WrittenKeys::default() };
+        ProbeContext {
+            next_value: AtomicI64::new(FIRST_VALUE),
+            set: (history.header.kind == Kind::Set).then(|| elements::by_key(history)),
+            ttl_ms,
+            has_conflicts: is_weak && !self.target.description().leaders.is_one(),
+            written: Mutex::new(written),
+        }
+    }
+
+    /// Creates the clients. Only the first one can probe watches.
+    async fn probers<'a>(
+        &self,
+        context: &'a ProbeContext,
+        stages: &Stages,
+    ) -> anyhow::Result<Vec<Prober<'a>>> {
+        let nodes = self.target.client_nodes();
+        let has_watches = stages.kinds.iter().any(|one| one.example.kind() == OpKind::Watch);
+        let mut watchers = self.connect(has_watches.into(), &nodes).await?;
+
+        let clients = self.connect(CLIENTS, &nodes).await?.into_iter();
+        Ok(clients.map(|connections| Prober::new(context, connections, watchers.pop())).collect())
+    }
+
+    /// Breaks with [`Serving::Failed`] if a requirement is not met in time.
     async fn probe_all(
         &self,
-        requirements: Vec<Requirement>,
-        clients: usize,
+        probers: &mut [Prober<'_>],
+        mut requirements: Vec<Requirement>,
         context: &ProbeContext,
-    ) -> anyhow::Result<Vec<Unserved>> {
-        if requirements.is_empty() {
-            return Ok(Vec::new());
-        }
-
-        let nodes = self.target.client_nodes();
-        let has_watches = requirements.iter().any(|one| one.example.kind() == OpKind::Watch);
-        let mut probers = Vec::new();
-        for connections in self.connect(clients, &nodes).await? {
-            let watchers = self.connect(has_watches.into(), &nodes).await?.pop();
-            probers.push(Prober::new(context, connections, watchers));
-        }
+    ) -> ControlFlow<Serving> {
+        requirements.retain(|requirement| self.may_write() || !needs_write(requirement));
 
         // A new leader may restart the time to live of the locks that the load has left.
         let locks = 2 * Duration::from_millis(context.ttl_ms.unwrap_or(0).into());
         let timeout = self.plan.liveness.map_or(self.settle_timeout(), |bound| bound.duration());
-        let began = self.clock.now();
-        let timeout = || self.extended(timeout + locks, began);
-        Ok(retry::until_done(&mut probers, requirements, timeout).await)
+        let from = self.clock.now();
+        let timeout = || self.extended(timeout + locks, from);
+
+        let mut failures = retry::until_done(probers, requirements, timeout).await;
+        if failures.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        failures.truncate(FAILURES_MAX);
+        ControlFlow::Break(Serving::Failed { from, to: self.clock.now(), failures })
     }
 }
 
@@ -219,14 +257,12 @@ fn needs_write(requirement: &Requirement) -> bool {
     !requirement.example.is_read() || requirement.example.kind() == OpKind::Watch
 }
 
-fn probe_context(history: &History) -> ProbeContext {
-    let ttl_ms = history.operations.iter().find_map(|operation| match operation.op {
-        Op::Acquire { ttl_ms, .. } => Some(ttl_ms),
-        _ => None,
-    });
-    ProbeContext {
-        next_value: AtomicI64::new(FIRST_VALUE),
-        set: (history.header.kind == Kind::Set).then(|| elements::by_key(history)),
-        ttl_ms,
+/// Groups the probes of keys by node and kind, so that each write can be read back before the next one
+/// to its key.
+fn rounds(writes: Vec<Requirement>) -> impl Iterator<Item = Vec<Requirement>> {
+    let mut rounds = BTreeMap::<_, Vec<Requirement>>::new();
+    for write in writes {
+        rounds.entry((write.scope(), write.example.kind())).or_default().push(write);
     }
+    rounds.into_values()
 }
