@@ -101,7 +101,10 @@ impl Generator for CounterGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let slot = self.random.random_range(0..self.keys.len());
         Some(if self.random.random_range(0..100) < self.spec.reads {
-            Op::Read { key: self.keys.for_read(slot), consistency: Consistency::Linearizable }
+            Op::Read {
+                key: self.keys.for_read_among_many(slot),
+                consistency: Consistency::Linearizable,
+            }
         } else if self.spec.sums {
             Op::Increment { key: self.keys.for_write(slot), by: 1 }
         } else if self.served.contains(&client) {

@@ -83,7 +83,7 @@ impl Generator for DeletesGenerator {
         let slot = self.random.random_range(0..self.keys.len());
         let kind = self.random.random_range(0..100);
         if kind < self.spec.reads {
-            let key = self.keys.for_read(slot);
+            let key = self.keys.for_read_among_many(slot);
             return Some(Op::Read { key, consistency: Consistency::Linearizable });
         }
         if kind - self.spec.reads < self.spec.deletes {

@@ -36,6 +36,9 @@ pub(super) struct Keys {
     /// The number of writes since the last one to a key of its own.
     writes: u64,
     acknowledged: u64,
+    /// The slot of the last acknowledged write.
+    last_written: Option<usize>,
+    reads: u64,
 }
 
 struct Slot {
@@ -106,6 +109,14 @@ impl Keys {
         }
     }
 
+    /// Like [`Keys::for_read`], but every second read goes to the key that was written last. Among many
+    /// keys, a random one has rarely changed recently enough to be stale.
+    pub(super) fn for_read_among_many(&mut self, slot: usize) -> Key {
+        self.reads += 1;
+        let recent = self.last_written.filter(|_| self.reads % 2 == 1);
+        self.for_read(recent.unwrap_or(slot))
+    }
+
     /// Returns the key for a write that does not depend on the old value.
     pub(super) fn for_write(&mut self, slot: usize) -> Key {
         self.writes += 1;
@@ -124,6 +135,7 @@ impl Keys {
             && let Some(slot) = self.slot_of(op.key())
         {
             self.acknowledged += 1;
+            self.last_written = Some(slot);
             self.slots[slot].last_write = Some(self.acknowledged);
             self.slots[slot].predecessor = None;
         }
@@ -197,6 +209,14 @@ mod tests {
 
         acknowledge(&mut keys, 0);
         assert_eq!([0, 0].map(|slot| keys.for_read(slot).to_string()), ["a-1", "a-1"]);
+    }
+
+    #[test]
+    fn among_many_keys_every_second_read_goes_to_the_last_write() {
+        let mut keys = four_keys();
+        acknowledge(&mut keys, 2);
+
+        assert_eq!([0, 0].map(|slot| keys.for_read_among_many(slot).to_string()), ["c", "a"]);
     }
 
     #[test]
