@@ -122,9 +122,8 @@ def serve(kind, request):
         held = values[request["key"]]
         return 200, {"swapped": True, "value": held + 1 if kind == "increment" else held}
     # drops-in-audit=KIND: acknowledges this kind of write, but executes none once the audit has written the key.
-    if is_write and FLAWS.get("drops-in-audit") == kind and values.get(request["key"], 0) >= 10**9:
-        if len(log) > HEALTHY_WRITES:
-            return 200, {"swapped": True, "value": values[request["key"]]}
+    if is_write and FLAWS.get("drops-in-audit") == kind and int(values.get(request["key"], 0)) >= 10**9:
+        return 200, {"swapped": True, "value": values[request["key"]]}
     # keys-max=N: refuses to create a key once it has N.
     if is_write and request["key"] not in values and len(values) >= int(FLAWS.get("keys-max", 1 << 62)):
         return 503, {"error": "index-full"}
