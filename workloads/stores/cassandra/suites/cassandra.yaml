@@ -55,8 +55,10 @@ runs:
     expect: { fail: lost-write }
     control: { set: { timestamps: client } }
 
+  # With the periodic sync, the killed node can lose a write that it has acknowledged. No node has a hint
+  # for that write, so only a repair would make the replicas equal.
   - name: lightweight-transactions
-    target: { set: { lwt: true } }
+    target: { set: { lwt: true, sync: batch } }
     clients: 12
     rate: 12
     duration: 30s
