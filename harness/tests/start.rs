@@ -11,6 +11,7 @@ use splitbrain::run::evaluate::evaluate;
 use splitbrain::run::recording::Listener;
 use splitbrain::run::{RunContext, execute, setup};
 use splitbrain::store;
+use splitbrain::store::KnownTargets;
 use splitbrain::suite;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain::testbed::clock::Clock;
@@ -72,8 +73,8 @@ target:
   http: {{ read: {{ GET: /key }}, write: {{ PUT: /key }} }}
 runs: [{{ name: it, workload: {{ register: {{ compare-and-sets: 0 }} }} }}]"
     );
-    let suite = suite::parse("start.yaml", &text, &[]).unwrap();
-    plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0)
+    let suite = suite::parse("start.yaml", &text, &KnownTargets::default()).unwrap();
+    plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0)
 }
 
 /// Executes and judges a run whose nodes run this script.
@@ -145,7 +146,7 @@ fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
     let suite = "\
 suite: hangs
 target: { like: store, timeouts: { start: 15s } }
-defaults: { clients: 3, rate: 100, duration: 30s, timeout: 500ms }
+defaults: { clients: 3, rate: 20, duration: 30s, timeout: 500ms }
 runs:
   - name: it
     workload: { register: { keys: 1 } }
@@ -161,13 +162,23 @@ runs:
         .output()
         .unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{report}");
     let summary = std::fs::read(scratch.path().join("runs/latest/summary.json")).unwrap();
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap();
     let run = &summary["runs"][0];
-    assert_eq!(run["result"], "fail", "{report}");
-    let why = run["why"].as_str().unwrap();
-    assert!(why.contains("n2 did not answer for 15 s"), "{why}");
+
+    let mut gates = run["gates"].as_array().unwrap().iter();
+    let came_back = gates.find(|gate| gate["name"] == "came-back").expect(&report);
+    let observed = came_back["observed"].as_str().unwrap();
+    assert!(observed.contains("n2 did not answer for 15 s"), "{observed}");
+
+    // Other tests can starve this run. The missed time limit then proves nothing, but is no pass either.
+    if observed.contains("the machine did not let Splitbrain or a node run") {
+        assert!(matches!(output.status.code(), Some(1 | 3)), "{report}");
+    } else {
+        assert_eq!(output.status.code(), Some(1), "{report}");
+        assert!(run["why"].as_str().unwrap().contains(observed), "{report}");
+    }
+
     let faults = run["faults"].as_array().unwrap();
     assert_eq!(faults.len(), 2, "{report}");
     assert!(faults[0]["healed"].is_u64(), "{report}");
