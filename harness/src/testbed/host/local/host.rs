@@ -213,7 +213,8 @@ impl Host for LocalHost {
 
 impl LocalHost {
     fn observer(&self) -> &Observer {
-        self.state.observer.get_or_init(|| Observer::start(self.events.clone()))
+        let start = || Observer::start(self.reaper.reaper_pid(), self.events.clone());
+        self.state.observer.get_or_init(start)
     }
 
     fn latest(&self, node: NodeId) -> Option<Process> {

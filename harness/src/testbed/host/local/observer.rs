@@ -34,10 +34,11 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    pub(super) fn start(events: Arc<EventLog>) -> Observer {
+    /// Starts the thread. `reaper` is the ID of the process that starts the nodes.
+    pub(super) fn start(reaper: u32, events: Arc<EventLog>) -> Observer {
         let observer = Observer { nodes: Arc::default(), events: events.clone() };
         let nodes = Arc::downgrade(&observer.nodes);
-        thread::spawn(move || survey_until_dropped(&nodes, &events));
+        thread::spawn(move || survey_until_dropped(reaper, &nodes, &events));
         observer
     }
 
@@ -113,12 +114,12 @@ impl Observed {
     }
 }
 
-fn survey_until_dropped(nodes: &Weak<Nodes>, events: &EventLog) {
+fn survey_until_dropped(reaper: u32, nodes: &Weak<Nodes>, events: &EventLog) {
     let mut foreign = BTreeSet::new();
     let mut last = Instant::now();
     while let Some(nodes) = nodes.upgrade() {
         thread::sleep(INTERVAL);
-        let table = ProcessTable::read_own(&mut foreign);
+        let table = ProcessTable::read_below(reaper, &mut foreign);
         let interval = std::mem::replace(&mut last, Instant::now()).elapsed();
 
         // The lock is held to the end, so that no event follows the release of the last node.

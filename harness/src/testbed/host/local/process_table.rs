@@ -196,9 +196,9 @@ impl ProcessTable {
         }
     }
 
-    /// Reads at least the descendants of this process, for a caller that does so often. `foreign` keeps
+    /// Reads at least a reaper and its descendants, for a caller that does so often. `foreign` keeps
     /// the IDs of other processes between calls, so that they are not read again.
-    pub(super) fn read_own(foreign: &mut BTreeSet<u32>) -> ProcessTable {
+    pub(super) fn read_below(reaper: u32, foreign: &mut BTreeSet<u32>) -> ProcessTable {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
         let known = std::mem::take(foreign);
@@ -209,7 +209,7 @@ impl ProcessTable {
                 foreign.insert(pid);
             } else if let Some(process) = ProcessStat::read(pid) {
                 let has_foreign_parent = process.parent == 0 || known.contains(&process.parent);
-                if has_foreign_parent && pid != std::process::id() {
+                if has_foreign_parent && pid != reaper {
                     foreign.insert(pid);
                 }
                 processes.push(process);
