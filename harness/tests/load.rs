@@ -9,6 +9,7 @@ use splitbrain::results::directory::SuiteDirectory;
 use splitbrain::run::evaluate::evaluate;
 use splitbrain::run::{RunContext, execute, setup};
 use splitbrain::store;
+use splitbrain::store::KnownTargets;
 use splitbrain::suite;
 use splitbrain::suite::plan::{self};
 use splitbrain::testbed::host::local::process::Reaper;
@@ -38,8 +39,8 @@ target:
 runs: [{{ name: it, {run} }}]",
         silence.display()
     );
-    let suite = suite::parse("load.yaml", &text, &[]).unwrap();
-    let plan = plan::expand(&suite, &[], Seed(1), None).unwrap().remove(0);
+    let suite = suite::parse("load.yaml", &text, &KnownTargets::default()).unwrap();
+    let plan = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0);
     let context = RunContext {
         target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use splitbrain::config::units::Time;
+use splitbrain::store::KnownTargets;
 use splitbrain::store::description::Description;
 use splitbrain::store::kinds_of;
 use splitbrain::store::spec::TargetSpec;
@@ -12,13 +13,10 @@ use splitbrain::suite::{conformance, plan, scenarios, settings};
 use splitbrain_workloads::seed::Seed;
 
 /// Returns the kinds of target of the program under test.
-pub(crate) fn kinds() -> Vec<Description> {
-    let mut kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
-    for kind in &mut kinds {
-        // The `check` command would run this test binary.
-        kind.check = None;
-    }
-    kinds
+pub(crate) fn kinds() -> KnownTargets {
+    let kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+    // The `check` command would run this test binary.
+    kinds.iter().map(|kind| Description { check: None, ..kind.clone() }).collect()
 }
 
 fn suites() -> PathBuf {
@@ -194,7 +192,7 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
             splitbrain::suite::parse(&directory.join("s").display().to_string(), text, &kinds);
         let on_disk =
             suite.unwrap_or_else(|error| panic!("{name}: {error}")).target.unwrap().own.unwrap();
-        let embedded = kinds.iter().find(|kind| kind.name() == name).expect(name);
+        let embedded = kinds.get(name).expect(name);
         assert_eq!(embedded.files, on_disk.files, "{name}");
         assert!(splitbrain::suite::named(name).is_some(), "{name} has no suite of that name");
     }

@@ -9,7 +9,7 @@ use splitbrain_workloads::seed::Seed;
 use super::output::Output;
 use super::{CommandResult, Failure, sources, style, with_pool};
 use crate::run::batch::Targets;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::store::spec::TargetSpec;
 use crate::store::{self, standalone};
 use crate::suite::{conformance, plan};
@@ -54,8 +54,8 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
 }
 
 /// A target wins over a shipped suite of the same name.
-fn load_target(path: &Path, kinds: &[Description]) -> Result<TargetSpec, Failure> {
-    if let Some(kind) = kinds.iter().find(|kind| Path::new(&kind.name()) == path) {
+fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure> {
+    if let Some(kind) = path.to_str().and_then(|name| kinds.get(name)) {
         return Ok(TargetSpec::of_kind(kind.name()));
     }
     if let Some(text) = standalone::text_of(path) {

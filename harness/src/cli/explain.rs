@@ -89,7 +89,8 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     for (name, summary) in WORKLOADS {
         topics.push(topic(name, move || workload(name, summary)));
     }
-    for kind in catalog::kinds()? {
+    let kinds = catalog::kinds()?;
+    for kind in kinds.iter().cloned() {
         topics.push(topic(kind.name(), move || {
             let name = kind.name();
             let about = kind.about.as_deref().unwrap_or_default();
@@ -151,8 +152,8 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
         }
     }
     // Settings come last, because they must not hide glossary entries of the same name.
-    for kind in catalog::kinds()? {
-        for (setting, text) in list::settings(&kind) {
+    for kind in kinds.iter() {
+        for (setting, text) in list::settings(kind) {
             let example = format!("\n  target: {{ {}: {{ {setting}: ... }} }}\n", kind.name());
             let first = format!("setting {setting}: ");
             topics.push(topic(setting, move || paragraph(&first, &text) + &example));

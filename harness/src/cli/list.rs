@@ -117,9 +117,9 @@ pub(super) fn introduction(suite: &str) -> String {
 /// Returns a row for each target, followed by an indented row for each of its settings.
 fn targets() -> Result<Rows, Failure> {
     let mut rows = Vec::new();
-    for kind in catalog::kinds()? {
+    for kind in catalog::kinds()?.iter() {
         rows.push((kind.name(), kind.about.clone().unwrap_or_default()));
-        rows.extend(settings(&kind).into_iter().map(|(name, text)| (format!("  {name}"), text)));
+        rows.extend(settings(kind).into_iter().map(|(name, text)| (format!("  {name}"), text)));
     }
     Ok(rows)
 }

@@ -9,7 +9,7 @@ use splitbrain_workloads::seed::Seed;
 
 use super::{CommandResult, Failure, print, sources};
 use crate::store;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::suite::plan::{self, PlannedRun};
 
 #[derive(clap::Args)]
@@ -35,9 +35,9 @@ pub(super) fn main(args: &Args) -> CommandResult {
 }
 
 /// Explains the node ids that stand for sidecars and services, if the target has any.
-fn legend(run: &PlannedRun, kinds: &[Description]) -> Option<String> {
+fn legend(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
     let spec = &run.target;
-    let kind = kinds.iter().find(|kind| kind.name() == spec.kind)?;
+    let kind = kinds.get(&spec.kind)?;
     let sidecars = kind.numbered_sidecars(spec.nodes + spec.spares());
     let names: Vec<String> =
         sidecars.iter().map(|(node, name)| format!("{node} is {name}")).collect();

@@ -16,7 +16,7 @@ use crate::run::batch::selection::{self, Part};
 use crate::run::batch::{Batch, Targets};
 use crate::run::pool::{Aborted, Pool};
 use crate::store;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::suite::alternatives::{Alternatives, TRIES_MAX};
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::settings::{self, Assignment};
@@ -113,7 +113,7 @@ fn prepare(
     args: &Args,
     mut suite: Suite,
     sha256: String,
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) -> Result<PlannedSuite, Failure> {
     if !args.hosts.is_empty() {
         suite.hosts = args.hosts.clone();
@@ -171,7 +171,7 @@ fn run(
     verbose: bool,
     suite: PlannedSuite,
     pool: &Pool,
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) -> anyhow::Result<RunResult> {
     let PlannedSuite { name, sha256, seed, part, runs, targets, alternatives, scenarios } = suite;
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;

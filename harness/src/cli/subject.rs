@@ -10,7 +10,7 @@ use splitbrain_workloads::seed::Seed;
 use super::{Failure, sources, style};
 use crate::config::Document;
 use crate::search::subject::{Given, Subject};
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::suite::settings::{self, Assignment};
 use crate::suite::{self, Suite};
 
@@ -38,7 +38,7 @@ impl SubjectArgs {
     pub(super) fn load(
         &self,
         seed: Option<Seed>,
-        kinds: &[Description],
+        kinds: &KnownTargets,
     ) -> Result<(Subject, Seed), Failure> {
         let is_suite = is_suite(&self.target, kinds);
         let suite = match is_suite {
@@ -53,7 +53,7 @@ impl SubjectArgs {
     }
 
     /// Returns a suite with one run, whose workload is the first that the target supports.
-    fn suite_of_target(&self, kinds: &[Description]) -> Result<Suite, Failure> {
+    fn suite_of_target(&self, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let target = self.target.display().to_string();
         let with = |workload| {
             let run = json!({ "name": "explore", "workload": workload });
@@ -69,7 +69,7 @@ impl SubjectArgs {
     }
 
     /// Applies `--set` and `--consistency`.
-    fn adapt(&self, suite: Suite, kinds: &[Description]) -> Result<Suite, Failure> {
+    fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
         suite
             .runs
@@ -83,9 +83,9 @@ impl SubjectArgs {
 }
 
 /// Returns whether `path` names a suite. A target wins over a shipped suite of the same name.
-fn is_suite(path: &Path, kinds: &[Description]) -> bool {
+fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     let name = path.display().to_string();
-    if kinds.iter().any(|kind| kind.name() == name) {
+    if kinds.names().any(|known| known == name) {
         return false;
     }
     let has_runs = |text: String| {

@@ -98,8 +98,18 @@ pub enum VictimKinds {
 pub struct Refusal {
     /// The feature that the target lacks, or the reason that its description gives.
     pub reason: String,
-    /// A suggested alternative.
-    pub help: String,
+    /// `None` if only another kind of fault can help.
+    advice: Option<String>,
+}
+
+impl Refusal {
+    /// Returns what a user of `target` can do instead. This is slow, since it may try all kinds of fault.
+    pub fn help(&self, target: &Description) -> String {
+        match &self.advice {
+            Some(advice) => advice.clone(),
+            None => format!("it supports {}", supported_kinds(target).join(", ")),
+        }
+    }
 }
 
 impl Needs {
@@ -234,18 +244,18 @@ impl AnyFault {
                 true => "add it to `tasks` of the description; see docs/targets.md".to_string(),
                 false => format!("it has the tasks {}", names.join(", ")),
             };
-            return Some(Refusal { reason: format!("its description has no task `{name}`"), help });
+            let reason = format!("its description has no task `{name}`");
+            return Some(Refusal { reason, advice: Some(help) });
         }
         let declared = target.refuses.get(self.kind()).cloned();
         if let Some(reason) = declared.or_else(|| self.needs().unmet_by(target)) {
-            let help = format!("it supports {}", supported_kinds(target).join(", "));
-            return Some(Refusal { reason, help });
+            return Some(Refusal { reason, advice: None });
         }
         let mut observed = schedule.triggers().flat_map(Trigger::features);
         if let Some(reason) = observed.find_map(|feature| feature.missing_from(target)) {
             let help =
                 "this event cannot be observed; choose another, or begin the fault with `at`";
-            return Some(Refusal { reason, help: help.to_string() });
+            return Some(Refusal { reason, advice: Some(help.to_string()) });
         }
         let needs_leader = self.targets_leader()
             || self.role().is_some_and(|role| role.is_role() || role == Selector::Leaders)
@@ -258,7 +268,7 @@ impl AnyFault {
             Some("leader-side") => "write `isolate: random` or `halves: random` instead",
             _ => "name a node, or `random`, `minority`, `majority` or `all`",
         };
-        Some(Refusal { reason, help: help.to_string() })
+        Some(Refusal { reason, advice: Some(help.to_string()) })
     }
 }
 

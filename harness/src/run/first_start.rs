@@ -13,23 +13,21 @@ use crate::config::units::Time;
 use crate::faults::schedule::{FaultPlan, Start};
 use crate::results::secret;
 use crate::suite::plan::PlannedRun;
-use crate::testbed::{FileCall, Testbed as _};
+use crate::testbed::Testbed as _;
 
 /// How long a ready cluster may take to reach the call that a trigger still waits for.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// Returns whether the nodes must not start before [`Run::start_observed`].
 pub(super) fn is_observed(plan: &PlannedRun) -> bool {
-    plan.traces_files || plan.faults.iter().any(|fault| fault.start.is_in_first_start())
+    !plan.traced_calls.is_empty() || plan.faults.iter().any(|fault| fault.start.is_in_first_start())
 }
 
 impl Run<'_> {
     /// Starts the nodes and waits until they serve. Returns `false` if there can be no load, because of an
     /// interrupt or a failure of the store; both are recorded.
     pub(super) async fn start_observed(&self) -> anyhow::Result<bool> {
-        if self.plan.traces_files {
-            self.trace_files();
-        }
+        self.trace_files();
         self.cluster.start_polling().await;
         let (mut faults, ready) = self.launch_under_faults().await?;
         let has_failed = faults.iter().any(|fault| fault.failure.is_some());
@@ -130,11 +128,11 @@ impl Run<'_> {
         plan
     }
 
-    /// Makes every system call that changes a node's data an event. A call waits for its event, so the
+    /// Makes every traced system call on a node's data an event. A call waits for its event, so the
     /// calls of one thread keep their order.
     fn trace_files(&self) {
         let Some(breakpoints) = self.cluster.breakpoints() else { return };
-        for family in FileCall::ALL {
+        for &family in &self.plan.traced_calls {
             let (mut calls, events) =
                 (breakpoints.set(family, None, |_| true), self.events.clone());
             tokio::spawn(async move {

@@ -17,7 +17,7 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::config::usage::usage;
 use crate::results::hash::hexadecimal;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self};
 
@@ -33,7 +33,7 @@ fn to_yaml(plan: &PlannedRun) -> String {
 }
 
 /// Parses the output of [`to_yaml`]. `file` names the source in error messages.
-fn from_yaml(file: &str, yaml: &str, kinds: &[Description]) -> anyhow::Result<PlannedRun> {
+fn from_yaml(file: &str, yaml: &str, kinds: &KnownTargets) -> anyhow::Result<PlannedRun> {
     let suite = suite::parse(file, yaml, kinds)?;
     // A serialized plan has its own seed and no random choices left.
     let runs = plan::expand(&suite, kinds, Seed(0), None);

@@ -11,6 +11,7 @@ use super::exception::Exception;
 use super::findings::is_symptom;
 use crate::config::from_json;
 use crate::config::usage::usage;
+use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::exploration::{Exploration, KnownFinding, Promise};
 use crate::store::spec::{DEFAULT_NODES, TargetSpec};
@@ -35,7 +36,7 @@ pub struct Subject {
     /// The bugs that are tolerated today.
     pub(super) known: Vec<KnownFinding>,
     pub(super) given: Given,
-    pub(super) kinds: Vec<Description>,
+    pub(super) kinds: KnownTargets,
 }
 
 /// The store with the settings of one promise.
@@ -58,7 +59,7 @@ impl Subject {
     /// # Errors
     ///
     /// If the key `explore` of the description is wrong.
-    pub fn new(plan: PlannedRun, given: Given, kinds: &[Description]) -> anyhow::Result<Subject> {
+    pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
         let exploration = describe(&plan.target, kinds)?.explore;
         check(&exploration).map_err(|problem| {
             usage(format!(
@@ -76,7 +77,7 @@ impl Subject {
             );
         }
 
-        let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.to_vec() };
+        let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.clone() };
         let mut base = without_schedule(plan);
         let mut promises = Vec::new();
         if !subject.given.is_suite {
@@ -242,7 +243,7 @@ fn check(exploration: &Exploration) -> Result<(), String> {
     Ok(())
 }
 
-fn describe(target: &TargetSpec, kinds: &[Description]) -> anyhow::Result<Description> {
+fn describe(target: &TargetSpec, kinds: &KnownTargets) -> anyhow::Result<Description> {
     let kind = target.kind_in(kinds).context("a planned run has a known target")?;
     kind.with(&target.all_settings()).map_err(usage)
 }

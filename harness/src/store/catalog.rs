@@ -4,30 +4,37 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::Deserialize;
 
 use super::description::{Description, to_json};
 use super::like::inline_files;
 use super::merge::merge;
-use super::{SetupError, Target};
+use super::{KnownTargets, SetupError, Target};
 use crate::config::{self, embedded, from_json};
 use crate::store::spec::TargetSpec;
 
 /// The name of the built-in store.
 const BUILTIN: &str = "store";
 
-/// Returns the embedded descriptions, which suites can use by name. The built-in store is the first.
-fn known() -> impl Iterator<Item = Description> {
-    let mut all: Vec<Description> = embedded::descriptions()
-        .map(|(store, text)| {
-            load(store, text).unwrap_or_else(|error| panic!("{store}/target.yaml: {error}"))
-        })
-        .collect();
-    all.sort_by_key(|description| description.name() != BUILTIN);
-    all.into_iter()
-}
+/// The directory of the built-in store. All other directories have the name of their store.
+const BUILTIN_DIRECTORY: &str = "builtin";
+
+/// The embedded descriptions, which suites can use by name. The built-in store is the first.
+static EMBEDDED: LazyLock<KnownTargets> = LazyLock::new(|| {
+    let mut files: Vec<(&str, &str)> = embedded::descriptions().collect();
+    files.sort_by_key(|(directory, _)| *directory != BUILTIN_DIRECTORY);
+
+    let mut targets = KnownTargets::default();
+    for (directory, text) in files {
+        let name = if directory == BUILTIN_DIRECTORY { BUILTIN } else { directory };
+        targets.insert(name, move || {
+            load(directory, text).unwrap_or_else(|error| panic!("{directory}/target.yaml: {error}"))
+        });
+    }
+    targets
+});
 
 /// Resolves the embedded description in the directory `store`. Its `like` names another directory.
 fn load(store: &str, text: &str) -> Result<Description, String> {
@@ -53,32 +60,34 @@ fn load(store: &str, text: &str) -> Result<Description, String> {
 
 /// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.
 pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, SetupError> {
-    let own = spec.own.as_ref().map(|own| Description::clone(own));
-    let description = own.or_else(|| known().find(|known| known.name() == spec.kind));
-    let description = description.ok_or_else(|| SetupError {
+    let description = spec.kind_in(&EMBEDDED).ok_or_else(|| SetupError {
         what: format!("unknown target {}", spec.kind),
         help: "`splitbrain list targets` prints all targets".to_string(),
     })?;
-    Ok(Arc::new(Target::open(spec, &description)?))
+    Ok(Arc::new(Target::open(spec, description)?))
 }
 
 /// Returns the embedded descriptions, with the profiles, bugs and switches of the built-in store.
-pub fn kinds() -> Result<Vec<Description>, SetupError> {
+pub fn kinds() -> Result<KnownTargets, SetupError> {
     kinds_of(&program()?)
 }
 
 /// Like [`kinds`], but asks `program` for the metadata. A test binary does not contain the store.
-pub fn kinds_of(program: &Path) -> Result<Vec<Description>, SetupError> {
-    let mut kinds: Vec<Description> = known().collect();
+pub fn kinds_of(program: &Path) -> Result<KnownTargets, SetupError> {
     let store = described_by(program)?;
     let names = [
         ("profile", store.profiles.into_iter().map(|profile| profile.name).collect::<Vec<_>>()),
         ("bug", store.bugs.into_iter().map(|bug| bug.name).collect()),
     ];
+
+    let mut builtin = EMBEDDED.get(BUILTIN).expect("the built-in store is embedded").clone();
     for (setting, names) in names {
-        kinds[0].set.entry(setting.to_string()).or_default().values = names;
+        builtin.set.entry(setting.to_string()).or_default().values = names;
     }
-    kinds[0].switches = Some(store.switches.into_iter().map(|switch| switch.name).collect());
+    builtin.switches = Some(store.switches.into_iter().map(|switch| switch.name).collect());
+
+    let mut kinds = EMBEDDED.clone();
+    kinds.insert(BUILTIN, || builtin);
     Ok(kinds)
 }
 

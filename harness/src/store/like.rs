@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 
+use super::KnownTargets;
 use crate::config::{self, Document, DocumentError, Problem, from_json, similar};
 use crate::results::nofollow::{Access, Dir};
 use crate::store::anchor::anchor_files;
@@ -26,7 +27,7 @@ impl Source<'_> {
     /// to detect cycles.
     pub(crate) fn whole(
         &self,
-        kinds: &[Description],
+        kinds: &KnownTargets,
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
         let directory = Path::new(&self.document.file).parent().unwrap_or(Path::new(""));
@@ -64,10 +65,10 @@ impl Source<'_> {
         &self,
         like: &str,
         directory: &Path,
-        kinds: &[Description],
+        kinds: &KnownTargets,
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
-        if let Some(kind) = kinds.iter().find(|kind| kind.name() == like) {
+        if let Some(kind) = kinds.get(like) {
             return Ok(kind.clone());
         }
         let file = directory.join(like);
@@ -78,13 +79,12 @@ impl Source<'_> {
             return Err(self.error("like", message, "remove one `like` of the cycle".into()));
         }
         in_file(&file, kinds, &including)?.ok_or_else(|| {
-            let names: Vec<String> = kinds.iter().map(Description::name).collect();
             let help =
                 "name a target of `splitbrain list targets`, or a .yaml file beside this one";
             self.error(
                 "like",
                 format!("there is no description `{like}`"),
-                similar(like, names.iter().map(String::as_str), help).unwrap_or_default(),
+                similar(like, kinds.names(), help).unwrap_or_default(),
             )
         })
     }
@@ -140,7 +140,7 @@ pub(crate) fn is_yaml(file: &Path) -> bool {
 /// Reads and resolves the description in a file; `None` if there is no such file.
 pub(crate) fn in_file(
     file: &Path,
-    kinds: &[Description],
+    kinds: &KnownTargets,
     including: &[PathBuf],
 ) -> Result<Option<Description>, DocumentError> {
     if !is_yaml(file) || !file.is_file() {

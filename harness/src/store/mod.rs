@@ -20,6 +20,7 @@ pub(crate) mod faketime;
 pub mod files;
 pub(crate) mod http;
 pub(crate) mod keys;
+mod known_targets;
 mod launcher;
 pub(crate) mod layer_call;
 pub(crate) mod like;
@@ -56,6 +57,7 @@ use thiserror::Error;
 
 pub use catalog::{kinds, kinds_of, open};
 pub use exits::{AllowedExit, ExitsByDesign};
+pub use known_targets::KnownTargets;
 pub use launcher::{Child, Launcher};
 pub use members::{MemberChange, Members};
 pub use node_kinds::NodeKind;

@@ -17,6 +17,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::KnownTargets;
 use crate::config::Either;
 use crate::store::description::{Description, to_json};
 
@@ -83,7 +84,7 @@ impl TargetSpec {
     pub(crate) fn with_description(
         mut self,
         mut description: Description,
-        kinds: &[Description],
+        kinds: &KnownTargets,
     ) -> TargetSpec {
         // Only the built-in store has switches. A description passes them on with `{set}`.
         let passes_switches = description.mentions(|name| name == "set");
@@ -110,7 +111,7 @@ impl TargetSpec {
     }
 
     /// Applies an override to `base`. A complete target is returned unchanged.
-    pub(crate) fn over(self, base: &TargetSpec, kinds: &[Description]) -> TargetSpec {
+    pub(crate) fn over(self, base: &TargetSpec, kinds: &KnownTargets) -> TargetSpec {
         if !self.kind.is_empty() {
             return self;
         }
@@ -128,12 +129,12 @@ impl TargetSpec {
     }
 
     /// Returns this target's own description, or the one with its name.
-    pub fn kind_in<'k>(&'k self, kinds: &'k [Description]) -> Option<&'k Description> {
-        self.own.as_deref().or_else(|| kinds.iter().find(|kind| kind.name() == self.kind))
+    pub fn kind_in<'k>(&'k self, kinds: &'k KnownTargets) -> Option<&'k Description> {
+        self.own.as_deref().or_else(|| kinds.get(&self.kind))
     }
 
     /// Fills in the defaults of absent settings, so that equivalent targets compare equal.
-    pub fn with_defaults(&self, kinds: &[Description]) -> TargetSpec {
+    pub fn with_defaults(&self, kinds: &KnownTargets) -> TargetSpec {
         let mut full = self.clone();
         let settings = self.kind_in(kinds).into_iter().flat_map(|kind| &kind.set);
         for (name, setting) in settings.filter(|(_, setting)| !setting.default.is_empty()) {

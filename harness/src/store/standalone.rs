@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::KnownTargets;
 use super::description::Description;
 use super::like::Source;
 use super::problems::problems;
@@ -33,7 +34,7 @@ pub(crate) fn text_of(file: &Path) -> Option<String> {
 pub(crate) fn parse(
     file: &Path,
     text: &str,
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) -> Result<TargetSpec, DocumentError> {
     let (own, mut document) = config::parse::<Description>(&file.display().to_string(), text)?;
     let source = Source { document: &document, at: config::Path::root(), own: &own };

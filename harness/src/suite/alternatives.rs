@@ -12,7 +12,7 @@ use super::gates::Gates;
 use super::plan::PlannedRun;
 use super::stop::Stop;
 use super::validate::validate;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::store::spec::TargetSpec;
 
 /// The maximum number of repetitions of one run. Each takes as long as the run itself.
@@ -29,7 +29,7 @@ pub(super) struct Prediction {
 
 impl Prediction {
     /// Returns the prediction for each run of a suite that `--set` has not changed yet.
-    pub(super) fn of_runs(suite: &Suite, kinds: &[Description]) -> Vec<Option<Prediction>> {
+    pub(super) fn of_runs(suite: &Suite, kinds: &KnownTargets) -> Vec<Option<Prediction>> {
         let predictions = suite.runs.iter().map(|run| {
             let own = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds);
             let safe = run.control.as_ref().unwrap_or(&own).with_defaults(kinds);
@@ -48,7 +48,7 @@ impl Alternatives {
     /// Returns `run` with the same seed, workload and faults, but with other settings, in the order in
     /// which to try them: first the user's settings with only the protection added, then all settings
     /// of the suite.
-    pub fn of(&self, run: &PlannedRun, kinds: &[Description]) -> Vec<PlannedRun> {
+    pub fn of(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         // `--repeat` has added a number to the name.
         let numbered = || self.0.get(run.name.rsplit_once('-')?.0);
         let predictions = self.0.get(&run.name).or_else(numbered).map_or(&[][..], Vec::as_slice);

@@ -6,6 +6,7 @@
 use super::validate::validate;
 use super::{Run, Suite};
 use crate::config;
+use crate::store::KnownTargets;
 use crate::store::conformance::Configuration;
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
@@ -15,7 +16,7 @@ use crate::store::spec::TargetSpec;
 /// # Errors
 ///
 /// If a configuration names an unknown or unsupported load, or has invalid settings.
-pub fn suite(target: &TargetSpec, kinds: &[Description]) -> Result<Suite, String> {
+pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String> {
     let (mut suite, _) =
         config::parse::<Suite>("conformance.yaml", include_str!("conformance.yaml"))
             .expect("the embedded suite is well-formed");
@@ -80,8 +81,9 @@ mod tests {
 
     fn runs(description: &str) -> Result<Vec<Run>, String> {
         let description = Description::parse(&format!("run: kv\n{description}")).unwrap();
-        let target = TargetSpec::of_kind("").with_description(description, &[]);
-        suite(&target, &[]).map(|suite| suite.runs)
+        let kinds = KnownTargets::default();
+        let target = TargetSpec::of_kind("").with_description(description, &kinds);
+        suite(&target, &kinds).map(|suite| suite.runs)
     }
 
     #[test]

@@ -75,6 +75,7 @@ impl PlannedRun {
 mod tests {
     use splitbrain_workloads::seed::Seed;
 
+    use crate::store::KnownTargets;
     use crate::suite::{self, plan};
 
     fn refusal(hosts: &str, target: &str, run: &str) -> Option<String> {
@@ -82,9 +83,10 @@ mod tests {
             "suite: s\nhosts: [{hosts}]\ntarget: {{ driver: cat, can: [atomic-list], {target} }}\n\
              runs: [{{ name: r, workload: set, {run} }}]\n"
         );
-        let suite = suite::parse("s.yaml", &text, &[]).unwrap();
-        let run = &plan::expand(&suite, &[], Seed(1), None).unwrap()[0];
-        run.refusal_of_hosts(run.target.kind_in(&[]).unwrap())
+        let kinds = KnownTargets::default();
+        let suite = suite::parse("s.yaml", &text, &kinds).unwrap();
+        let run = &plan::expand(&suite, &kinds, Seed(1), None).unwrap()[0];
+        run.refusal_of_hosts(run.target.kind_in(&kinds).unwrap())
     }
 
     #[test]

@@ -42,6 +42,7 @@ use splitbrain_workloads::workload::WorkloadSpec;
 use crate::config::embedded;
 use crate::config::units::{Rate, Time};
 use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
+use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::like;
 use crate::store::spec::TargetSpec;
@@ -237,7 +238,7 @@ impl Run {
     }
 
     /// Returns the workload as it runs on `target`, one of the `kinds`.
-    fn workload_on(&self, target: &TargetSpec, kinds: &[Description]) -> WorkloadSpec {
+    fn workload_on(&self, target: &TargetSpec, kinds: &KnownTargets) -> WorkloadSpec {
         let alters_keys = self.possible_faults().any(|fault| fault.fault.needs().alters_keys);
         let adapt = |workload: WorkloadSpec, target: &TargetSpec| {
             let Some(kind) = target.kind_in(kinds) else { return workload };
@@ -276,7 +277,7 @@ fn is_pass(expectation: &Expectation) -> bool {
 /// the files of target descriptions are relative to it.
 ///
 /// The error lists every problem, except that a syntax error hides all after it.
-pub fn parse(file: &str, text: &str, kinds: &[Description]) -> Result<Suite, DocumentError> {
+pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, DocumentError> {
     let mut document = Document::parse(file, text)?;
     let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
     let mut suite = document.read::<Suite>(&format);
@@ -322,7 +323,7 @@ fn is_certain(suite: &Node, path: &[Step]) -> bool {
 fn complete_targets(
     suite: &mut Suite,
     document: &Document,
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) -> Result<(), DocumentError> {
     let file = std::path::Path::new(&document.file);
     let complete = |target: &mut Option<TargetSpec>, at: Path| -> Result<(), DocumentError> {
@@ -343,7 +344,7 @@ fn complete_targets(
         }
         if let Some(whole) = whole {
             *spec = spec.clone().with_description(whole, kinds);
-        } else if let Some(kind) = kinds.iter().find(|kind| kind.name() == spec.kind) {
+        } else if let Some(kind) = kinds.get(&spec.kind) {
             spec.sort_settings(kind);
         }
         Ok(())

@@ -5,11 +5,11 @@ use splitbrain_reports::record::{Scenario, Weakness};
 
 use super::{Run, Suite, complete_targets};
 use crate::config::{self, embedded};
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 
 /// Returns the shipped scenarios of the store that `selected` tests; none for a user's own store.
 /// `selected` has only the runs that will be executed.
-pub fn of(selected: &Suite, kinds: &[Description]) -> Vec<Scenario> {
+pub fn of(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
     let of_runs = selected.runs.iter().flat_map(|run| &run.target);
     let Some(target) = selected.target.iter().chain(of_runs).next() else { return Vec::new() };
 
@@ -30,7 +30,7 @@ pub fn of(selected: &Suite, kinds: &[Description]) -> Vec<Scenario> {
 }
 
 /// Reads a shipped suite without validating it, which could need programs that are not installed.
-fn read(file: &str, text: &str, kinds: &[Description]) -> Suite {
+fn read(file: &str, text: &str, kinds: &KnownTargets) -> Suite {
     let (mut suite, document) = config::parse(file, text).expect("shipped suites are valid");
     complete_targets(&mut suite, &document, kinds).expect("shipped suites are valid");
     suite
@@ -46,7 +46,7 @@ fn is_same(one: &Run, other: &Run) -> bool {
 }
 
 /// Returns what a canary shows, with the setting in which it differs from its control.
-fn weakness(run: &Run, suite: &Suite, kinds: &[Description]) -> Option<Weakness> {
+fn weakness(run: &Run, suite: &Suite, kinds: &KnownTargets) -> Option<Weakness> {
     let anomaly = run.expect.anomaly()?;
     let weak = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds).all_settings();
     let protected = run.control.as_ref()?.with_defaults(kinds).all_settings();

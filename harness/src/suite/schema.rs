@@ -10,11 +10,12 @@ use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
 
 use super::Suite;
 use crate::config::Schema;
+use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 
 /// Returns the schema of suites that may name these kinds of target.
-pub fn schema(kinds: &[Description]) -> Schema {
+pub fn schema(kinds: &KnownTargets) -> Schema {
     static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::of::<Suite>);
     let mut schema = DERIVED.0.clone();
     let named = json!({

@@ -14,7 +14,7 @@ use super::fault::FaultSpec;
 use super::validate::validate;
 use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::store::spec::TargetSpec;
 
 /// One argument of `--set`, written `NAME=VALUE`.
@@ -61,7 +61,7 @@ impl FromStr for Assignment {
 pub fn apply(
     mut suite: Suite,
     assignments: &[Assignment],
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) -> Result<(Suite, Alternatives), String> {
     if assignments.is_empty() {
         return Ok((suite, Alternatives::default()));
@@ -98,7 +98,7 @@ pub fn apply(
 }
 
 /// Validates a suite that [`apply`] has changed, as if its file had these settings.
-pub fn check(suite: &Suite, kinds: &[Description]) -> Result<(), String> {
+pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
     // Deduplicate by message: every run with its own target repeats the errors of the suite's.
     let mut errors = BTreeMap::new();
     for Problem { path, message, label, help } in validate(suite, kinds) {
@@ -127,7 +127,7 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
 
 /// Removes from each canary its expectation, its control and the settings that weaken it. Drops a
 /// canary that then equals an earlier run, which inherits its prediction.
-fn make_canaries_ordinary(suite: &mut Suite, kinds: &[Description]) -> Alternatives {
+fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
     let (predictions, mut alternatives) =
         (Prediction::of_runs(suite, kinds), Alternatives::default());
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use splitbrain::faults::{ActivePeriod, ClusterView, KINDS};
-use splitbrain::store::description::Description;
+use splitbrain::store::KnownTargets;
 use splitbrain::suite::plan::{self, PlannedRun};
 use splitbrain_workloads::seed::Seed;
 
@@ -21,7 +21,7 @@ use sleep_cluster::{SleepCluster, start_traffic};
 
 /// Plans `faults` for the built-in store, which supports all of them.
 fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
-    static TARGETS: LazyLock<Vec<Description>> = LazyLock::new(crate::suites::kinds);
+    static TARGETS: LazyLock<KnownTargets> = LazyLock::new(crate::suites::kinds);
     let text = format!(
         "suite: faults\ntarget: {{ store: {{ {settings} }} }}\nruns:\n  - name: test\n    \
          workload: set\n    duration: 5s\n    faults: [{faults}]\n"

@@ -237,6 +237,7 @@ mod tests {
     use crate::run::batch::selection::Part;
     use crate::run::batch::selection::tests::{builtin, plans};
     use crate::run::setup;
+    use crate::store::KnownTargets;
     use crate::suite::plan::PlannedRun;
 
     fn passed(plan: &PlannedRun) -> RunRecord {
@@ -254,7 +255,8 @@ mod tests {
         // Opening the built-in store would execute the test program, so use a stand-in.
         let yaml = "suite: s\ntarget: { name: kv, run: sleep 1, driver: cat, can: [atomic-list] }\n\
                     runs: [{ name: a, workload: set }]\n";
-        let stand_in = plans(&crate::suite::parse("s.yaml", yaml, &[]).unwrap()).remove(0).target;
+        let suite = crate::suite::parse("s.yaml", yaml, &KnownTargets::default()).unwrap();
+        let stand_in = plans(&suite).remove(0).target;
         let setup = setup(plan, &crate::store::open(&stand_in).unwrap(), target);
         RunRecord::new(&setup, RunResult::Pass, String::new())
     }

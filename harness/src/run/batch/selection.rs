@@ -14,7 +14,7 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::config::usage::usage;
 use crate::results::hash::{hash, hexadecimal};
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::store::spec::TargetSpec;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self, Suite, limits};
@@ -91,7 +91,7 @@ impl Part {
 }
 
 /// Removes the runs that `--only` does not select.
-pub fn retain_matching(suite: &mut Suite, kinds: &[Description], glob: &str) -> anyhow::Result<()> {
+pub fn retain_matching(suite: &mut Suite, kinds: &KnownTargets, glob: &str) -> anyhow::Result<()> {
     // The planner knows how names match. These plans are not run, so the seed does not matter.
     let planned = plan::expand(suite, kinds, Seed(0), Some(glob)).map_err(usage)?;
     suite.runs.retain(|run| planned.iter().any(|planned| planned.name == run.name));

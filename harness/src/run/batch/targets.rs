@@ -179,6 +179,7 @@ mod tests {
     use splitbrain_workloads::seed::Seed;
 
     use super::*;
+    use crate::store::KnownTargets;
     use crate::suite::{self, plan};
 
     #[test]
@@ -190,8 +191,8 @@ mod tests {
             )
         };
         let text = format!("suite: two\nruns:\n{}{}", run(1), run(2));
-        let suite = suite::parse("two.yaml", &text, &[]).unwrap();
-        let runs = plan::expand(&suite, &[], Seed(1), None).unwrap();
+        let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
+        let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
         let targets = Targets::open(&runs, 1).unwrap();
         let numbers = runs.iter().map(|run| &targets.of(run).0.description().env["N"]);
         assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);

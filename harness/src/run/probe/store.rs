@@ -45,8 +45,9 @@ pub type Pointers = Vec<(&'static str, Option<String>)>;
 
 /// Starts the store that `target` describes, and adds the JSON pointers that it finds to `target`.
 pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
-    let suite = suite::parse("suite.yaml", &first_suite(target), &store::kinds()?)?;
-    let plan = plan::expand(&suite, &[], Seed(1), None).map_err(usage)?.swap_remove(0);
+    let kinds = store::kinds()?;
+    let suite = suite::parse("suite.yaml", &first_suite(target), &kinds)?;
+    let plan = plan::expand(&suite, &kinds, Seed(1), None).map_err(usage)?.swap_remove(0);
     let plan = PlannedRun { faults: Vec::new(), ..plan };
     let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
     let directory = tempfile::TempDir::with_prefix("splitbrain-init-");

@@ -15,6 +15,7 @@ use crate::search::{exception, from_yaml};
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::Stop;
 use crate::suite::{self, limits};
+use crate::testbed::FileCall;
 
 /// The load: enough for two snapshots a second.
 const CLIENTS: u16 = 9;
@@ -122,7 +123,7 @@ impl<'a> Planner<'a> {
         };
         let name = format!("record-{}", phase.name());
         let plan = self.plan(name, phase, duration, causes)?;
-        Ok(PlannedRun { traces_files: true, stop, ..plan })
+        Ok(PlannedRun { traced_calls: FileCall::ALL.into(), stop, ..plan })
     }
 
     /// Returns the run that crashes a node at a point.

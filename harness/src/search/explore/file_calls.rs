@@ -70,7 +70,7 @@ fn traced_state(parts: &[String]) -> Option<&String> {
 /// Returns the kinds of call from the state of a run until its harm; `None` if it recorded none, or did not
 /// get that far. If a fault brings the state about, only the calls of its victims count.
 pub(super) fn of_run(run: &FinishedRun) -> Option<BTreeSet<FileCall>> {
-    if !run.plan.traces_files {
+    if run.plan.traced_calls.is_empty() {
         return None;
     }
 

@@ -279,9 +279,10 @@ impl Planner {
             run.name.clone_from(&name);
             run.seed = Some(seed);
             if let Ok(mut plan) = self.space.plan(run) {
-                // Such a moment is usable only if the machine and the target allow tracing.
-                plan.traces_files = parts.iter().any(|name| name == TRACED)
-                    && self.usable().any(|part| part.awaited_call().is_some());
+                if parts.iter().any(|name| name == TRACED) {
+                    // A moment that awaits a call is usable only if the machine and the target allow tracing.
+                    plan.traced_calls = self.usable().filter_map(Part::awaited_call).collect();
+                }
                 return Some(Proposal { plan, parts });
             }
         }

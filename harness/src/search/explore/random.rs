@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_fault_that_destroys_data_is_drawn_alone() {
-        let candidates = candidates(&kinds()[0], 3);
+        let candidates = candidates(kinds().get("store").unwrap(), 3);
         let rng = &mut Seed(1).stream("test");
         let plans = (0..300).map(|_| draw(&candidates, 3, rng));
         let destroys = |spec: &FaultSpec| ALONE.contains(&spec.fault.kind());

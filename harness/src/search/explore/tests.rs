@@ -9,13 +9,14 @@ use super::*;
 use crate::results::directory::SuiteDirectory;
 use crate::search::subject::Given;
 use crate::search::{from_yaml, to_yaml};
+use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::suite::tests::kinds;
 use crate::testbed::FileCall;
 
 /// A target with nearly everything that a part can need.
 fn full() -> Description {
-    let mut store = Description { check: None, ..kinds().remove(0) };
+    let mut store = Description { check: None, ..kinds().get("store").unwrap().clone() };
     let extra = "{ run: kv, tasks: { compact: { steps: [{ POST: / }], observe: { GET: / } } } }";
     store.tasks = Description::parse(extra).unwrap().tasks;
     store
@@ -31,7 +32,7 @@ fn small(keys: &str) -> Description {
 fn subject(kind: Description, given: Given) -> Subject {
     let run = "{ name: a, workload: { register: { compare-and-sets: 0 } } }";
     let suite = format!("{{ suite: s, target: {}, runs: [{run}] }}", kind.name());
-    let kinds = [kind];
+    let kinds = KnownTargets::from_iter([kind]);
     Subject::new(from_yaml("s.yaml", &suite, &kinds).unwrap(), given, &kinds).unwrap()
 }
 
@@ -86,7 +87,8 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
     let targets = search.planner.space.targets();
 
     for Proposal { plan, parts } in search.plans(150) {
-        let again = from_yaml("plan.yaml", &to_yaml(&plan), &[full()]).unwrap();
+        let again =
+            from_yaml("plan.yaml", &to_yaml(&plan), &KnownTargets::from_iter([full()])).unwrap();
         assert_eq!(again.faults, plan.faults, "{parts:?}");
         assert!(targets.iter().any(|opened| opened.target == plan.target));
     }
@@ -105,7 +107,7 @@ fn no_plan_waits_for_a_file_operation_that_its_state_does_not_have() {
         return;
     }
 
-    assert!(search.plans(80)[0].plan.traces_files);
+    assert_eq!(search.plans(80)[0].plan.traced_calls, [FileCall::Rename, FileCall::Unlink].into());
 
     let count = |name| search.planner.coverage.count(name, name);
     assert!(count("file-rename") > 0);

@@ -13,7 +13,7 @@ use crate::config::usage::usage;
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::run::evaluate::read_events;
 use crate::search::from_yaml;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::suite::plan::PlannedRun;
 
 /// A run of an earlier command.
@@ -32,7 +32,7 @@ pub struct RecordedRun {
 impl RecordedRun {
     /// Opens the directory of a run, or the run `only` in the directory of a suite. A suite with one
     /// run needs no name.
-    pub fn open(path: &Path, only: Option<&str>, kinds: &[Description]) -> anyhow::Result<Self> {
+    pub fn open(path: &Path, only: Option<&str>, kinds: &KnownTargets) -> anyhow::Result<Self> {
         let not_a_run = |problem| {
             usage(format!(
                 "{} {problem}\n  = help: give the directory of a run, such as \

@@ -29,7 +29,7 @@ use super::{fingerprint, to_yaml};
 use crate::config::usage::usage;
 use crate::results::directory::{self, RunDirectory};
 use crate::run::batch::Batch;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::suite;
 use crate::suite::gates::Gates;
 use crate::suite::plan::PlannedRun;
@@ -130,7 +130,7 @@ impl RecordedFailure {
     pub fn shrink(
         &self,
         mut campaign: Campaign<'_>,
-        kinds: &[Description],
+        kinds: &KnownTargets,
         budget: Duration,
         progress: &dyn Fn(Progress<'_>),
     ) -> anyhow::Result<Outcome> {
@@ -155,7 +155,7 @@ struct Shrinker<'a> {
     failure: &'a RecordedFailure,
     batch: &'a Batch<'a>,
     campaign: Campaign<'a>,
-    kinds: &'a [Description],
+    kinds: &'a KnownTargets,
     budget: Duration,
     progress: &'a dyn Fn(Progress<'_>),
     steps: u64,

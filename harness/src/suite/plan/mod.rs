@@ -9,6 +9,8 @@
 mod mix;
 mod text;
 
+use std::collections::BTreeSet;
+
 use glob::Pattern;
 use rand::RngExt;
 use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Purpose, Requirement};
@@ -28,7 +30,7 @@ use crate::config::units::{Rate, Time};
 use crate::faults::AnyFault;
 use crate::faults::schedule::{Condition, FaultPlan, Schedule};
 use crate::faults::trigger::During;
-use crate::store::description::Description;
+use crate::store::KnownTargets;
 use crate::store::spec::TargetSpec;
 use crate::testbed::cluster::ClusterSpec;
 use crate::testbed::ssh::HostName;
@@ -69,8 +71,8 @@ pub struct PlannedRun {
     pub faults: Vec<PlannedFault>,
     /// Whether a fault waits until all earlier ones have begun or were skipped.
     pub in_order: bool,
-    /// Whether every system call that changes a node's files becomes an event. No suite sets this.
-    pub traces_files: bool,
+    /// The system calls on a node's files that become events. No suite sets this.
+    pub traced_calls: BTreeSet<FileCall>,
     /// The thresholds on measures.
     pub gates: Gates,
     /// The user's checks.
@@ -106,7 +108,7 @@ impl PlannedRun {
     /// Returns the parts of the plan that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
         let awaited = self.faults.iter().flat_map(|planned| planned.start.calls());
-        let calls = awaited.chain(FileCall::ALL.into_iter().filter(|_| self.traces_files));
+        let calls = awaited.chain(self.traced_calls.iter().copied());
         let needed = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
         ClusterSpec {
             polling: self.polling(),
@@ -135,7 +137,7 @@ pub struct NoMatchingRun {
 /// The suite must come from [`parse`](super::parse) with the same kinds of target.
 pub fn expand(
     suite: &Suite,
-    kinds: &[Description],
+    kinds: &KnownTargets,
     seed: Seed,
     only: Option<&str>,
 ) -> Result<Vec<PlannedRun>, NoMatchingRun> {
@@ -228,7 +230,7 @@ fn plan(
     suite: &Suite,
     run: &Run,
     target: TargetSpec,
-    kinds: &[Description],
+    kinds: &KnownTargets,
     seed: Seed,
 ) -> PlannedRun {
     let Defaults { clients, rate, duration, timeout, checks } = run.load(suite);
@@ -242,7 +244,7 @@ fn plan(
         },
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
         in_order: run.in_order,
-        traces_files: false,
+        traced_calls: BTreeSet::new(),
         target,
         consistency: run.level(suite),
         workload,

@@ -10,11 +10,12 @@ use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::{Suite, parse};
 use crate::config::{Path, from_json};
+use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::spec::TargetSpec;
 
 /// Returns two kinds of target: one that supports everything, and one that supports little.
-pub(crate) fn kinds() -> Vec<Description> {
+pub(crate) fn kinds() -> KnownTargets {
     let described = |text: &str| Description::parse(text).unwrap();
     let store = r#"
         name: store
@@ -63,7 +64,7 @@ pub(crate) fn kinds() -> Vec<Description> {
         refuses: { wipe: nobody finds its data again }
         http: { read: { GET: / }, write: { PUT: / }, compare-and-set: { POST: / } }
     "#;
-    vec![store, described(cache)]
+    KnownTargets::from_iter([store, described(cache)])
 }
 
 pub(super) fn parsed(text: &str) -> Suite {

@@ -21,13 +21,14 @@ use super::stop::{Stop, is_provable_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};
 use crate::config::{Path, Problem, Problems};
+use crate::store::KnownTargets;
 use crate::store::backup;
 use crate::store::description::Description;
 use crate::store::problems::NameChecker;
 use crate::store::spec::TargetSpec;
 
 /// Returns all problems of a suite whose targets are resolved.
-pub(crate) fn validate(suite: &Suite, kinds: &[Description]) -> Vec<Problem> {
+pub(crate) fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
     let mut problems = Problems::default();
     let root = Path::root();
     if suite.version != FORMAT_VERSION {
@@ -103,13 +104,7 @@ fn check_unique_name(
     }
 }
 
-fn check_run(
-    problems: &mut Problems,
-    path: &Path,
-    suite: &Suite,
-    run: &Run,
-    kinds: &[Description],
-) {
+fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kinds: &KnownTargets) {
     check_name(problems, path.key("name"), "run", &run.name);
     check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
     let load = run.load(suite);
@@ -316,7 +311,7 @@ fn check_canary(
     path: &Path,
     run: &Run,
     (spec, level): (&TargetSpec, Option<Level>),
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) {
     if let Some(control) = &run.control {
         target::check(problems, &path.key("control"), control, kinds);

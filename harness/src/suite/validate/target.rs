@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{Path, Problems, one_of, similar};
 use crate::faults::Feature;
+use crate::store::KnownTargets;
 use crate::store::description::{Description, Quantity, Setting};
 use crate::store::keys::{self, Scope};
 use crate::store::problems::{self, NameChecker};
@@ -14,12 +15,7 @@ use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 
-pub(super) fn check(
-    problems: &mut Problems,
-    path: &Path,
-    spec: &TargetSpec,
-    kinds: &[Description],
-) {
+pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {
     let Some(kind) = spec.kind_in(kinds) else {
         let names: Vec<String> = kinds.iter().map(Description::name).collect();
         if spec.kind.is_empty() || like::is_yaml(spec.kind.as_ref()) {
@@ -95,7 +91,7 @@ pub(super) fn check(
     }
     check_switches(problems, &path, spec, kind);
     // A suite may be untrusted, so run only a `check` command that ships with the program.
-    let is_ours = kinds.iter().any(|ours| ours.check == kind.check);
+    let is_ours = kind.check.is_some() && kinds.iter().any(|ours| ours.check == kind.check);
     if problems.0.len() == before && is_ours {
         run_check_command(problems, &path, &spec.with_defaults(kinds), kind);
     }
@@ -207,7 +203,8 @@ pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, kind
         if let Some(refusal) = spec.fault.refusal(&spec.schedule, kind) {
             let message =
                 format!("the target `{}` does not support this {}", kind.name(), spec.fault.kind());
-            problems.add(path, message).label(refusal.reason).help(refusal.help);
+            let help = refusal.help(kind);
+            problems.add(path, message).label(refusal.reason).help(help);
         }
     }
 }
@@ -283,7 +280,7 @@ pub(super) fn check_control(
     path: &Path,
     canary: &TargetSpec,
     control: &TargetSpec,
-    kinds: &[Description],
+    kinds: &KnownTargets,
 ) {
     let (canary, control) = (canary.with_defaults(kinds), control.with_defaults(kinds));
     if canary.kind != control.kind {

@@ -4,13 +4,14 @@
 //! written or changed.
 
 use crate::config::{Path, Problem, Problems};
+use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::spec::{SPARES, TargetSpec};
 use crate::store::template;
 use crate::suite::Suite;
 
 /// Checks the settings to which the suite or one of its runs gives another value than the default.
-pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &[Description]) {
+pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &KnownTargets) {
     let mut targets = vec![(Path::of(&["target"]), &suite.target)];
     for (index, run) in suite.runs.iter().enumerate() {
         let path = Path::of(&["runs"]).index(index);
