@@ -2,6 +2,7 @@
 //! optionally in transactions. A full list is replaced by the next one, so reads stay short and the
 //! history's size is linear.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use rand::RngExt;
@@ -100,6 +101,7 @@ impl Workload for AppendSpec {
             spec: self.clone(),
             random: seed.stream("workload"),
             open: (0..open).map(|list| (list, 0)).collect(),
+            changed: BTreeSet::new(),
             next_list: open,
             next_element: 1,
         })
@@ -124,6 +126,8 @@ struct AppendGenerator {
     random: Stream,
     /// The lists in use, each with its number of elements.
     open: Vec<(u32, u32)>,
+    /// The lists with an acknowledged append since the last retirement.
+    changed: BTreeSet<Key>,
     next_list: u32,
     /// Unique across lists, so that an element identifies one operation.
     next_element: i64,
@@ -172,15 +176,19 @@ impl Generator for AppendGenerator {
         (!then.is_empty()).then(|| Op::transaction(then))
     }
 
-    /// Replaces the longer half of the lists. A limited number of lists would be used up too early.
+    /// Replaces the longest lists that have changed since the previous call, at most half of all. A limited
+    /// number of lists would be used up too early.
     fn retire_keys(&mut self) {
         if self.spec.keys.is_some() {
             return;
         }
 
-        self.open.sort_by_key(|(_, elements)| *elements);
-        let half = self.open.len() / 2;
-        for list in &mut self.open[half..] {
+        let changed = std::mem::take(&mut self.changed);
+        let half = self.open.len().div_ceil(2);
+        self.open.sort_by_key(|(_, elements)| Reverse(*elements));
+
+        let candidates = self.open.iter_mut().filter(|(list, _)| changed.contains(&key(*list)));
+        for list in candidates.take(half) {
             *list = (self.next_list, 0);
             self.next_list += 1;
         }
@@ -189,8 +197,7 @@ impl Generator for AppendGenerator {
     /// A failed append frees its slot. Otherwise nodes that reject every request would use up the
     /// lists before a fault is injected.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
-        let Outcome::Fail(_) = outcome else { return };
-        let refused: Vec<&Key> = match op {
+        let lists: Vec<&Key> = match op {
             Op::Append { key, .. } => vec![key],
             Op::Transaction(transaction) => {
                 let steps = transaction.then.iter();
@@ -198,8 +205,16 @@ impl Generator for AppendGenerator {
             }
             _ => return,
         };
-        for (list, count) in &mut self.open {
-            *count -= refused.iter().filter(|refused| ***refused == key(*list)).count() as u32;
+
+        match outcome {
+            Outcome::Ok(_) => self.changed.extend(lists.into_iter().cloned()),
+            Outcome::Fail(_) => {
+                for (list, count) in &mut self.open {
+                    *count -=
+                        lists.iter().filter(|refused| ***refused == key(*list)).count() as u32;
+                }
+            }
+            Outcome::Info(_) => {}
         }
     }
 }

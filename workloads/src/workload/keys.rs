@@ -36,6 +36,8 @@ pub(super) struct Keys {
     /// The number of writes since the last one to a key of its own.
     writes: u64,
     acknowledged: u64,
+    /// The value of `acknowledged` when keys were last retired together.
+    acknowledged_at_retirement: u64,
     /// The slot of the last acknowledged write.
     last_written: Option<usize>,
     reads: u64,
@@ -142,8 +144,16 @@ impl Keys {
     }
 
     /// Retires the most recently written keys, at most half of all. Returns their slots.
+    ///
+    /// Only writes since the previous call count. Otherwise the two calls of a fault that stops all writes
+    /// would retire one half each, and no key would live through it.
     pub(super) fn retire_recent(&mut self) -> Vec<usize> {
-        let can_retire = |slot: &usize| self.is_written(*slot) && !self.slots[*slot].is_pinned;
+        let since = std::mem::replace(&mut self.acknowledged_at_retirement, self.acknowledged);
+        let can_retire = |slot: &usize| {
+            let slot = &self.slots[*slot];
+            slot.last_write.is_some_and(|write| write > since) && !slot.is_pinned
+        };
+
         let mut recent: Vec<usize> = (0..self.len()).filter(can_retire).collect();
         recent.sort_unstable_by_key(|slot| Reverse(self.slots[*slot].last_write));
         recent.truncate(self.len().div_ceil(2).min(RETIRED_MAX));
@@ -199,6 +209,15 @@ mod tests {
             [0, 1, 2, 3].map(|slot| keys.current(slot).to_string()),
             ["a", "b", "c-2", "d-1"]
         );
+    }
+
+    #[test]
+    fn half_of_the_keys_live_through_a_fault_that_stops_all_writes() {
+        let mut keys = four_keys();
+        (0..4).for_each(|slot| acknowledge(&mut keys, slot));
+
+        assert_eq!(keys.retire_recent(), [3, 2]);
+        assert!(keys.retire_recent().is_empty());
     }
 
     #[test]
