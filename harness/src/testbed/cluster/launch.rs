@@ -145,7 +145,16 @@ impl Cluster {
 
     /// Describes the result of a node's readiness check, with the end of its logs.
     pub async fn why_not_ready(&self, node: NodeId) -> String {
-        self.readiness(node).await + &self.latest_output(node).await.quoted
+        let mut why = self.readiness(node).await + &self.latest_output(node).await.quoted;
+
+        let description = self.target.description();
+        let names_address = description.mentions(|name| name.split('.').next() == Some("client"));
+        if description.has_own_processes() && !names_address {
+            why.push_str(
+                "\n  = note: a node must listen at `{client}`, which the description never uses",
+            );
+        }
+        why
     }
 
     async fn readiness(&self, node: NodeId) -> String {
