@@ -33,6 +33,29 @@ fn each_kind_of_write_of_the_audit_must_take_effect() {
 }
 
 #[test]
+fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
+    for (workload, kind) in [("register", "compare-and-set"), ("deletes", "delete")] {
+        let toy = killed_until_the_end(1).workload(workload);
+
+        toy.flaw(&format!("stuck-after-restart={kind}")).ends(FAIL, &["not-loaded"]);
+    }
+}
+
+#[test]
+fn an_append_of_the_audit_must_keep_the_older_elements() {
+    let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
+
+    toy.ends(FAIL, &["an older element was missing"]);
+}
+
+#[test]
+fn a_compare_and_set_must_still_create_keys() {
+    let toy = killed_until_the_end(1).workload("register").flaw("no-creation-after-restart");
+
+    toy.ends(FAIL, &["no node served an operation", "no-index"]);
+}
+
+#[test]
 fn a_store_that_can_create_no_more_keys_does_not_serve() {
     let toy = Toy::new().target("timeouts: { settle: 5s }").flaw("keys-max=14");
 

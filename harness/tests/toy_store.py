@@ -48,6 +48,7 @@ lock = threading.Lock()
 log = []  # [key, value]; the value None deletes the key
 values = {}
 first_values = {}
+recovered = set()  # the keys that have not changed since the restart
 requests = collections.Counter()
 committed = 0  # the length of the leader's log, as far as this node knows
 last_write = 0.0
@@ -59,6 +60,7 @@ def apply(key, value):
     global last_write
     log.append([key, value])
     first_values.setdefault(key, value)
+    recovered.discard(key)
     last_write = time.monotonic()
     if value is None:
         values.pop(key, None)
@@ -124,6 +126,17 @@ def serve(kind, request):
     # drops-in-audit=KIND: acknowledges this kind of write, but executes none once the audit has written the key.
     if is_write and FLAWS.get("drops-in-audit") == kind and int(values.get(request["key"], 0)) >= 10**9:
         return 200, {"swapped": True, "value": values[request["key"]]}
+    # stuck-after-restart=KIND: refuses this kind of write to an older key until another kind has changed it.
+    if kind == FLAWS.get("stuck-after-restart") and request["key"] in recovered:
+        return 503, {"error": "not-loaded"}
+    # replaces-in-audit: the audit's first append to a list from before the restart replaces that list.
+    if kind == "append" and "replaces-in-audit" in FLAWS and request["key"] in recovered:
+        if int(request["value"]) >= 10**9:
+            values.pop(request["key"])
+    # no-creation-after-restart: refuses a compare-and-set of an absent key.
+    if kind == "compare-and-set" and "no-creation-after-restart" in FLAWS and WAS_RESTARTED:
+        if is_write and request["key"] not in values:
+            return 503, {"error": "no-index"}
     # keys-max=N: refuses to create a key once it has N.
     if is_write and request["key"] not in values and len(values) >= int(FLAWS.get("keys-max", 1 << 62)):
         return 503, {"error": "index-full"}
@@ -299,6 +312,7 @@ if WAS_RESTARTED:
             key, value = json.loads(line)
             # renames-entry=N: recovers the value of that entry under another key.
             apply(key + "x" if FLAWS.get("renames-entry") == str(len(log)) else key, value)
+    recovered.update(values)
     print(f"recovered {len(log)} entries", flush=True)
 log_file = open("log.jsonl", "a")
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.

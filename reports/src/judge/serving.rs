@@ -60,6 +60,7 @@ fn is_certain(unserved: &Unserved) -> bool {
             | ProbeFailure::NotAtKey(_)
             | ProbeFailure::Differs(_)
             | ProbeFailure::WriteNotShown
+            | ProbeFailure::ElementLost(_)
     )
 }
 
@@ -86,6 +87,9 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
         _ if *failure == ProbeFailure::WriteNotShown => {
             "an acknowledged write of the audit was missing".to_string()
         }
+        _ if matches!(failure, ProbeFailure::ElementLost(_)) => {
+            "after a write of the audit, an older element was missing".to_string()
+        }
         ProbeScope::Kind => "no node served an operation".to_string(),
         ProbeScope::Node(node) => format!("{node} did not serve"),
         ProbeScope::Key if shown.is_write => "a key accepted no write".to_string(),
@@ -96,6 +100,9 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
         | ProbeFailure::Differs(why)
         | ProbeFailure::NotUnderstood(why) => why.clone(),
         ProbeFailure::WriteNotShown => "the answer lacked it".to_string(),
+        ProbeFailure::ElementLost(element) => {
+            format!("it lacked {element}, which the final read had returned")
+        }
         ProbeFailure::NotAtKey(held) => format!("it returned {held}"),
         ProbeFailure::NewRefusal(why) => format!(
             "{why}, which no healthy node had answered; if only its wording varies, point `reason` at a code"

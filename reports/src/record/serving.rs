@@ -91,6 +91,8 @@ pub enum ProbeFailure {
     Differs(String),
     /// A probe's write was acknowledged, but a read of its key does not show it.
     WriteNotShown,
+    /// After a probe's write, a list or a queue lacks this element of its final read.
+    ElementLost(i64),
     /// Healthy nodes refuse this operation too, but none did so for this reason before the faults.
     NewRefusal(String),
     /// The node reported success with an invalid answer. The store or its description is wrong.

@@ -12,8 +12,8 @@ pub(super) enum Effect {
     AtLeast(Value),
     /// The element is no longer in its queue.
     Dequeued(Value),
-    /// No value of a probe. The probe of a delete writes one first.
-    Deleted,
+    /// Neither a value of a probe, nor the one that the final read returned.
+    Deleted { final_value: Option<Value> },
 }
 
 impl Effect {
@@ -28,7 +28,9 @@ impl Effect {
         match self {
             Effect::AtLeast(written) => held.iter().any(|value| *value >= written),
             Effect::Dequeued(element) => !held.contains(&element),
-            Effect::Deleted => held.iter().all(|value| value.0 < FIRST_VALUE),
+            Effect::Deleted { final_value } => {
+                held.iter().all(|value| value.0 < FIRST_VALUE && Some(*value) != final_value)
+            }
         }
     }
 }

@@ -120,10 +120,15 @@ impl<'a> Prober<'a> {
         self.renew_values(&mut op);
 
         match &mut op {
-            Op::CompareAndSet { key, expect, .. } => {
+            Op::CompareAndSet { key, expect, value } => {
+                let must_create = expect.is_none() && requirement.scope() != ProbeScope::Key;
                 let read = Op::Read { key: key.clone(), consistency };
-                if let Reply::Read(held) = self.prepare(node, read).await? {
-                    *expect = held;
+                match self.prepare(node, read).await? {
+                    Reply::Read(Some(_)) if must_create => {
+                        *key = Key::new(format!("{key}-{value}"));
+                    }
+                    Reply::Read(held) => *expect = held,
+                    _ => {}
                 }
             }
             Op::WriteSiblings { key, seen, .. } => {
@@ -132,10 +137,7 @@ impl<'a> Prober<'a> {
                     *seen = held;
                 }
             }
-            Op::Delete { key } => {
-                let write = Op::Write { key: key.clone(), value: self.new_value() };
-                self.prepare(node, write).await?;
-            }
+            Op::Delete { key } => self.ensure_value(node, key).await?,
             Op::Transaction(transfer) if !transfer.conditions.is_empty() => {
                 **transfer = self.empty_transfer(node, transfer).await?;
             }
@@ -154,6 +156,19 @@ impl<'a> Prober<'a> {
             Err(miss) if !miss.outcome.is_no_replica() => Err(miss),
             _ => Ok(()),
         }
+    }
+
+    /// Writes a key unless a read shows that it has a value. A needless write could repair it.
+    async fn ensure_value(&mut self, node: NodeId, key: &Key) -> Result<(), Miss> {
+        let read = self.context.written().read_of(key);
+        if let Some(read) = read
+            && let Reply::Read(Some(_)) = self.prepare(node, read).await?
+        {
+            return Ok(());
+        }
+
+        let write = Op::Write { key: key.clone(), value: self.new_value() };
+        self.prepare(node, write).await.map(drop)
     }
 
     /// Sends a read to two nodes, which must answer alike.
@@ -192,6 +207,11 @@ impl<'a> Prober<'a> {
         let read = &requirement.example;
         let answered = self.send_first_to(writer, read.clone()).await;
         let (node, answer) = answered.map_err(|miss| miss.into_record(requirement))?;
+
+        let lost = self.context.written().lost_element(read.key(), &answer);
+        if let Some(element) = lost {
+            return Err(unserved_read(requirement, node, ProbeFailure::ElementLost(element.0)));
+        }
         if effect.is_shown_by(&answer) {
             return Ok(());
         }

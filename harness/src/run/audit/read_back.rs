@@ -15,6 +15,10 @@ pub(super) struct WrittenKeys(HashMap<Key, WrittenKey>);
 
 struct WrittenKey {
     read: Op,
+    /// If the key is a register, what its final read returned.
+    final_value: Option<Value>,
+    /// If the key is a list or a queue, the elements of its final read that must still be there.
+    elements: BTreeSet<Value>,
     /// If the key is a counter, its final value plus the acknowledged additions of probes.
     sum: i64,
     /// What writes of unknown outcome may still put there; `None` for a delete.
@@ -67,6 +71,18 @@ impl WrittenKeys {
         })
     }
 
+    /// Returns the read that shows the value of a key, if its final read was answered.
+    pub(super) fn read_of(&self, key: &Key) -> Option<Op> {
+        self.0.get(key).map(|written| written.read.clone())
+    }
+
+    /// Returns an element of the final read that a later answer lacks, although no operation has removed it.
+    pub(super) fn lost_element(&self, key: &Key, answer: &Reply) -> Option<Value> {
+        let Reply::Listed(held) = answer else { return None };
+        let held: BTreeSet<Value> = held.iter().copied().collect();
+        self.0[key].elements.difference(&held).next().copied()
+    }
+
     /// Returns whether an answer shows a write of unknown outcome, which may have come after a probe's.
     pub(super) fn shows_late_write(&self, key: &Key, answer: &Reply) -> bool {
         matches!(answer, Reply::Read(held) if self.0[key].late.contains(held))
@@ -75,8 +91,14 @@ impl WrittenKeys {
 
 impl WrittenKey {
     fn new(read: Op, answer: &Reply) -> Self {
-        let sum = if let Reply::Read(Some(value)) = answer { value.0 } else { 0 };
-        WrittenKey { read, sum, late: BTreeSet::new(), unread: None }
+        let final_value = if let Reply::Read(held) = answer { *held } else { None };
+        let elements = match answer {
+            Reply::Listed(held) => held.iter().copied().collect(),
+            _ => BTreeSet::new(),
+        };
+
+        let sum = final_value.map_or(0, |value| value.0);
+        WrittenKey { read, final_value, elements, sum, late: BTreeSet::new(), unread: None }
     }
 
     fn record_unknown(&mut self, op: &Op) {
@@ -85,6 +107,7 @@ impl WrittenKey {
             | Op::CompareAndSet { value, .. }
             | Op::WriteGuarded { value, .. } => _ = self.late.insert(Some(value)),
             Op::Delete { .. } => _ = self.late.insert(None),
+            Op::Dequeue { .. } => self.elements.clear(),
             _ => {}
         }
     }
@@ -93,6 +116,7 @@ impl WrittenKey {
     /// retired, so the checkers judge the load's writes to them after the faults.
     fn apply(&mut self, write: &Op, reply: &Reply) -> Option<Effect> {
         if let Reply::Dequeued(element) = reply {
+            self.elements.retain(|kept| Some(*kept) != *element);
             return element.map(Effect::Dequeued);
         }
 
@@ -107,7 +131,7 @@ impl WrittenKey {
                 self.sum = self.sum.saturating_add(*by);
                 Some(Effect::AtLeast(Value(self.sum)))
             }
-            Op::Delete { .. } => Some(Effect::Deleted),
+            Op::Delete { .. } => Some(Effect::Deleted { final_value: self.final_value }),
             Op::Transaction(transaction) => match transaction.then[..] {
                 [Step::Append(_, value)] => Some(Effect::AtLeast(value)),
                 _ => None,

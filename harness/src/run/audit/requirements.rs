@@ -298,13 +298,22 @@ impl Baseline {
     }
 }
 
-/// Returns the last served operation of each kind. Streams continue where the final reads ended: a watch
+/// Returns the last served operation of each kind. A compare-and-set that creates its key counts as a kind
+/// of its own, since stores have other code for it. Streams continue where the final reads ended: a watch
 /// after the last event, and a poll of each log at its last message.
 fn examples(history: &History) -> Vec<Op> {
     let mut examples = BTreeMap::new();
+    let mut creation = None;
     for operation in &history.operations {
         let kind = operation.op.kind();
         match (&operation.op, operation.reply()) {
+            (
+                Op::CompareAndSet { expect: None, .. },
+                Some(Reply::Compared { swapped: true, .. }),
+            ) => {
+                creation = Some(operation.op.clone());
+            }
+            (Op::CompareAndSet { expect: None, .. }, _) => {}
             (Op::Poll { log, .. }, Some(Reply::Polled(messages))) => {
                 if operation.is_final
                     && let Some(last) = messages.last()
@@ -321,7 +330,7 @@ fn examples(history: &History) -> Vec<Op> {
             _ => {}
         }
     }
-    examples.into_values().collect()
+    examples.into_values().chain(creation).collect()
 }
 
 /// Returns the keys that an operation changes, each with an operation that changes it.

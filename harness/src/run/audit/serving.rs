@@ -257,12 +257,22 @@ fn needs_write(requirement: &Requirement) -> bool {
     !requirement.example.is_read() || requirement.example.kind() == OpKind::Watch
 }
 
-/// Groups the probes of keys by node and kind, so that each write can be read back before the next one
-/// to its key.
+/// Divides the probes of keys into rounds, so that each write can be read back before the next one to its key.
+///
+/// The first write to a key can repair it for the other kinds, so the kinds take turns in coming first.
 fn rounds(writes: Vec<Requirement>) -> impl Iterator<Item = Vec<Requirement>> {
-    let mut rounds = BTreeMap::<_, Vec<Requirement>>::new();
+    let mut by_key = BTreeMap::<_, Vec<Requirement>>::new();
     for write in writes {
-        rounds.entry((write.scope(), write.example.kind())).or_default().push(write);
+        by_key.entry((write.scope(), write.example.key().clone())).or_default().push(write);
+    }
+
+    let mut rounds = BTreeMap::<_, Vec<Requirement>>::new();
+    for (index, ((scope, _), mut of_key)) in by_key.into_iter().enumerate() {
+        let first = index % of_key.len();
+        of_key.rotate_left(first);
+        for (round, write) in of_key.into_iter().enumerate() {
+            rounds.entry((scope, round)).or_default().push(write);
+        }
     }
     rounds.into_values()
 }
