@@ -1,5 +1,6 @@
 //! Tests of the harness against real processes, files and sockets.
 
+mod alongside;
 mod architecture;
 mod audit;
 mod broken_stores;

@@ -193,7 +193,7 @@ impl Progress for Lines {
         let kind = |fault: &crate::suite::plan::PlannedFault| fault.fault.kind().to_string();
         *faults = run.faults.iter().map(|fault| (fault.id, (kind(fault), Vec::new()))).collect();
         self.beside.lock().expect("no holder of this lock panics").clone_from(&target.sidecars);
-        let workload = run.workload.describe();
+        let workload = run.describe_workloads();
         let (name, style) = (&run.name, &self.style);
         let (part, of) = (&run.purpose, of);
         print_fitted(|| {

@@ -8,6 +8,7 @@
 //!   leader-killed/
 //!     plan.yaml  history.jsonl  events.jsonl
 //!     counterexample.txt  minimal.jsonl          on a failure
+//!     alongside-watch/                           the history and events of a further workload
 //!     nodes/n1/{stdout.log,stderr.log,data/}
 //!     nodes/n1/frozen/                           if it was stopped early
 //!     nodes/n4/                                  the same of what runs beside the nodes,
@@ -25,6 +26,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use chrono::NaiveDateTime;
+use splitbrain_reports::record::RunRecord;
 use splitbrain_workloads::operation::NodeId;
 
 use super::abandoned::{self, InUseGuard};
@@ -225,6 +227,16 @@ impl RunDirectory {
     /// The path of this directory.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The subdirectory with the history and the events of a further workload, which need not exist.
+    pub fn inner(&self, name: &str) -> RunDirectory {
+        RunDirectory { path: self.path.join(name), location: self.location.join(name) }
+    }
+
+    /// The directory with the history and the events from which `record` was judged.
+    pub fn of_workload(&self, record: &RunRecord) -> RunDirectory {
+        record.subdirectory.as_ref().map_or_else(|| self.clone(), |name| self.inner(name))
     }
 
     /// Creates the directory, and one subdirectory for each node.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use splitbrain_reports::judge::successes_required;
 use splitbrain_reports::record::{Event, ExitCause, ProcessChange};
 
@@ -23,18 +24,21 @@ impl Run<'_> {
     ) {
         let recovery = async {
             ended.await;
-
-            // The final audit judges a store that does not serve.
-            let limit = self.target.description().timeouts().settle;
-            if tokio::time::timeout(limit, self.await_writes(WRITES)).await.is_ok() {
-                tokio::time::timeout(EVIDENCE_WAIT, self.await_each_kind()).await.ok();
-            }
+            join_all(self.workloads().map(Run::await_evidence)).await;
         };
 
         tokio::select! {
             () = recovery => {}
             () = failed => {}
             () = self.await_crash() => {}
+        }
+    }
+
+    async fn await_evidence(&self) {
+        // The final audit judges a store that does not serve.
+        let limit = self.target.description().timeouts().settle;
+        if tokio::time::timeout(limit, self.await_writes(WRITES)).await.is_ok() {
+            tokio::time::timeout(EVIDENCE_WAIT, self.await_each_kind()).await.ok();
         }
     }
 

@@ -39,7 +39,7 @@ impl Run<'_> {
             nofollow::write(&log, format!("{output}\n"))
                 .with_context(|| format!("cannot write {}", log.display()))?;
             let record = CheckRecord { name: name.clone(), end, output: last_lines(&output) };
-            self.events.emit(Event::Check(record));
+            self.events.emit_own(Event::Check(record));
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ use crate::testbed::status::Owners;
 /// The shortest timeout of the harness's own operations. A suite may test a shorter one with the load.
 const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// The state that all clients of a run share.
+/// The state that all clients of a workload share.
 pub(super) struct ClientPool {
     target: Arc<Target>,
     cluster: Arc<Cluster>,
@@ -39,6 +39,8 @@ pub(super) struct ClientPool {
     /// The timeout of an operation.
     timeout: Duration,
     next: AtomicU32,
+    /// The proxies of all clients so far.
+    proxies: Mutex<Vec<ClientProxy>>,
     /// The nodes at which an operation succeeded although its proxy carried no byte.
     bypassed: Mutex<BTreeSet<NodeId>>,
 }
@@ -60,6 +62,7 @@ impl ClientPool {
             acknowledgements: Arc::default(),
             timeout,
             next: AtomicU32::new(0),
+            proxies: Mutex::default(),
             bypassed: Mutex::default(),
         }
     }
@@ -68,6 +71,21 @@ impl ClientPool {
     pub(super) fn bypasses(&self) -> Vec<Bypass> {
         let bypassed = self.bypassed.lock().expect("no holder of this lock panics");
         bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
+    }
+
+    /// Resets the connections of all clients, so that no held request can arrive later.
+    pub(super) async fn close_connections(&self) -> anyhow::Result<()> {
+        let proxies = self.proxies.lock().expect("no holder of this lock panics").clone();
+        for proxy in proxies {
+            proxy.abandon().await?;
+        }
+        Ok(())
+    }
+
+    fn open_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+        let proxy = self.cluster.client_proxy(node)?;
+        self.proxies.lock().expect("no holder of this lock panics").push(proxy.clone());
+        Ok(proxy)
     }
 
     /// Creates a client of the load.
@@ -88,7 +106,7 @@ impl ClientPool {
     ) -> anyhow::Result<Worker> {
         let mut proxies = BTreeMap::new();
         for node in self.reachable_from(node) {
-            proxies.insert(node, self.cluster.client_proxy(node)?);
+            proxies.insert(node, self.open_proxy(node)?);
         }
         let client = self.connect(node, &proxies, timeout);
         Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
@@ -160,7 +178,7 @@ impl Worker {
             return Ok(());
         }
         if let Entry::Vacant(entry) = self.proxies.entry(node) {
-            entry.insert(self.pool.cluster.client_proxy(node)?);
+            entry.insert(self.pool.open_proxy(node)?);
         }
         self.client = self.pool.connect(node, &self.proxies, self.timeout);
         (self.node, self.id) = (node, self.pool.next_id());

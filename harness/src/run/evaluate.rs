@@ -22,6 +22,20 @@ pub fn evaluate(
     executed: anyhow::Result<()>,
 ) -> RunRecord {
     let error = executed.err().map(|error| secret::masked(&format!("{error:#}")));
+    let judge = |files: &RunDirectory| evaluate_workload(setup, files, directory, error.clone());
+
+    let others = setup.alongside.iter().map(|name| (name.clone(), judge(&directory.inner(name))));
+    judge::with_workloads(judge(directory), others.collect())
+}
+
+/// Judges the workload whose files are in `directory`, which is `run` or a subdirectory of it. `setup` stands
+/// in for events that cannot be read.
+fn evaluate_workload(
+    setup: &RunSetup,
+    directory: &RunDirectory,
+    run: &RunDirectory,
+    error: Option<String>,
+) -> RunRecord {
     let judge_files = || {
         let history = read_history(&directory.history())?;
         let mut events = read_events(&directory.events()).unwrap_or_else(|unreadable| {
@@ -45,7 +59,7 @@ pub fn evaluate(
     if let (Some(recheck), Some(minimal)) = (&mut record.recheck, minimal)
         && write(&path, minimal).is_ok()
     {
-        recheck.file = path.file_name().map(|name| name.to_string_lossy().into_owned());
+        recheck.file = path.strip_prefix(run.path()).ok().map(|file| file.display().to_string());
     }
     record
 }

@@ -62,7 +62,7 @@ pub(super) async fn serve(
     context: RunContext,
     on_ready: OnReady<'_>,
 ) -> anyhow::Result<()> {
-    let (recording, started) = begin(plan, None, context).await?;
+    let (recording, started) = begin(std::slice::from_ref(plan), None, context).await?;
     let run = started?;
     let result = run.until_interrupted(on_ready).await;
     let stopped = run.cluster.stop().await;

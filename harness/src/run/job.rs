@@ -62,8 +62,9 @@ impl Job {
             directory.shrink_data().ok();
         }
         // A run without nodes has no history.
-        if !keep_data && directory.history().is_file() {
-            let compressed = compressed::compress(&directory.history());
+        let histories = record.workloads().map(|one| directory.of_workload(one).history());
+        for history in histories.filter(|history| !keep_data && history.is_file()) {
+            let compressed = compressed::compress(&history);
             // A full disk must not turn a proven violation into an error of the environment.
             if record.result != RunResult::Fail {
                 compressed.context("cannot compress the history")?;

@@ -56,7 +56,7 @@ impl EventSlot {
 
     fn emit(&self, event: Event) {
         if let Some(events) = &*self.lock() {
-            events.emit(event);
+            events.emit_own(event);
         }
     }
 }

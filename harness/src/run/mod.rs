@@ -1,4 +1,4 @@
-//! Executes runs: one cluster, one workload and one plan of faults each.
+//! Executes runs: one cluster and one plan of faults each, and usually one workload.
 //!
 //! ```text
 //! start -> ready -> load (clients, faults, live check) -> heal -> final audit -> user's checks
@@ -6,6 +6,7 @@
 //!
 //! [`execute`] goes through the phases and writes the history and the events; it decides nothing.
 //! [`evaluate`] then hands these files to the judge, so a run that ended early is judged like any other.
+//! Each further workload has its own clients, history, events and audit.
 
 mod after_faults;
 mod audit;
@@ -86,7 +87,8 @@ pub async fn execute(
 ) -> anyhow::Result<()> {
     let interrupt = context.interrupt.clone();
     let earlier_panics = panics::count();
-    let (recording, started) = begin(plan, Some(setup), context).await?;
+    let plans = plan.by_workload();
+    let (recording, started) = begin(&plans, Some(setup), context).await?;
     let result = match started {
         Ok(run) => run.run_and_stop().await,
         Err(_) if *interrupt.borrow() => {
@@ -106,13 +108,14 @@ pub async fn execute(
 }
 
 /// Creates the files of a run, then starts its cluster. The inner error is that of the cluster.
-/// `setup` is `None` if the run is not to be judged.
+/// `plans` has one plan for each workload, and `setup` is `None` if the run is not to be judged.
 async fn begin<'a>(
-    plan: &'a PlannedRun,
+    plans: &'a [PlannedRun],
     setup: Option<RunSetup>,
     context: RunContext,
 ) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt } = context;
+    let (plan, further) = plans.split_first().expect("a run has a workload");
     let clock = Clock::start();
     space::enough(directory.path(), target.nodes())?;
     directory
@@ -128,19 +131,19 @@ async fn begin<'a>(
             .copy_program(program)
             .with_context(|| format!("cannot copy {}", program.display()))?;
     }
-    let header = Header {
-        consistency: plan.consistency,
-        without_clients: target
-            .kinds()
-            .filter(|(_, kind)| !kind.clients)
-            .map(|(node, _)| node)
-            .collect(),
-        ..Header::new(plan.workload.kind(), target.nodes())
-    };
-    let recording = Recording::start(&directory, &header, clock, listener)?;
-    let (recorder, events) = (recording.recorder.clone(), recording.events.clone());
+
+    let mut recording = Recording::start(&directory, &header(plan, &target), clock, listener)?;
+    let events = recording.events.clone();
     let is_observed = setup.is_some() && first_start::is_observed(plan);
-    setup.into_iter().for_each(|setup| events.emit(Event::Setup(Box::new(setup))));
+    if let Some(setup) = setup {
+        for plan in further {
+            let directory = directory.inner(&setup::subdirectory(&plan.workload));
+            let setup = self::setup(plan, &target, setup.target.clone());
+            recording.add_workload(&directory, &header(plan, &target), setup, clock)?;
+        }
+        events.emit_own(Event::Setup(Box::new(setup)));
+    }
+
     events.emit(Event::Phase(Phase::Start));
     let spec = plan.cluster_spec();
     // The time makes the token unique, because process ids are reused.
@@ -159,29 +162,43 @@ async fn begin<'a>(
                 .await
         }
     };
-    let run = started.map(|cluster| {
-        let timeout = plan.timeout.duration();
-        let (cluster, events) = (Arc::new(cluster), events.clone());
-        let clients = Arc::new(ClientPool::new(target.clone(), cluster.clone(), recorder, timeout));
-        let generator = Arc::new(Mutex::new(plan.workload.generator(plan.seed)));
-        Run {
-            plan,
-            target,
-            clock,
-            events,
-            directory,
-            interrupt,
-            cluster,
-            clients,
-            generator,
-            readable_levels: Default::default(),
-            _ports: ports,
-        }
+    let run = started.map(Arc::new).map(|cluster| {
+        let run_of = |(plan, recording): (&'a PlannedRun, &Recording)| {
+            let recorder = recording.recorder.clone();
+            let timeout = plan.timeout.duration();
+            let clients = ClientPool::new(target.clone(), cluster.clone(), recorder, timeout);
+            Run {
+                plan,
+                target: target.clone(),
+                clock,
+                events: recording.events.clone(),
+                directory: recording.directory.clone(),
+                interrupt: interrupt.clone(),
+                cluster: cluster.clone(),
+                clients: Arc::new(clients),
+                generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
+                readable_levels: Default::default(),
+                alongside: Vec::new(),
+                _ports: Vec::new(),
+            }
+        };
+
+        let alongside = further.iter().zip(&recording.alongside).map(run_of).collect();
+        Run { alongside, _ports: ports, ..run_of((plan, &recording)) }
     });
     Ok((recording, run))
 }
 
-/// A run whose cluster has been started.
+fn header(plan: &PlannedRun, target: &Target) -> Header {
+    let without_clients = target.kinds().filter(|(_, kind)| !kind.clients);
+    Header {
+        consistency: plan.consistency,
+        without_clients: without_clients.map(|(node, _)| node).collect(),
+        ..Header::new(plan.workload.kind(), target.nodes())
+    }
+}
+
+/// A run whose cluster has been started, with the state of one workload.
 struct Run<'a> {
     plan: &'a PlannedRun,
     target: Arc<Target>,
@@ -194,5 +211,13 @@ struct Run<'a> {
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
     /// How the preflight could read an element of a set by its key; `None` if it has not tried.
     readable_levels: parking_lot::Mutex<Option<audit::ReadableLevels>>,
+    /// The further workloads on the same cluster. The first one goes through the phases for all.
+    alongside: Vec<Run<'a>>,
     _ports: Vec<fixed_ports::PortLock>,
+}
+
+impl<'a> Run<'a> {
+    fn workloads(&self) -> impl Iterator<Item = &Run<'a>> {
+        std::iter::once(self).chain(&self.alongside)
+    }
 }

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{FusedFuture as _, FutureExt as _};
+use futures_util::future::{FusedFuture as _, FutureExt as _, try_join_all};
 use splitbrain_reports::record::{Backup, Event, FaultStep, Phase, StopRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -90,7 +90,9 @@ impl Run<'_> {
         let before = self.cluster.status().borrow().clone();
         self.load(&live_check, unfinished).await?;
         self.events.emit(Event::Phase(Phase::CloseClients));
-        self.cluster.close_clients().await?;
+        for workload in self.workloads() {
+            workload.clients.close_connections().await?;
+        }
         self.events.emit(Event::Phase(Phase::Heal));
         self.heal(unfinished.injection.take().expect("the load started it")).await?;
         let observe = async {
@@ -98,7 +100,7 @@ impl Run<'_> {
             if self.uses_links() {
                 tokio::time::sleep(self.cluster.links().backoff()?).await;
             }
-            self.audit(&before).await?;
+            try_join_all(self.workloads().map(|workload| workload.audit(&before))).await?;
             self.run_checks().await
         };
         self.unless_interrupted(observe).await.map(drop)
@@ -161,7 +163,7 @@ impl Run<'_> {
         unfinished: &mut CleanupState,
     ) -> anyhow::Result<()> {
         let plan = self.plan;
-        let load = self.new_load().await?;
+        let loads = try_join_all(self.workloads().map(Run::new_load)).await?;
         // Nodes may connect directly before this, while the cluster is set up.
         if self.uses_links() {
             self.cluster.links().watch_bypasses()?;
@@ -172,8 +174,9 @@ impl Run<'_> {
         let mut certain = pin!(self.outcome_is_certain(injection.ended(), injection.failed()));
         *unfinished = CleanupState { injection: Some(injection), load: true };
         let (stop, is_stopped) = watch::channel(false);
-        let router = load.router.clone();
-        let mut clients = pin!(load.drive(plan.duration.duration(), is_stopped));
+        let routers: Vec<Arc<Router>> = loads.iter().map(|load| load.router.clone()).collect();
+        let drive = |load: Load| load.drive(plan.duration.duration(), is_stopped.clone());
+        let mut clients = pin!(try_join_all(loads.into_iter().map(drive)));
         // The run continues after a failed backup, because it may still prove a violation.
         let backup = async {
             let Some(at) = plan.backup else { return };
@@ -183,14 +186,14 @@ impl Run<'_> {
             let Ok(()) = tokio::time::timeout(rest_of_load, self.await_writes(1)).await else {
                 return;
             };
-            self.events.emit(Event::Backup(match self.back_up_and_restore().await {
+            self.events.emit_own(Event::Backup(match self.back_up_and_restore().await {
                 Ok(keys) => Backup::Restored { keys },
                 Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
             }));
         };
         let mut backup = pin!(backup.fuse());
         let mut sampling = pin!(self.sample_replicas());
-        let mut adjusting = pin!(self.adjust_load_to_faults(&router));
+        let mut adjusting = pin!(self.adjust_load_to_faults(&routers));
         let shed = loop {
             // While a branch below runs, `clients` is not polled and starts no operation.
             tokio::select! {
@@ -212,7 +215,9 @@ impl Run<'_> {
         };
         let background_cpu =
             cpu_before.and_then(|before| Some(CpuTime::now()?.background_share_since(before)));
-        self.events.emit(Event::LoadEnded { shed, background_cpu });
+        for (workload, shed) in self.workloads().zip(shed) {
+            workload.events.emit_own(Event::LoadEnded { shed, background_cpu });
+        }
         unfinished.load = false;
         Ok(())
     }
@@ -240,14 +245,16 @@ impl Run<'_> {
 
     /// Makes the workload keep the last writes before each fault, and the last ones during it, and makes sure
     /// that no client sleeps through one.
-    async fn adjust_load_to_faults(&self, router: &Router) -> Infallible {
+    async fn adjust_load_to_faults(&self, routers: &[Arc<Router>]) -> Infallible {
         let mut events = self.events.subscribe();
         while let Some(record) = events.recv().await {
             if let Event::Fault { step: FaultStep::InForce | FaultStep::HealRequested, .. } =
                 record.event
             {
-                self.generator.lock().expect("a generator does not panic").retire_keys();
-                router.wake_clients();
+                for (workload, router) in self.workloads().zip(routers) {
+                    workload.generator.lock().expect("a generator does not panic").retire_keys();
+                    router.wake_clients();
+                }
             }
         }
         std::future::pending().await
@@ -266,7 +273,8 @@ impl Run<'_> {
     async fn stop_early(&self, kind: AnomalyKind) -> anyhow::Result<()> {
         let at = self.clock.now();
         let Frozen { nodes: frozen, not: not_frozen, cluster } = self.cluster.freeze().await?;
-        self.events.emit(Event::StoppedEarly(StopRecord { at, kind, frozen, cluster, not_frozen }));
+        let stop = StopRecord { at, kind, frozen, cluster, not_frozen };
+        self.events.emit_own(Event::StoppedEarly(stop));
         Ok(())
     }
 
@@ -286,7 +294,8 @@ impl Run<'_> {
     async fn record_network(&self) -> anyhow::Result<()> {
         if self.uses_links() {
             let bypasses = self.cluster.links().bypasses().await?;
-            for bypass in bypasses.into_iter().chain(self.clients.bypasses()) {
+            let of_drivers = self.workloads().flat_map(|workload| workload.clients.bypasses());
+            for bypass in bypasses.into_iter().chain(of_drivers) {
                 self.events.emit(Event::Bypass(bypass));
             }
         }

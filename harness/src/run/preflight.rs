@@ -31,12 +31,20 @@ impl Run<'_> {
             bail!("{diagnosis}\n  = help: docs/targets.md explains the keys of a description");
         }
         self.try_process_command().await?;
-        self.await_owners().await?;
+        for workload in self.workloads() {
+            workload.await_owners().await?;
+        }
 
+        let try_all = async {
+            for workload in self.workloads() {
+                workload.try_operations().await?;
+            }
+            Ok(())
+        };
         tokio::select! {
             biased;
             fault = self.driver_fault() => bail!("the driver is broken: {fault}"),
-            result = self.try_operations() => result,
+            result = try_all => result,
         }
     }
 
@@ -115,6 +123,10 @@ impl Run<'_> {
         let node = rejection.node;
         let (subject, help) = match self.target.description().driver {
             Some(_) => (format!("for {node}, the driver"), "docs/drivers.md explains the answers"),
+            None if rejection.is_unmet_condition() => (
+                node.to_string(),
+                "an answer counts as a mismatch unless it has what `done` says; see docs/targets.md",
+            ),
             None => {
                 (node.to_string(), "docs/targets.md explains the pointers and checks of `http`")
             }

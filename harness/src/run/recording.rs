@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{Event, EventRecord, Phase};
+use futures_util::future::join_all;
+use splitbrain_reports::record::{Event, EventRecord, Phase, RunSetup};
 use splitbrain_workloads::history::{Header, Micros};
 use tokio::task::JoinHandle;
 
@@ -24,6 +25,9 @@ const TICK: Duration = Duration::from_millis(250);
 pub(super) struct Recording {
     pub(super) recorder: Arc<Recorder>,
     pub(super) events: Arc<EventLog>,
+    pub(super) directory: RunDirectory,
+    /// The recordings of the further workloads.
+    pub(super) alongside: Vec<Recording>,
     progress: JoinHandle<()>,
 }
 
@@ -55,13 +59,43 @@ impl Recording {
                 listener(clock.now(), None, counter.succeeded());
             }
         });
-        Ok(Recording { recorder, events: Arc::new(events), progress })
+        Ok(Recording {
+            recorder,
+            events: Arc::new(events),
+            directory: directory.clone(),
+            alongside: Vec::new(),
+            progress,
+        })
     }
 
-    /// Emits the last event, and waits until the listener has seen it and both files are written.
-    pub(super) async fn finish(self) -> anyhow::Result<()> {
-        let Recording { recorder, events, progress } = self;
-        events.emit(Event::Phase(Phase::Stopped));
+    /// Creates the directory and the files of a further workload.
+    pub(super) fn add_workload(
+        &mut self,
+        directory: &RunDirectory,
+        header: &Header,
+        setup: RunSetup,
+        clock: Clock,
+    ) -> anyhow::Result<()> {
+        let path = directory.path().display();
+        directory.create(0).with_context(|| format!("cannot create {path}"))?;
+
+        let other = Recording::start(directory, header, clock, Box::new(|_, _, _| {}))?;
+        other.events.emit_own(Event::Setup(Box::new(setup)));
+        self.events.copy_to(other.events.clone());
+        self.alongside.push(other);
+        Ok(())
+    }
+
+    /// Emits the last event, and waits until the listener has seen it and all files are written.
+    pub(super) async fn finish(mut self) -> anyhow::Result<()> {
+        let others = std::mem::take(&mut self.alongside);
+        let all = std::iter::once(self).chain(others);
+        join_all(all.map(Recording::finish_own)).await.into_iter().collect()
+    }
+
+    async fn finish_own(self) -> anyhow::Result<()> {
+        let Recording { recorder, events, progress, .. } = self;
+        events.emit_own(Event::Phase(Phase::Stopped));
         let written = tokio::task::spawn_blocking(move || {
             events.flush().context("cannot write the events")?;
             recorder.finish().context("cannot write the history")

@@ -2,6 +2,7 @@
 
 use chrono::{SecondsFormat, Utc};
 use splitbrain_reports::record::{Day, RunSetup, TargetRecord};
+use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::audit;
 use crate::store::Target;
@@ -9,9 +10,15 @@ use crate::suite::plan::PlannedRun;
 use crate::testbed::Placement;
 use crate::testbed::clock::micros;
 
-/// Returns the setup of a run that begins now.
+/// Returns the name of the directory for the files of a further workload.
+pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
+    format!("alongside-{}", workload.name())
+}
+
+/// Returns the setup of a run that begins now, for its first workload.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
+    let first = plan.by_workload().remove(0);
     let placement = Placement::of(target.description(), &plan.hosts);
     RunSetup {
         name: plan.name.clone(),
@@ -30,8 +37,9 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         promises_progress: target.promises_progress(),
         invariants: target.invariants(),
         workload: plan.workload.clone(),
-        clients: plan.clients,
-        rate: plan.rate.per_second(),
+        alongside: plan.alongside.iter().map(subdirectory).collect(),
+        clients: first.clients,
+        rate: first.rate.per_second(),
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(target.description().timeouts().settle),
         convergence_timeout: audit::convergence_timeout(plan, target),

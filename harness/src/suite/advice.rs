@@ -22,7 +22,7 @@ const MISSING: [(&str, &str); 5] = [
 const WRONG_TYPE: [(&str, &str); 5] = [
     ("", "begin with `suite: failover`; `splitbrain init` writes a first suite"),
     ("node", "name one node or a role; another node needs a fault of its own"),
-    ("workload", "name one workload; another one needs a run of its own"),
+    ("workload", "name one workload here, and any others in `alongside`"),
     ("gates", "write for example `gates: { recovery: \"<= 3s\" }`"),
     ("known", "say which bug it is: `known: { anomaly: lost-write, issue: https://example.org/1 }`"),
 ];

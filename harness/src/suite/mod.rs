@@ -141,6 +141,10 @@ pub struct Run {
     /// The operations of the clients, and the checkers that judge them.
     #[schemars(schema_with = "schema::workload")]
     pub workload: WorkloadSpec,
+    /// Further workloads that run at the same time. All share the clients and the rate, and each is judged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::workloads")]
+    pub alongside: Vec<WorkloadSpec>,
     /// The consistency level that the target promises. By default that of the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
@@ -237,8 +241,8 @@ impl Run {
         }
     }
 
-    /// Returns the workload as it runs on `target`, one of the `kinds`.
-    fn workload_on(&self, target: &TargetSpec, kinds: &KnownTargets) -> WorkloadSpec {
+    /// Returns the run with its workloads as they run on `target`, one of the `kinds`.
+    fn adapted_to(&self, target: &TargetSpec, kinds: &KnownTargets) -> Run {
         let alters_keys = self.possible_faults().any(|fault| fault.fault.needs().alters_keys);
         let adapt = |workload: WorkloadSpec, target: &TargetSpec| {
             let Some(kind) = target.kind_in(kinds) else { return workload };
@@ -251,7 +255,15 @@ impl Run {
             workload.adapted(&capabilities)
         };
         // A canary and its control have the same workload.
-        std::iter::once(target).chain(&self.control).fold(self.workload.clone(), adapt)
+        let adapted = |workload: &WorkloadSpec| {
+            std::iter::once(target).chain(&self.control).fold(workload.clone(), adapt)
+        };
+
+        Run {
+            workload: adapted(&self.workload),
+            alongside: self.alongside.iter().map(adapted).collect(),
+            ..self.clone()
+        }
     }
 
     /// Returns whether the run has neither faults nor a mix.

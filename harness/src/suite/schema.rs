@@ -62,3 +62,8 @@ pub(super) fn workload(generator: &mut SchemaGenerator) -> schemars::Schema {
     let names: Vec<&str> = WORKLOADS.iter().map(|(name, _)| *name).collect();
     json_schema!({ "anyOf": [{ "enum": names }, generator.subschema_for::<WorkloadSpec>()] })
 }
+
+/// Returns the schema of a list of workloads.
+pub(super) fn workloads(generator: &mut SchemaGenerator) -> schemars::Schema {
+    json_schema!({ "type": "array", "items": workload(generator) })
+}

@@ -2,10 +2,12 @@
 //!
 //! Every event is appended to `events.jsonl` and delivered to all subscribers. Client operations are
 //! not events; they are in the history.
+//!
+//! Each further workload of a run has a stream of its own, which gets a copy of what happens to the cluster.
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::measure::starvation::Starvation;
@@ -29,6 +31,8 @@ struct State {
     file: WriteBehind,
     records: Vec<EventRecord>,
     subscribers: Vec<mpsc::UnboundedSender<EventRecord>>,
+    /// The streams of the further workloads.
+    others: Vec<Arc<EventLog>>,
 }
 
 impl EventLog {
@@ -36,8 +40,14 @@ impl EventLog {
     pub fn create(path: &Path, clock: Clock) -> io::Result<EventLog> {
         let mut file = WriteBehind::create(path)?;
         json::write_events_header(&mut file)?;
-        let state = Mutex::new(State { file, records: Vec::new(), subscribers: Vec::new() });
-        Ok(EventLog { clock, state })
+        let state =
+            State { file, records: Vec::new(), subscribers: Vec::new(), others: Vec::new() };
+        Ok(EventLog { clock, state: Mutex::new(state) })
+    }
+
+    /// Makes [`EventLog::emit`] append to `other` too.
+    pub fn copy_to(&self, other: Arc<EventLog>) {
+        self.state().others.push(other);
     }
 
     /// Returns whether this event has been emitted.
@@ -50,9 +60,20 @@ impl EventLog {
         Starvation::of(&self.state().records, from).within(Window { from, to: self.now() })
     }
 
-    /// Timestamps an event and appends it to the stream. Waits for neither the disk nor a subscriber.
+    /// Timestamps an event and appends it to the stream, and to those of the further workloads. Waits for
+    /// neither the disk nor a subscriber.
     pub fn emit(&self, event: Event) {
         let mut state = self.state();
+        state.others.iter().for_each(|other| other.emit(event.clone()));
+        self.append(&mut state, event);
+    }
+
+    /// Appends an event that is only about the workload of this stream.
+    pub fn emit_own(&self, event: Event) {
+        self.append(&mut self.state(), event);
+    }
+
+    fn append(&self, state: &mut State, event: Event) {
         let record = EventRecord { us: self.clock.now(), event };
         // One write per line, so that a killed run tears at most its last line. `flush` reports errors.
         let mut line = Vec::new();

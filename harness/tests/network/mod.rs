@@ -381,8 +381,8 @@ async fn an_abandoned_client_proxy_delivers_nothing_more() {
     assert_eq!(rest(&mut node).await, b"");
     assert_eq!(rest(&mut client).await, b"");
     fixture.expect_no_connection(N1).await;
-    // The proxy stays usable, even after all clients were closed.
-    fixture.network.close_clients().await.unwrap();
+    // The proxy stays usable, even after its connections were reset.
+    proxy.abandon().await.unwrap();
     let mut third = fixture.dial(proxy.addr()).await;
     third.write_all(b"third").await.unwrap();
     expect(&mut fixture.accept(N1).await, b"third").await;

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! It does no I/O and reads no clock, so `splitbrain check` gets the same result from the files of a
-//! run, on any machine and any day. [`evaluate`] judges one run; [`with_controls`] and [`worst`]
-//! combine the runs of a suite.
+//! run, on any machine and any day. [`evaluate`] judges one workload, [`with_workloads`] combines
+//! those of a run, and [`with_controls`] and [`worst`] combine the runs of a suite.
 
 mod audit;
 mod baseline;
@@ -33,6 +33,7 @@ pub(crate) mod shards;
 mod tests;
 pub mod violation;
 pub mod wording;
+mod workloads;
 
 use splitbrain_workloads::checker::consistency;
 use splitbrain_workloads::history::History;
@@ -51,6 +52,7 @@ pub use exit_code::{ExitCode, exit_reason, worst};
 use facts::Facts;
 pub use recheck::recheck;
 use result::Findings;
+pub use workloads::with_workloads;
 
 /// The name of the evidence that the faults of a run took effect.
 pub const FAULTS_TOOK_EFFECT: &str = "faults-took-effect";

@@ -41,6 +41,14 @@ impl Symptom {
     /// Whether the checkers or the gate saw it, however little the run tested; `None` if they have no
     /// result.
     pub fn was_observed(&self, run: &RunRecord) -> Option<bool> {
+        let answers = Vec::from_iter(run.workloads().map(|one| self.was_observed_by_workload(one)));
+        if answers.contains(&Some(true)) {
+            return Some(true);
+        }
+        answers.contains(&Some(false)).then_some(false)
+    }
+
+    fn was_observed_by_workload(&self, run: &RunRecord) -> Option<bool> {
         let seen = match self {
             Symptom::Anomaly(kind) => found(&run.judgements, *kind),
             Symptom::Gate(name) => {

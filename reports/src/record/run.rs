@@ -97,6 +97,12 @@ pub struct RunRecord {
     pub live_check: LiveCheckRecord,
     /// The directory of the run, relative to that of the suite.
     pub directory: String,
+    /// The subdirectory with the history and the events, if the workload is not the first of its run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subdirectory: Option<String>,
+    /// The records of the other workloads of the run. None of them has a worse result than this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alongside: Vec<RunRecord>,
 }
 
 impl RunRecord {
@@ -138,7 +144,14 @@ impl RunRecord {
             regions: None,
             live_check: LiveCheckRecord::default(),
             directory: setup.name.clone(),
+            subdirectory: None,
+            alongside: Vec::new(),
         }
+    }
+
+    /// Returns the record of each workload of the run, beginning with this one.
+    pub fn workloads(&self) -> impl Iterator<Item = &RunRecord> {
+        std::iter::once(self).chain(&self.alongside)
     }
 
     /// Returns the user's checks that did not hold.

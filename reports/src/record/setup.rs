@@ -44,6 +44,9 @@ pub struct RunSetup {
     pub invariants: Vec<Invariant>,
     /// The workload.
     pub workload: WorkloadSpec,
+    /// The subdirectories with the history and the events of each further workload of the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alongside: Vec<String>,
     /// The number of clients.
     pub clients: u16,
     /// Arrivals per second over all clients; `None` for a closed loop.

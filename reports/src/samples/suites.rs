@@ -282,6 +282,8 @@ fn run(
         regions: None,
         live_check: Default::default(),
         directory: spec.name.into(),
+        subdirectory: None,
+        alongside: Vec::new(),
     };
     (record, RunDetail { history, events })
 }

@@ -11,6 +11,8 @@ use crate::units;
 
 /// Returns one line on what these runs checked, and one on what they could not, if there is anything.
 pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {
+    let runs: &[&RunRecord] = &Vec::from_iter(runs.iter().flat_map(|run| run.workloads()));
+
     let mut checked = distinct(runs.iter().flat_map(|run| checkers(run)));
     checked.extend(durable(runs));
     checked.extend(with_share("replicas equal", runs, has_equal_replicas));
@@ -82,10 +84,13 @@ fn with_share(
     runs: &[&RunRecord],
     applies: impl Fn(&RunRecord) -> bool,
 ) -> Option<String> {
+    let has_several = runs.iter().any(|run| !run.alongside.is_empty());
+    let unit = if has_several { "workload" } else { "run" };
+
     match runs.iter().filter(|run| applies(run)).count() {
         0 => None,
         all if all == runs.len() => Some(subject.to_string()),
-        some => Some(format!("{subject} in {}", units::counted(some as u64, "run"))),
+        some => Some(format!("{subject} in {}", units::counted(some as u64, unit))),
     }
 }
 

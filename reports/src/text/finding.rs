@@ -213,19 +213,18 @@ fn expected(finding: &Finding, run: &RunRecord) -> String {
     }
 }
 
-fn steps(run: &RunRecord) -> Vec<String> {
+fn load_step(run: &RunRecord) -> String {
     let rate = run
         .rate
         .map_or("as fast as they can".to_string(), |rate| format!("{rate} operations a second"));
-    let mut steps = vec![
-        format!("Start a new cluster of {}.", units::counted(run.target.nodes.into(), "node")),
-        format!(
-            "From {} on, {} clients send {rate} ({}).",
-            units::moment(run.load_began),
-            run.clients,
-            run.workload
-        ),
-    ];
+    let began = units::moment(run.load_began);
+    format!("From {began} on, {} clients send {rate} ({}).", run.clients, run.workload)
+}
+
+fn steps(run: &RunRecord) -> Vec<String> {
+    let nodes = units::counted(run.target.nodes.into(), "node");
+    let mut steps = vec![format!("Start a new cluster of {nodes}.")];
+    steps.extend(run.workloads().map(load_step));
 
     let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
     faults.sort_by_key(|fault| fault.requested);

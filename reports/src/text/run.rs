@@ -125,6 +125,11 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
         "  workload  ",
         &format!("{}; {}", run.workload, operations::load(run)),
     ));
+    for other in &run.alongside {
+        let load = operations::load(other);
+        let text = format!("{}; {load}; {}: {}", other.workload, other.result, other.why);
+        lines.extend(table::wrapped("  alongside ", &text));
+    }
     let levels = run.levels.iter().flat_map(|levels| table::wrapped("  levels    ", levels));
     lines.extend(levels);
     lines.push(format!("  second 0  {}", run.began));

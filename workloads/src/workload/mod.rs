@@ -174,13 +174,20 @@ impl WorkloadSpec {
 
     /// Returns the final reads of the workload's first keys, as examples before a run has a history.
     pub fn first_reads(&self, consistency: Consistency) -> Vec<Op> {
+        let keys = self.first_of_load().iter().flat_map(Op::keys).cloned().collect();
+        self.final_reads(&keys, consistency)
+    }
+
+    /// Returns examples of the operations of the load and of the final reads.
+    pub fn first_operations(&self) -> Vec<Op> {
+        [self.first_of_load(), self.first_reads(Consistency::Linearizable)].concat()
+    }
+
+    fn first_of_load(&self) -> Vec<Op> {
         const OPERATIONS: u32 = 64;
 
         let mut generator = self.generator(Seed(0));
-        let operations: Vec<Op> =
-            (0..OPERATIONS).map_while(|_| generator.next(ClientId(0))).collect();
-        let keys = operations.iter().flat_map(Op::keys).cloned().collect();
-        self.final_reads(&keys, consistency)
+        (0..OPERATIONS).map_while(|_| generator.next(ClientId(0))).collect()
     }
 
     /// Returns the workload's checkers under a promise, in the order of their judgements.

@@ -1,11 +1,12 @@
 //! `splitbrain check` on the directory of a run or of a suite: recomputes whole results with the judge,
 //! and compares them with the recorded ones.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{Purpose, RunRecord, RunResult};
+use splitbrain_reports::record::{Event, EventRecord, Purpose, RunRecord, RunResult};
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_workloads::verdict::Verdict;
 
@@ -14,8 +15,34 @@ use crate::cli::{CommandResult, Failure, eprint, print, style};
 use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::run::evaluate::{read_events, read_history};
 
-/// Judges the files of a run. Returns `None` if it has no history, or no events with a setup.
+/// Judges the files of a run. Returns `None` if one of its workloads has no history, or no events with a setup.
 fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
+    let Some((first, detail)) = rejudge_workload(path, args)? else { return Ok(None) };
+
+    let mut others = Vec::new();
+    let mut details = BTreeMap::new();
+    for name in subdirectories(&detail.events) {
+        let Some((other, detail)) = rejudge_workload(&path.join(name), args)? else {
+            return Ok(None);
+        };
+        others.push((name.clone(), other));
+        details.insert(name.clone(), detail);
+    }
+
+    let run = judge::with_workloads(first, others);
+    let of_other = run.subdirectory.as_ref().and_then(|name| details.remove(name));
+    Ok(Some((run, of_other.unwrap_or(detail))))
+}
+
+/// Returns the subdirectories of the further workloads that the setup of a run names.
+fn subdirectories(events: &[EventRecord]) -> impl Iterator<Item = &String> {
+    events.iter().flat_map(|record| match &record.event {
+        Event::Setup(setup) => setup.alongside.as_slice(),
+        _ => &[],
+    })
+}
+
+fn rejudge_workload(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
     let Some(directory) = RunDirectory::open(path).filter(|run| run.events().is_file()) else {
         return Ok(None);
     };
@@ -46,7 +73,8 @@ pub(super) fn rejudge_run(
     let Some((mut run, detail)) = rejudge(path, args)? else {
         let Some(directory) = directory else { return Ok(None) };
         return Err(Failure::usage(format!(
-            "{} is missing or does not begin with the setup of the run, so the run cannot be judged\n  \
+            "{} is missing or does not begin with the setup of the run, or the files of a workload in \
+             `alongside` are missing, so the run cannot be judged\n  \
              = help: to check only its history: splitbrain check {}",
             directory.events().display(),
             directory.history().display()

@@ -176,7 +176,7 @@ impl Run<'_> {
         let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
 
         if comparison.has_events && clients.len() == self.target.client_nodes().len() {
-            self.events.emit(Event::Compared(round.clone()));
+            self.events.emit_own(Event::Compared(round.clone()));
         }
         comparison.rounds.push(round);
     }

@@ -51,7 +51,7 @@ impl Run<'_> {
     /// Audits the healed cluster. `before` is its status before the load.
     pub(super) async fn audit(&self, before: &ClusterStatus) -> anyhow::Result<()> {
         let healed = self.clock.now();
-        self.events.emit(Event::Phase(Phase::Quiesce));
+        self.events.emit_own(Event::Phase(Phase::Quiesce));
 
         // Without a leader there are no positions to wait for, and waiting would count as convergence.
         let settling;
@@ -64,8 +64,8 @@ impl Run<'_> {
         }
 
         let serving = self.probe_serving(&settling).await?;
-        self.events.emit(Event::Serving(serving));
-        self.cluster.close_clients().await
+        self.events.emit_own(Event::Serving(serving));
+        self.clients.close_connections().await
     }
 
     /// Compares the replicas, and reads all data.
@@ -83,7 +83,7 @@ impl Run<'_> {
             self.compare(&mut comparison).await;
         }
 
-        self.events.emit(Event::Phase(Phase::FinalReads));
+        self.events.emit_own(Event::Phase(Phase::FinalReads));
         let reads = self.reads_of_all_data(Consistency::Linearizable);
         if !matches!(settling, Settling::Never { .. }) {
             self.read_at_followers(&reads).await?;

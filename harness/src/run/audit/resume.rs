@@ -50,7 +50,7 @@ impl Run<'_> {
                 load.await?
             }
         };
-        self.cluster.close_clients().await
+        self.clients.close_connections().await
     }
 }
 

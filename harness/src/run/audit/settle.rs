@@ -23,7 +23,7 @@ impl Run<'_> {
             never(exited.into_iter().map(|node| (node, "is down".to_string())).collect())
         };
 
-        self.events.emit(Event::Settling(settling.clone()));
+        self.events.emit_own(Event::Settling(settling.clone()));
         settling
     }
 

@@ -33,6 +33,11 @@ impl Rejection {
         Expect::Error.is_met_by(&self.outcome) && !self.outcome.is_unmet_condition()
     }
 
+    /// Returns whether the answer was taken to say that the condition of the operation did not hold.
+    pub(in crate::run) fn is_unmet_condition(&self) -> bool {
+        self.outcome.is_unmet_condition()
+    }
+
     /// Returns a sentence about `subject`, which is the node or the driver.
     pub(in crate::run) fn describe(&self, subject: &str) -> String {
         let Rejection { op, expected, outcome, answer, .. } = self;

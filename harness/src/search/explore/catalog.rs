@@ -190,13 +190,14 @@ impl Catalog {
 
     /// Replaces all loads by that of the user's suite, which stands in for each of them.
     fn use_own_load(&mut self, subject: &Subject) -> anyhow::Result<()> {
-        let workload = &subject.variants[0].base.workload;
-        let own = Part::with_value(
+        let base = &subject.variants[0].base;
+        let mut own = Part::with_value(
             Dimension::Load,
-            workload.name().into(),
+            base.workload.name().into(),
             "workload",
-            serde_json::to_value(workload)?,
+            serde_json::to_value(&base.workload)?,
         );
+        own.choose.insert("alongside".to_string(), vec![serde_json::to_value(&base.alongside)?]);
 
         self.parts.retain(|part| part.dimension != Dimension::Load);
         self.parts.iter_mut().for_each(|part| _ = part.only.remove(&Dimension::Load));

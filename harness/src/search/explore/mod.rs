@@ -171,7 +171,8 @@ impl Strategy for Explorer<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        if run.record.result == RunResult::Undecided && lacks_only_faults(&run.record) {
+        let is_enough = |one: &RunRecord| one.result == RunResult::Pass || lacks_only_faults(one);
+        if run.record.result == RunResult::Undecided && run.record.workloads().all(is_enough) {
             run.trial.result = RunResult::Pass;
         }
         if let Some(cause) = Cause::of(&run.trial.parts) {

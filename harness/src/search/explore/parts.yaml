@@ -32,6 +32,7 @@ choose:
   duration: [25E + 40s]
   stop: [after-faults]
   mix: [null]
+  alongside: [[]]
   # Whether the settings of `snapshots` in the description apply.
   snapshots: [true, true, true, false]
   spare: [false]
@@ -381,13 +382,40 @@ parts:
       is: [contended, registers]
       choose: { workload: [{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }] }
     - name: append
-      weight: 6
+      weight: 4
       is: [lasting]
       choose: { workload: [{ append: { elements: 10..100 } }] }
     - name: watch
-      weight: 6
+      weight: 4
       is: [lasting]
       choose: { workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }] }
+    # Several workloads reach more of the store with the same faults.
+    - name: watch-and-append
+      weight: 4
+      is: [lasting]
+      choose:
+        workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }]
+        alongside: [[{ append: { elements: 10..100 } }]]
+        clients: [24]
+    - name: append-and-registers
+      weight: 3
+      is: [lasting, contended]
+      choose:
+        workload: [{ append: { elements: 10..100 } }]
+        alongside: [[{ register: { keys: 1..4, reads: 55, compare-and-sets: 30 } }]]
+        clients: [24]
+    - name: set-and-registers
+      weight: 2
+      is: [lasting, contended]
+      choose:
+        workload: [{ set: { lists: 0, key-reads: 20 } }]
+        alongside: [[{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }]]
+        clients: [24]
+    - name: watch-and-lock
+      choose:
+        workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }]
+        alongside: [[{ lock: {} }]]
+        clients: [24]
     # Half of the clients wait in watches that outlast the faults.
     - name: long-watch
       weight: 4

@@ -128,10 +128,16 @@ impl Space {
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
 
         let workload = self.workload(variant, value(draw, "workload")?)?;
+        let alongside = value::<Vec<WorkloadSpec>>(draw, "alongside")?.into_iter();
+        let alongside: Vec<WorkloadSpec> =
+            alongside.map(|other| self.workload(variant, other)).collect::<Result<_, _>>()?;
         let target =
             self.target(variant, nodes, value(draw, "spare")?, value(draw, "snapshots")?)?;
         let duration = value::<Time>(draw, "duration")?.min(limits::DURATION_MAX);
-        let context = FaultContext { variant, nodes, workload: &workload, duration };
+        let has_leases = std::iter::once(&workload)
+            .chain(&alongside)
+            .any(|workload| matches!(workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_)));
+        let context = FaultContext { variant, nodes, has_leases, duration };
 
         let mut faults = Vec::new();
         for template in parts.iter().flat_map(|part| &part.faults) {
@@ -161,6 +167,7 @@ impl Space {
             stop: value(draw, "stop")?,
             consistency: variant.base.consistency,
             workload,
+            alongside,
             faults,
             mix,
             ..variant.base.to_suite(&variant.base.name).runs.remove(0)
@@ -208,7 +215,8 @@ impl Space {
 struct FaultContext<'a> {
     variant: &'a Variant,
     nodes: u16,
-    workload: &'a WorkloadSpec,
+    /// Whether a workload relies on leases.
+    has_leases: bool,
     duration: Time,
 }
 
@@ -290,8 +298,7 @@ impl FaultContext<'_> {
             return Err("no event singles out a node".to_string());
         }
 
-        let has_leases = matches!(self.workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_));
-        if has_leases && fault.needs().resource() == Resource::Clock {
+        if self.has_leases && fault.needs().resource() == Resource::Clock {
             return Err("the leases of this workload need correct clocks".to_string());
         }
         Ok(())

@@ -30,7 +30,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[Kno
         return;
     }
 
-    let symptoms = observations(&run.record);
+    let symptoms = observations_of_all(&run.record);
     let Some(worst) = symptoms.first() else { return };
     if Severity::of(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
         run.trial.result = RunResult::Undecided;
@@ -49,23 +49,37 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[Kno
     run.trial.known = remove_known(&mut failure, known);
 
     if failure.symptoms.is_empty() {
-        run.trial.result =
-            if is_decided(&run.record) { RunResult::Pass } else { RunResult::Undecided };
+        let is_decided = run.record.workloads().all(is_decided);
+        run.trial.result = if is_decided { RunResult::Pass } else { RunResult::Undecided };
         run.trial.why = format!("only known bugs: {}", run.trial.known.join(", "));
     } else {
         run.trial.failure = Some(failure);
     }
 }
 
-/// Returns whether a run has the verdicts and the evidence to pass, if its symptoms are known bugs.
+/// Returns whether a workload has the verdicts and the evidence to pass, if its symptoms are known bugs.
 fn is_decided(record: &RunRecord) -> bool {
-    record.result == RunResult::Fail
+    matches!(record.result, RunResult::Pass | RunResult::Fail)
         && record.judgements.iter().all(|judgement| judgement.verdict != Verdict::Unknown)
         && !record.evidence.iter().any(|evidence| evidence.is_missed())
 }
 
-/// Returns the symptoms of a run, the most severe first. A time limit that the judge has left open, as on a
-/// starved machine, is one too, so that the plan is repeated.
+/// Returns the symptoms of the workloads that have the result of the run, the most severe first.
+fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
+    let mut all: Vec<Observation> = Vec::new();
+    for observation in run.workloads().filter(|one| one.result == run.result).flat_map(observations)
+    {
+        if all.iter().all(|earlier| earlier.symptom != observation.symptom) {
+            all.push(observation);
+        }
+    }
+
+    all.sort_by_key(|observation| Severity::of(&observation.symptom));
+    all
+}
+
+/// Returns the symptoms of one workload. A time limit that the judge has left open, as on a starved machine,
+/// is one too, so that the plan is repeated.
 fn observations(record: &RunRecord) -> Vec<Observation> {
     let is_symptom = |gate: &&GateRecord| match record.result {
         RunResult::Fail => gate.outcome == GateOutcome::Broken,
@@ -91,8 +105,6 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
             });
         }
     }
-
-    all.sort_by_key(|observation| Severity::of(&observation.symptom));
     all
 }
 

@@ -86,7 +86,7 @@ pub fn first_anomaly(
     symptom: &Symptom,
 ) -> Option<Micros> {
     symptom.shows(run).filter(|shows| *shows)?;
-    rate::first_anomaly(run, &read_history(&directory.history()).ok()?, symptom)
+    rate::first_anomaly(run, &read_history(&directory.of_workload(run).history()).ok()?, symptom)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::search::replay::RecordedRun;
 /// Returns the hints for the earliest anomaly of the symptom's kind. A broken gate gives no hints.
 pub(super) fn of_run(recorded: &RecordedRun, symptom: &Symptom) -> Option<Vec<Vec<FaultId>>> {
     let (Some(record), Symptom::Anomaly(kind)) = (&recorded.record, symptom) else { return None };
-    let history = read_history(&recorded.directory.history()).ok()?;
+    let history = read_history(&recorded.directory.of_workload(record).history()).ok()?;
     let culprits = record.judgements.iter().filter_map(|judgement| judgement.culprits.get(kind));
     let culprit = culprits
         .filter_map(|culprits| history.operations.get(culprits.first()?.0 as usize))

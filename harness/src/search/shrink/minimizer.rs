@@ -1,7 +1,7 @@
 //! Proposes ever smaller plans, and learns from the caller whether each one fails.
 //!
-//! It first cuts the tail of the load and tries the hints, then removes faults by delta debugging,
-//! moves them closer together, and reduces duration, clients, keys and rate.
+//! It first tries each workload alone, cuts the tail of the load and tries the hints. Then it removes
+//! faults by delta debugging, moves them closer together, and reduces duration, clients, keys and rate.
 //!
 //! It is pure and deterministic: the same answers lead to the same plans. A search is therefore
 //! resumed by repeating the logged answers.
@@ -42,6 +42,8 @@ pub(super) struct Minimizer {
 /// The dimension that is being reduced. The passes run in this order.
 #[derive(Clone, Debug)]
 enum Pass {
+    /// With the plans for single workloads that are still to be tried.
+    Workloads(VecDeque<PlannedRun>),
     Tail,
     Hints,
     CloserBefore,
@@ -59,7 +61,9 @@ impl Minimizer {
     /// are tried early, and a wrong one costs one trial.
     pub(super) fn new(plan: PlannedRun, hints: Vec<Vec<FaultId>>) -> Minimizer {
         let hints = hints.into_iter().filter(|hint| hint.len() < plan.faults.len()).collect();
-        Minimizer { best: plan, pass: Pass::Tail, hints, cut_tails: true, pending: None }
+        let alone = if plan.alongside.is_empty() { Vec::new() } else { plan.by_workload() };
+        let pass = Pass::Workloads(alone.into());
+        Minimizer { best: plan, pass, hints, cut_tails: true, pending: None }
     }
 
     /// Returns the smallest plan known to fail, with its faults renumbered.
@@ -83,6 +87,7 @@ impl Minimizer {
     pub(super) fn answer(&mut self, fails: bool) {
         let Some((plan, _)) = self.pending.take() else { return };
         match &mut self.pass {
+            Pass::Workloads(untried) if fails => untried.clear(),
             Pass::Tail => {
                 self.cut_tails = fails;
                 self.pass = Pass::Hints;
@@ -98,7 +103,7 @@ impl Minimizer {
             | Pass::Clients(bisect)
             | Pass::Keys(bisect)
             | Pass::Rate(bisect) => bisect.answer(fails),
-            Pass::Hints | Pass::Done => {}
+            Pass::Workloads(_) | Pass::Hints | Pass::Done => {}
         }
         if fails {
             self.best = plan;
@@ -109,6 +114,11 @@ impl Minimizer {
     fn next_candidate(&mut self) -> Option<(PlannedRun, String)> {
         let best = &self.best;
         match &mut self.pass {
+            Pass::Workloads(untried) => {
+                let plan = untried.pop_front()?;
+                let change = format!("only {}", plan.workload.name());
+                Some((plan, change))
+            }
             Pass::Tail => {
                 let plan = reduce::without_tail(best);
                 saves_enough(best.duration, plan.duration)
@@ -154,6 +164,7 @@ impl Minimizer {
     fn next_pass(&self) -> Pass {
         let best = &self.best;
         match &self.pass {
+            Pass::Workloads(_) => Pass::Tail,
             Pass::Tail => Pass::Hints,
             Pass::Hints => Pass::CloserBefore,
             Pass::CloserBefore => self.delta_debugging(best, true),

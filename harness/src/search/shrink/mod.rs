@@ -328,7 +328,7 @@ fn compare(before: &PlannedRun, after: &PlannedRun) -> Vec<(&'static str, String
         row("faults", |plan| plan.faults.len().to_string()),
         row("load", |plan| plan.duration.to_string()),
         row("clients", |plan| plan.clients.to_string()),
-        row("workload", |plan| plan.workload.describe()),
+        row("workload", PlannedRun::describe_workloads),
         row("rate", |plan| plan.rate.to_string()),
     ]
 }

@@ -8,6 +8,7 @@
 
 mod mix;
 mod text;
+mod workloads;
 
 use std::collections::BTreeSet;
 
@@ -51,6 +52,8 @@ pub struct PlannedRun {
     pub target: TargetSpec,
     /// The operations of the clients.
     pub workload: WorkloadSpec,
+    /// The further workloads that run at the same time.
+    pub alongside: Vec<WorkloadSpec>,
     /// The consistency level that the target promises; `None` is the strongest.
     pub consistency: Option<Level>,
     /// The simulated distances between nodes.
@@ -235,7 +238,7 @@ fn plan(
 ) -> PlannedRun {
     let Defaults { clients, rate, duration, timeout, checks } = run.load(suite);
     let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
-    let workload = run.workload_on(&target, kinds);
+    let Run { workload, alongside, .. } = run.adapted_to(&target, kinds);
     PlannedRun {
         name: run.name.clone(),
         purpose: match run.expect {
@@ -248,6 +251,7 @@ fn plan(
         target,
         consistency: run.level(suite),
         workload,
+        alongside,
         regions: run.regions.clone().or_else(|| suite.regions.clone()),
         hosts: suite.hosts.clone(),
         clients,
@@ -359,6 +363,7 @@ impl PlannedRun {
                 name: self.name.clone(),
                 target: Some(self.target.clone()),
                 workload: self.workload.clone(),
+                alongside: self.alongside.clone(),
                 consistency: self.consistency,
                 conflicts: None,
                 regions: self.regions.clone(),

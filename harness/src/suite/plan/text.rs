@@ -33,7 +33,7 @@ impl fmt::Display for PlannedRun {
             lines.iter().try_for_each(|line| writeln!(f, "{line}"))
         };
         row("target", &self.target)?;
-        row("workload", &self.workload.describe())?;
+        row("workload", &self.describe_workloads())?;
         if let Some(level) = self.consistency {
             row("promises", &level)?;
         }

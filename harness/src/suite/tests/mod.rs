@@ -37,15 +37,15 @@ pub(crate) fn kinds() -> KnownTargets {
         time: /time
         running: /running
         http:
-          read: { GET: / }
-          write: { PUT: / }
-          compare-and-set: { POST: / }
-          delete: { DELETE: / }
-          list: { GET: / }
-          increment: { POST: / }
-          append: { POST: / }
-          read-list: { GET: / }
-          transaction: { POST: / }
+          read: { GET: "/{key}" }
+          write: { PUT: "/{key}" }
+          compare-and-set: { POST: "/{key}" }
+          delete: { DELETE: "/{key}" }
+          list: { GET: "/{key}" }
+          increment: { POST: "/{key}" }
+          append: { POST: "/{key}" }
+          read-list: { GET: "/{key}" }
+          transaction: { POST: "/{key}" }
         on-disk: { log: "log/*", snapshot: snapshot }
         consistency: { local: local }
         once: id

@@ -8,6 +8,7 @@ mod require;
 mod schedule;
 mod target;
 pub(super) mod unused;
+mod workload;
 
 use std::collections::BTreeSet;
 
@@ -120,32 +121,16 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
             .add(place, message)
             .help("make the timeout shorter than the run, or no operation can ever time out");
     }
-    check_workload(problems, &path.key("workload"), &run.workload);
+    workload::check_parameters(problems, &path.key("workload"), &run.workload);
     let level = run.level(suite);
     if run.conflicts.is_some() && !level.is_some_and(|level| level.is_convergent()) {
         report_unused_conflicts(problems, path);
     }
     let spec = run.target.as_ref().or(suite.target.as_ref());
-    let adapted = spec.map(|spec| Run { workload: run.workload_on(spec, kinds), ..run.clone() });
+    let adapted = spec.map(|spec| run.adapted_to(spec, kinds));
     let run = adapted.as_ref().unwrap_or(run);
-    if let Some(level) = level
-        && !run.workload.supports(level)
-    {
-        let key = if run.consistency.is_some() { "consistency" } else { "workload" };
-        let workload = run.workload.name();
-        problems
-            .add(
-                path.key(key),
-                format!("a history of `{workload}` cannot be checked for `{level}`"),
-            )
-            .help(match level.is_convergent() {
-                true => {
-                    "choose register, set, deletes, append with `steps: 1`, counter with `sums: false`, \
-                     or for `eventual` siblings"
-                }
-                false => "choose one of the workloads register, deletes and append",
-            });
-    }
+    let key = if run.consistency.is_some() { "consistency" } else { "workload" };
+    workload::check_level(problems, path.key(key), &run.workload, level);
     if let Some(spec) = &run.target {
         target::check(problems, &path.key("target"), spec, kinds);
     }
@@ -161,22 +146,9 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     let settings = spec.with_defaults(kinds).all_settings();
     let description = kind.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
     let description = description.unwrap_or_default();
-    let is_lacking = |need: &_| kind.is_some() && !description.capabilities().contains(need);
-    for lacking in run.workload.needs().into_iter().filter(is_lacking) {
-        let message = format!(
-            "the workload `{}` needs {lacking}, which the target `{}` does not support",
-            run.workload.name(),
-            spec.kind
-        );
-        problems.add(path.key("workload"), message).help(match (&run.workload, &spec.own) {
-            (WorkloadSpec::Register(_), Some(_)) => {
-                "describe it in the target, or set `register: { compare-and-sets: 0 }`"
-            }
-            (_, Some(_)) => "describe it in the target, or choose another workload",
-            _ => "choose another workload; `splitbrain list workloads` prints all of them",
-        });
-    }
     if let Some(kind) = kind {
+        workload::check_needs(problems, &path.key("workload"), &run.workload, (spec, &description));
+        workload::check_alongside(problems, path, run, (spec, &description), level);
         target::check_faults(problems, path, run, &description);
         target::check_spares(problems, path, run, spec);
         target::check_files(problems, path, run, &description);
@@ -412,14 +384,4 @@ fn check_load(
         let message = format!("a {key} of {time} is out of range");
         problems.range(path.key(key), message, time, range);
     }
-}
-
-fn check_workload(problems: &mut Problems, path: &Path, workload: &WorkloadSpec) {
-    let Err(error) = workload.validate() else { return };
-    // The error begins with the name of the parameter.
-    let (key, expected) = error.split_once(": ").unwrap_or(("a parameter", &error));
-    problems
-        .add(path.key(workload.name()).key(key), format!("the value of {key} is out of range"))
-        .label(expected)
-        .help(format!("`splitbrain explain {}` explains its keys", workload.name()));
 }

@@ -138,11 +138,6 @@ impl Cluster {
         self.proxies.allow_unknown_clients();
     }
 
-    /// Closes all client connections, so that no pending request reaches a node.
-    pub async fn close_clients(&self) -> anyhow::Result<()> {
-        Ok(self.proxies.close_clients().await?)
-    }
-
     /// Records where the network has differed from a real one. The nodes must still run.
     pub fn record_network_findings(&self) -> anyhow::Result<()> {
         for finding in self.links.findings()? {

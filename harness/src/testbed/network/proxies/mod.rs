@@ -435,16 +435,6 @@ impl Proxies {
         self.shared.exhausted.get().map(String::as_str)
     }
 
-    /// Resets the connections of all client proxies, so that no held request can arrive later. The
-    /// proxies stay usable.
-    pub async fn close_clients(&self) -> io::Result<()> {
-        let client_proxies = self.shared.routes().client_proxies.clone();
-        for proxy in client_proxies {
-            proxy.abandon().await?;
-        }
-        Ok(())
-    }
-
     /// Closes all connections and listeners. A network that is merely dropped runs until its
     /// runtime ends.
     pub async fn shutdown(&self) {
