@@ -224,6 +224,28 @@ mod tests {
     use std::collections::{HashMap, HashSet};
 
     use super::*;
+    use crate::operation::Reply;
+
+    #[test]
+    fn half_of_the_lists_live_through_a_fault_that_stops_all_writes() {
+        let mut generator = AppendSpec { elements: 1000, ..Default::default() }.generator(Seed(1));
+        let lists_in_use = |generator: &mut dyn Generator| {
+            let mut lists = HashSet::new();
+            for _ in 0..200 {
+                let op = generator.next(ClientId(0)).unwrap();
+                generator.completed(ClientId(0), &op, &Outcome::Ok(Reply::Written));
+                lists.insert(op.key().clone());
+            }
+            lists
+        };
+
+        let before = lists_in_use(&mut *generator);
+        generator.retire_keys();
+        generator.retire_keys();
+        let after = lists_in_use(&mut *generator);
+
+        assert_eq!(before.intersection(&after).count(), before.len() / 2);
+    }
 
     #[test]
     fn elements_are_unique_and_lists_end_when_they_are_full() {
