@@ -27,6 +27,9 @@ const PHASE_MIN: Time = Time::from_millis(5);
 /// The longest phase. Beyond it, `pause` is the better fault.
 const PHASE_MAX: Time = Time::from_secs(10);
 
+/// With `processes`, the number of phases in which the kernel must report a stopped process of each victim.
+const STOPS_REQUIRED: u32 = 2;
+
 /// Slows nodes down by stopping and resuming them many times a second.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -129,8 +132,13 @@ impl SlowAction {
         let began = Instant::now();
         let time = if stopped { self.fault.stopped } else { self.fault.running };
         let is_active = period.continues_after(time.duration()).await;
+
         let mut confirmed = true;
         for node in ctx.victims {
+            if !self.needs_state_of(*node, stopped) {
+                continue;
+            }
+
             let processes = ctx.processes(*node).await;
             let count = processes.iter().filter(|process| process.is_stopped).count();
             let is_expected = count == if stopped { processes.len().max(1) } else { 0 };
@@ -147,16 +155,25 @@ impl SlowAction {
         is_active
     }
 
+    /// Reading the state of many processes takes longer than a short phase, so with `processes` it is read
+    /// only until the evidence is complete.
+    fn needs_state_of(&self, node: NodeId, stopped: bool) -> bool {
+        self.fault.processes.is_none() || stopped && self.stops_seen_at(node) < STOPS_REQUIRED
+    }
+
+    fn stops_seen_at(&self, node: NodeId) -> u32 {
+        self.stops_seen.get(&node).copied().unwrap_or(0)
+    }
+
     /// A sample may be empty, so the stopped phases have no expected state.
     fn evidence_of_samples(&self, victims: &[NodeId]) -> Evidence {
-        let seen = victims.iter().map(|node| self.stops_seen.get(node).copied().unwrap_or(0));
-        let fewest = seen.min().unwrap_or(0);
+        let fewest = victims.iter().map(|node| self.stops_seen_at(*node)).min().unwrap_or(0);
         let phases = self.stops.count;
 
-        if fewest < 2 {
+        if fewest < STOPS_REQUIRED {
             return Err(format!("a process was stopped in only {fewest} of {phases} phases"));
         }
-        Ok(format!("the kernel reported stopped processes in {fewest} of {phases} phases"))
+        Ok(format!("the kernel reported stopped processes in at least {fewest} of {phases} phases"))
     }
 }
 
