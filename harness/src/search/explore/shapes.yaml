@@ -30,12 +30,12 @@ parts:
         clients: [32, 60]
         rate: [7R]
         timeout: [3s]
-        duration: [14s]
+        duration: [10s]
         stop: [at-end]
-        jitter: [null, $both, $both, $both]
+        jitter: [null, $both, $both, $both, $both, $both]
         both:
-          - - slow: { node: leader, processes: 15%, stopped: 60ms..120ms, running: 5ms, for: 13s }
-            - partition: { isolate: leader, direction: inbound, action: stall, flap: { cut: 20ms..40ms, healed: 10ms }, for: 13s }
+          - - slow: { node: leader, processes: 20%, stopped: 100ms..300ms, running: 5ms, for: 9s }
+            - partition: { isolate: leader, direction: inbound, action: stall, flap: { cut: 40ms..120ms, healed: 10ms }, for: 9s }
       faults: [$jitter]
 
     # Many faults on one cluster, whose log, files and memory grow meanwhile.
