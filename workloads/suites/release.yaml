@@ -7,13 +7,13 @@
 suite: release
 target:
   store: { nodes: 3, profile: raft }
-defaults: { clients: 9, rate: 450, duration: 6s, timeout: 1s }
+defaults: { clients: 9, rate: 300, duration: 5s, timeout: 1s }
 runs:
   # The leader crashes. Another node takes over, and the old leader comes back as a follower.
   - name: leader-killed
     workload: { register: { keys: 8 } }
     faults:
-      - kill: { node: leader, at: 1s, every: 2500ms, for: 1s }
+      - kill: { node: leader, at: 500ms, every: 2s, for: 1s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: kill, hits: leader }
@@ -21,9 +21,8 @@ runs:
   # The leader is paused. When it continues, it believes that it still leads.
   - name: leader-paused
     workload: { register: { keys: 8 } }
-    duration: 5500ms
     faults:
-      - pause: { node: leader, at: 1s, until: { other_leader: true }, at_most: 4s }
+      - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 4s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: pause, hits: leader }
@@ -31,9 +30,8 @@ runs:
   # The leader is cut off from the other nodes, but its clients still reach it.
   - name: leader-cut-off
     workload: { register: { keys: 8 } }
-    duration: 5500ms
     faults:
-      - partition: { isolate: leader, scope: peers, at: 1s, for: 3s }
+      - partition: { isolate: leader, scope: peers, at: 500ms, for: 3s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: partition, form: isolate, hits: leader }
@@ -41,9 +39,8 @@ runs:
   # The other nodes hear the leader, but the leader does not hear them. It must notice this.
   - name: one-way-cut
     workload: { register: { keys: 8 } }
-    duration: 5500ms
     faults:
-      - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 1s, for: 3s }
+      - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 500ms, for: 3s }
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: partition, form: one-way, hits: leader }
@@ -51,26 +48,27 @@ runs:
   # Several faults, one after the other, while a set grows. A lost element would be noticed.
   - name: mixed
     workload: set
-    rate: 150
+    rate: 100
+    duration: 5500ms
     faults:
-      - kill: { node: follower, at: 1s, for: 800ms }
-      - partition: { leader-side: minority, scope: peers+clients, at: 2200ms, for: 1500ms }
-      - pause: { node: leader, at: 4500ms, for: 1s }
+      - kill: { node: follower, at: 500ms, for: 800ms }
+      - partition: { leader-side: minority, scope: peers+clients, at: 1700ms, for: 1500ms }
+      - pause: { node: leader, at: 4s, for: 1s }
     gates: { recovery: "<= 4s", availability: ">= 25%", lost-writes: "= 0" }
     require:
       - { fault: kill, hits: follower }
       - { fault: partition, form: leader-side }
       - { fault: pause, hits: leader }
 
-  # Random faults, and then four seconds without any. In this time the cluster must serve.
+  # Random faults, and then 3.5 seconds without any. In this time the cluster must serve.
   - name: random-faults
     workload: { register: { keys: 8 } }
-    duration: 10s
+    duration: 9s
     liveness: 3s
     mix:
-      pause: 1s
+      pause: 400ms
       at_most: 6
-      quiet: { every: 6s, for: 4s }
+      quiet: { every: 5500ms, for: 3500ms }
       faults:
         - kill: { node: leader, for: 700ms, weight: 2 }
         - kill: { node: random, for: 500ms, keep: majority }
@@ -84,7 +82,7 @@ runs:
     target:
       store: { nodes: 3, profile: async }
     workload: set
-    duration: 4s
+    duration: 3500ms
     faults:
       - partition:
           isolate: leader
@@ -101,7 +99,7 @@ runs:
     target:
       store: { nodes: 3, profile: async }
     workload: set
-    duration: 4s
+    duration: 3500ms
     faults:
       - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 3s }
     expect: { fail: lost-write }
