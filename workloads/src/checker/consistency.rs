@@ -66,20 +66,39 @@ pub fn judge(history: &History, level: Level) -> Judgement {
         if judgement.verdict == Verdict::Unknown && has_only_writes(history) {
             return Judgement { checker: name.to_string(), ..linearizability(history) };
         }
+
+        // The graph has no place for such a refusal, but a linearizable history keeps every level.
+        if judgement.verdict == Verdict::Unknown
+            && has_silent_mismatch(history)
+            && !has_transactions(history)
+            && let strongest = linearizability(history)
+            && strongest.verdict == Verdict::Pass
+        {
+            return Judgement { checker: name.to_string(), ..strongest };
+        }
         judgement
     })
+}
+
+/// Returns whether a compare-and-set failed without saying what it saw.
+fn is_silent_mismatch(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Fail(_)) && outcome.is_unmet_condition()
+}
+
+fn has_silent_mismatch(history: &History) -> bool {
+    history.operations.iter().any(|operation| is_silent_mismatch(&operation.outcome))
 }
 
 /// Turns each compare-and-set that failed without saying what it saw into a plain failure. Such a
 /// refusal says nothing about the order of writes, which is all that read uncommitted constrains.
 fn without_mismatches(history: &History) -> Cow<'_, History> {
-    let is_silent =
-        |outcome: &Outcome| matches!(outcome, Outcome::Fail(_)) && outcome.is_unmet_condition();
-    if !history.operations.iter().any(|operation| is_silent(&operation.outcome)) {
+    if !has_silent_mismatch(history) {
         return Cow::Borrowed(history);
     }
     let mut operations = history.operations.to_vec();
-    for operation in operations.iter_mut().filter(|operation| is_silent(&operation.outcome)) {
+    for operation in
+        operations.iter_mut().filter(|operation| is_silent_mismatch(&operation.outcome))
+    {
         operation.outcome = Outcome::Fail(Reason::new("refused"));
     }
     Cow::Owned(history.translated(history.header.kind.clone(), operations))
