@@ -87,6 +87,20 @@ fn last_lines(text: &str) -> Vec<String> {
     shown.map(str::to_string).collect()
 }
 
+/// Returns the line that most likely explains a failure. After an exception, programs often log a general
+/// error that is the same for every cause.
+fn most_telling(lines: &[String]) -> Option<&String> {
+    let exception = lines.iter().rfind(|line| is_exception(line));
+    exception.or_else(|| lines.iter().rfind(|line| is_error(line))).or(lines.last())
+}
+
+/// Returns whether a line begins with the name of an exception, as Java and Python print it.
+fn is_exception(line: &str) -> bool {
+    let line = line.strip_prefix("Caused by: ").unwrap_or(line);
+    let name = line.split_once(": ").map_or(line, |(name, _)| name);
+    !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"))
+}
+
 /// The end of a node's logs.
 #[derive(Clone, Debug)]
 pub struct LogTail {
@@ -117,8 +131,7 @@ impl LogTail {
         };
         let lines = logs.map(|(_, lines)| lines).concat();
         let fatal = fatal_line(&texts.join("\n"));
-        let error_line =
-            fatal.or_else(|| lines.iter().rfind(|line| is_error(line)).or(lines.last()).cloned());
+        let error_line = fatal.or_else(|| most_telling(&lines).cloned());
         LogTail { error_line, quoted: format!("{quoted}\n  = help: see {help}") }
     }
 
@@ -145,6 +158,19 @@ pub(crate) fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cause_of_an_exception_explains_more_than_a_later_error() {
+        let lines = [
+            "java.lang.RuntimeException: Unable to run the server",
+            "Caused by: java.io.IOException: No snapshot found",
+            "[main] ERROR Exiting with code 1",
+        ];
+        let lines = lines.map(String::from);
+
+        assert_eq!(most_telling(&lines), Some(&lines[1]));
+        assert_eq!(most_telling(&lines[2..]), Some(&lines[2]));
+    }
 
     #[test]
     fn the_tail_has_the_last_lines_and_an_earlier_error() {
