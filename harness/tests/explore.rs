@@ -2,16 +2,17 @@
 
 use std::fs;
 
-use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
 use crate::crash_points::ends;
 
-/// Three shapes with one harm each, so that the test does not depend on what a search draws.
+/// Shapes with one harm each, so that the test does not depend on what a search draws.
 const SHAPES: &str = "
 parts:
   shape:
     - { name: own-kill, faults: [{ kill: { node: n1, for: 100ms } }] }
     - { name: own-stop, faults: [{ stop: { node: n1, for: 100ms } }] }
     - { name: own-pause, faults: [{ pause: { node: n1, for: 500ms } }] }
+    - { name: lost-disk, faults: [{ wipe: { node: n3, for: 100ms } }] }
 ";
 
 #[track_caller]
@@ -55,6 +56,18 @@ fn a_known_bug_does_not_fail_a_search() {
     let toy = Toy::new().flaw("panic-after-pause").target(known);
 
     explore(toy, "--shape own-kill --shape own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);
+}
+
+#[test]
+fn a_node_that_does_not_start_without_its_data_is_no_finding() {
+    let toy = Toy::new().nodes(3).with_positions().flaw("data-directory").flaw("needs-data");
+
+    explore(
+        toy.target("timeouts: { settle: 5s }"),
+        "--shape lost-disk --set nodes=3 --election 500ms -n 1",
+        UNDECIDED,
+        &["stopped on its damaged or missing data"],
+    );
 }
 
 #[test]

@@ -30,6 +30,10 @@ LEADER = dict(peer.split("=") for peer in args.peers).get("n1")
 IS_LEADER = args.node == "n1"
 # data-directory: keeps the log in {data}, where faults can reach it.
 if "data-directory" in FLAWS:
+    # needs-data: does not start again once {data} is gone.
+    if "needs-data" in FLAWS and os.path.exists("started") and not os.path.exists("data"):
+        raise SystemExit("error: the data directory is missing")
+    open("started", "w").close()
     os.makedirs("data", exist_ok=True)
     os.chdir("data")
 WAS_RESTARTED = os.path.exists("log.jsonl")

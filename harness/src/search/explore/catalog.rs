@@ -98,6 +98,11 @@ impl Part {
         self.weight.unwrap_or(1)
     }
 
+    /// Returns whether its faults are drawn from a mix, and so do not depend on each other.
+    pub(super) fn has_mix(&self) -> bool {
+        self.choose.contains_key("mix")
+    }
+
     pub(super) fn awaited_call(&self) -> Option<FileCall> {
         self.awaits?.call()
     }

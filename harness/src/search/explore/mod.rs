@@ -175,11 +175,16 @@ impl Strategy for Explorer<'_> {
         if run.record.result == RunResult::Undecided && run.record.workloads().all(is_enough) {
             run.trial.result = RunResult::Pass;
         }
-        if let Some(cause) = Cause::of(&run.trial.parts) {
-            run.trial.failover = cause.measure(&run.record);
-            // That no other node took over is a result too.
+
+        // That no other node took over is a result too, and a mix draws more faults than may fit.
+        let cause = Cause::of(&run.trial.parts);
+        let mut parts =
+            run.trial.parts.iter().flat_map(|name| self.planner.space.catalog.find(name));
+        if cause.is_some() || parts.any(catalog::Part::has_mix) {
             run.trial.is_complete = run.record.faults.iter().any(FaultRecord::took_effect);
         }
+
+        run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
         run.trial.file_calls = file_calls::of_run(run);
         findings::diagnose(run, log, &self.planner.space.subject.known);
 

@@ -158,10 +158,15 @@ impl Planner {
         situation: &Situation<'_>,
         calibration: Calibration,
     ) -> Option<Proposal> {
-        let is_due = |cause: &Cause| {
-            cause.is_open(situation.log) && !situation.running.contains(cause.shape())
+        let mut open = self.causes();
+        open.retain(|cause| cause.is_open(situation.log));
+
+        // A store that fails over by itself may refuse a promotion, so that is tried last.
+        let is_due = |cause: &&Cause| {
+            !situation.running.contains(cause.shape())
+                && (**cause != Cause::Promotion || open[0] == Cause::Promotion)
         };
-        let shape = self.space.catalog.find(self.causes().into_iter().find(is_due)?.shape())?;
+        let shape = self.space.catalog.find(open.iter().find(is_due)?.shape())?;
 
         // Other promises may need a later version of the store.
         let mut promises = self.usable().filter(|part| part.dimension == Dimension::Promise);

@@ -34,7 +34,8 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[Kno
     let Some(worst) = symptoms.first() else { return };
     if Severity::of(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
         run.trial.result = RunResult::Undecided;
-        run.trial.why = format!("a node stopped on its damaged data, as it may: {}", worst.what);
+        run.trial.why =
+            format!("a node stopped on its damaged or missing data, as it may: {}", worst.what);
         return;
     }
 
@@ -210,11 +211,14 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId) -> Option<String> {
 }
 
 /// Returns whether only nodes with damaged files have crashed. A store may notice the damage long after its
-/// start, and many report it with a panic.
+/// start, and many report it with a panic. A node whose data is gone may only refuse to start.
 fn has_refused_damage(run: &FinishedRun) -> bool {
     let faults = run.plan.faults.iter().zip(&run.record.faults);
-    let flips = faults.filter(|(planned, _)| planned.fault.needs().alters_keys);
-    let damaged: BTreeSet<NodeId> = flips.flat_map(|(_, fault)| fault.victims.clone()).collect();
+    let damaging = faults.filter(|(planned, fault)| {
+        let needs = planned.fault.needs();
+        needs.alters_keys || needs.data == Some(OnData::Damaged) && fault.failure.is_some()
+    });
+    let damaged: BTreeSet<NodeId> = damaging.flat_map(|(_, fault)| fault.victims.clone()).collect();
 
     let crashed: BTreeSet<NodeId> = crashed_nodes(run).collect();
     !crashed.is_empty() && crashed.is_subset(&damaged)
