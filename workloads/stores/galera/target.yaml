@@ -24,6 +24,8 @@ first: --wsrep-new-cluster
 one-by-one: true
 # A joining server needs two more ports, for full (SST) and incremental (IST) state transfer.
 ports: [sst, ist]
+# InnoDB aborts if it cannot write or sync its log.
+exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/prepare.sh"]
 links: namespaces
 start-timeout: 50s

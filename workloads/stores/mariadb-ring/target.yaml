@@ -17,6 +17,8 @@ set:
   options: { about: "more options for the servers, such as `--sync-binlog=1`" }
 leaders: many
 run: sh {folder}/server.sh start [{options}...]
+# InnoDB aborts if it cannot write or sync its log.
+exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/server.sh prepare"]
 after-each: [{ command: "sh {folder}/server.sh follow" }]
 start-timeout: 90s

@@ -16,6 +16,8 @@ set:
 run: sh {folder}/operator.sh start [{options}...]
 check: sh {folder}/check.sh [{options}...]
 one-by-one: true
+# InnoDB aborts if it cannot write or sync its log.
+exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/operator.sh prepare"]
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
@@ -60,7 +62,10 @@ vars:
   REPLICA_PORT: "{n2.client.port}"
 
 explore:
-  set: { transaction-reads: for-update }
+  set:
+    transaction-reads: for-update
+    # Otherwise a power cut makes a replica forget its primary. MySQL ignores those that it does not know.
+    options: --loose-sync-master-info=1 --loose-sync-relay-log=1 --loose-sync-relay-log-info=1
   promises:
     - name: semi-synchronous
       nodes: [3]

@@ -26,6 +26,8 @@ console: "env REDISCLI_AUTH={cluster.password} {program}-cli -h {client.host} -p
 install: "install it: scripts/install-targets.sh redis"
 
 backup: sh {folder}/backup.sh
+refuses:
+  wipe: Redis does not start without its data directory
 
 # After a failover, Redis and Sentinel record the new master in their configuration files.
 include: [prepare.sh, sentinel.sh, join.sh, promote.sh, backup.sh, redis.conf, sentinel.conf]
