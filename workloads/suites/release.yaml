@@ -89,7 +89,7 @@ runs:
           scope: peers
           at: 500ms
           until: { acknowledged_by_victim: 50, other_leader: true }
-          at_most: 3s
+          at_most: 2500ms
     expect: { fail: lost-write }
     control:
       store: { nodes: 3, profile: raft }
@@ -101,7 +101,7 @@ runs:
     workload: set
     duration: 3500ms
     faults:
-      - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 3s }
+      - pause: { node: leader, at: 500ms, until: { other_leader: true }, at_most: 2500ms }
     expect: { fail: lost-write }
     control:
       store: { nodes: 3, profile: raft }
