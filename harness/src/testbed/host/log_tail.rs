@@ -48,8 +48,8 @@ pub(crate) fn fatal_line(text: &str) -> Option<String> {
 
 /// Returns whether a line looks like an error message.
 pub(crate) fn is_error(line: &str) -> bool {
-    let line = line.to_lowercase();
-    ERROR_MARKERS.iter().any(|error| line.contains(error))
+    let lowercase = line.to_lowercase();
+    is_exception(line) || ERROR_MARKERS.iter().any(|error| lowercase.contains(error))
 }
 
 /// Returns the last lines of a log, indented to continue an error message. If none of them looks like an
@@ -169,6 +169,7 @@ mod tests {
         let lines = lines.map(String::from);
 
         assert_eq!(most_telling(&lines), Some(&lines[1]));
+        assert!(is_error(&lines[1]));
         assert_eq!(most_telling(&lines[2..]), Some(&lines[2]));
     }
 
