@@ -211,7 +211,7 @@ struct Run<'a> {
     generator: Arc<Mutex<Box<dyn Generator + Send>>>,
     /// How the preflight could read an element of a set by its key; `None` if it has not tried.
     readable_levels: parking_lot::Mutex<Option<audit::ReadableLevels>>,
-    /// The further workloads on the same cluster. The first one goes through the phases for all.
+    /// The other workloads on the same cluster. Empty except in the run that drives the phases.
     alongside: Vec<Run<'a>>,
     _ports: Vec<fixed_ports::PortLock>,
 }

@@ -176,7 +176,8 @@ impl Strategy for Explorer<'_> {
             run.trial.result = RunResult::Pass;
         }
 
-        // That no other node took over is a result too, and a mix draws more faults than may fit.
+        // Two kinds of plan are complete even if some faults never began. A measurement of the failover
+        // may find that no node takes over, and a mix can draw more faults than fit into the load.
         let cause = Cause::of(&run.trial.parts);
         let mut parts =
             run.trial.parts.iter().flat_map(|name| self.planner.space.catalog.find(name));
