@@ -42,7 +42,8 @@ can: [compare-and-set, delete, atomic-list, local-read, bounded-read, increment,
 conformance:
   - set: { transaction-reads: for-update }
     loads: [compare-and-set, deletes, set, increment, append, bounded-reads]
-  - { set: { transaction-reads: for-update, options: --transaction-isolation=READ-COMMITTED }, loads: [compare-and-set, bank] }
+  # No `bank`: at this level an absent row is not locked, so a read can find half of the new accounts.
+  - { set: { transaction-reads: for-update, options: --transaction-isolation=READ-COMMITTED }, loads: [compare-and-set] }
   - { consistency: read-committed, loads: [transactions] }
 
 include: [operator.sh, dialect.sh, backup.sh, check.sh, my.cnf, tables.sql, grants.sql, lead.sql]
