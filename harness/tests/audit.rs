@@ -42,6 +42,11 @@ fn a_write_of_the_audit_does_not_repair_a_key_for_another_kind_of_write() {
 }
 
 #[test]
+fn a_pass_says_that_only_one_kind_of_write_can_reach_a_key_first() {
+    killed_until_the_end(1).workload("register").ends(PASS, &["Not checked:", "write-order"]);
+}
+
+#[test]
 fn an_append_of_the_audit_must_keep_the_older_elements() {
     let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
 

@@ -45,6 +45,7 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
     }
     checks.extend(no_load_after_faults(run));
     checks.extend(missing_key_reads(run));
+    checks.extend(later_writes(run));
     checks
 }
 
@@ -212,6 +213,17 @@ fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
 
     let rule = "each listed element is at its key";
     (!gaps.is_empty()).then(|| Check::not_measured("key-reads", rule, &gaps.join(", and ")))
+}
+
+/// Notes that a key may have refused one kind of write until the audit sent it another. No run can exclude
+/// that, since only one write can be the first.
+fn later_writes(run: &Facts<'_>) -> Option<Check> {
+    let Some(Serving::Served(probed)) = run.serving else { return None };
+
+    let rule = "each key accepts each kind of write as its first after the faults";
+    let why = "a write may repair a key";
+    (probed.has_several_writes && !run.faults.is_empty())
+        .then(|| Check::not_measured("write-order", rule, why))
 }
 
 /// Notes every node that left an ordinary final read unanswered, whether or not it was sent there.

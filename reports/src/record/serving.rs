@@ -36,6 +36,9 @@ pub struct Probed {
     pub nodes: u64,
     /// The keys that accepted a write.
     pub keys: u64,
+    /// Whether some key got several kinds of write, of which only the first met it as the faults had left it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_several_writes: bool,
     /// The reads of a set's elements; `None` if the run has no need or no request for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_reads: Option<KeyReads>,

@@ -7,12 +7,14 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
+use rand::RngExt;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
     Event, FaultStep, KeyReads, ProbeScope, Probed, Purpose, Serving, Settling,
 };
 use splitbrain_workloads::history::{History, Kind, Micros};
 use splitbrain_workloads::operation::{Key, Op, OpKind};
+use splitbrain_workloads::seed::Seed;
 
 use super::answers::FinalAnswers;
 use super::effect::FIRST_VALUE;
@@ -94,7 +96,8 @@ impl Run<'_> {
             self.probe_all(&mut probers[..clients], requirements, context).await?;
         }
 
-        for writes in rounds(stages.keys).chain(rounds(stages.keys_at_nodes)) {
+        let seed = self.plan.seed;
+        for writes in rounds(stages.keys, seed).chain(rounds(stages.keys_at_nodes, seed)) {
             self.probe_all(probers, writes.clone(), context).await?;
 
             let reads = writes.iter().filter_map(|write| context.written().take_read_back(write));
@@ -248,6 +251,7 @@ impl Stages {
             kinds: kinds.len() as u64,
             nodes: nodes.len() as u64,
             keys: keys.len() as u64,
+            has_several_writes: by_key(self.keys.clone()).values().any(|writes| writes.len() > 1),
             key_reads: self.key_reads,
         }
     }
@@ -259,20 +263,44 @@ fn needs_write(requirement: &Requirement) -> bool {
 
 /// Divides the probes of keys into rounds, so that each write can be read back before the next one to its key.
 ///
-/// The first write to a key can repair it for the other kinds, so the kinds take turns in coming first.
-fn rounds(writes: Vec<Requirement>) -> impl Iterator<Item = Vec<Requirement>> {
-    let mut by_key = BTreeMap::<_, Vec<Requirement>>::new();
-    for write in writes {
-        by_key.entry((write.scope(), write.example.key().clone())).or_default().push(write);
-    }
+/// The first write to a key can repair it for the other kinds. So the kinds take turns in coming first, from
+/// key to key, and the seed decides which begins.
+fn rounds(writes: Vec<Requirement>, seed: Seed) -> impl Iterator<Item = Vec<Requirement>> {
+    let offset = usize::from(seed.stream("probes").random::<u16>());
 
     let mut rounds = BTreeMap::<_, Vec<Requirement>>::new();
-    for (index, ((scope, _), mut of_key)) in by_key.into_iter().enumerate() {
-        let first = index % of_key.len();
+    for (index, ((scope, _), mut of_key)) in by_key(writes).into_iter().enumerate() {
+        let first = (offset + index) % of_key.len();
         of_key.rotate_left(first);
         for (round, write) in of_key.into_iter().enumerate() {
             rounds.entry((scope, round)).or_default().push(write);
         }
     }
     rounds.into_values()
+}
+
+fn by_key(writes: Vec<Requirement>) -> BTreeMap<(ProbeScope, Key), Vec<Requirement>> {
+    let mut by_key = BTreeMap::<_, Vec<Requirement>>::new();
+    for write in writes {
+        by_key.entry((write.scope(), write.example.key().clone())).or_default().push(write);
+    }
+    by_key
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_workloads::operation::Value;
+
+    use super::*;
+
+    #[test]
+    fn each_kind_of_write_reaches_a_key_first_for_some_seed() {
+        let key = Key::new("r0");
+        let writes = [Op::Write { key: key.clone(), value: Value(1) }, Op::Delete { key }];
+        let writes = writes.map(|write| Requirement::without_refusals(ProbeScope::Key, write));
+
+        let first = |seed| rounds(writes.to_vec(), Seed(seed)).next().unwrap()[0].example.kind();
+        let kinds: BTreeSet<OpKind> = (0..20).map(first).collect();
+        assert_eq!(kinds, [OpKind::Write, OpKind::Delete].into());
+    }
 }
