@@ -47,6 +47,17 @@ fn a_pass_says_that_only_one_kind_of_write_can_reach_a_key_first() {
 }
 
 #[test]
+fn a_replica_that_is_behind_while_another_node_is_down_is_no_divergence() {
+    for toy in [Toy::new(), Toy::new().with_positions()] {
+        let toy = toy.nodes(3).flaw("slow-replica=1.5").flaw("panic-after-pause");
+        let toy = toy.run("faults: [{ pause: { node: n3, at: 500ms, for: 200ms } }]");
+
+        let report = toy.ends(FAIL, &["no-crash"]);
+        assert!(!report.contains("divergence"), "{report}");
+    }
+}
+
+#[test]
 fn an_append_of_the_audit_must_keep_the_older_elements() {
     let toy = killed_until_the_end(1).workload("append").flaw("replaces-in-audit");
 

@@ -111,16 +111,21 @@ impl Run<'_> {
 
         let mut nodes = self.running_nodes().await;
         let convergence = convergence_timeout(self.plan, &self.target);
-        let timeout = match (convergence, settling) {
-            (Some(timeout), _) => Duration::from_micros(timeout.0),
-            (None, Settling::NoPositions) => self.settle_timeout(),
+        if let (None, Settling::Never { behind, .. }) = (convergence, settling) {
+            // The gate `settled` is already broken, and what these nodes lack is no divergence.
+            nodes.retain(|node| !behind.contains(node));
+        }
+
+        let have_caught_up = match settling {
+            Settling::After(_) => true,
+            Settling::NoPositions => false,
+            Settling::Never { .. } => self.cluster.status().borrow().has_positions(),
+        };
+        let timeout = match convergence {
+            Some(timeout) => Duration::from_micros(timeout.0),
             // A store may count an entry as applied shortly before a read can see it.
-            (None, Settling::After(_)) => self.settle_timeout() / 4,
-            // These nodes already break the gate `settled`, and what they lack is no divergence.
-            (None, Settling::Never { behind, .. }) => {
-                nodes.retain(|node| !behind.contains(node));
-                Duration::ZERO
-            }
+            None if have_caught_up => self.settle_timeout() / 4,
+            None => self.settle_timeout(),
         };
 
         let reads = self.reads_of_all_data(Consistency::Local);

@@ -1,6 +1,7 @@
 //! Waits until the healed cluster has settled: all nodes are ready, have opened their replicas, and have
 //! applied all committed entries.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use splitbrain_reports::record::{Event, Settling};
@@ -20,11 +21,32 @@ impl Run<'_> {
         let settling = if exited.is_empty() {
             self.await_settled(before).await
         } else {
-            never(exited.into_iter().map(|node| (node, "is down".to_string())).collect())
+            self.with_nodes_down(exited).await
         };
 
         self.events.emit_own(Event::Settling(settling.clone()));
         settling
+    }
+
+    /// A cluster that lacks nodes cannot settle, so nothing is waited for but one status of the others. Those
+    /// that have not caught up are behind too, but are not blamed: they may have lost their majority.
+    async fn with_nodes_down(&self, exited: Vec<NodeId>) -> Settling {
+        let began = Instant::now();
+        let others_answer = |status: &ClusterStatus| {
+            status.since(began).silent_nodes().iter().all(|node| exited.contains(node))
+        };
+        let mut status = self.cluster.status();
+        timeout(self.target.description().timeouts().status, status.wait_for(others_answer))
+            .await
+            .ok();
+
+        let recent = status.borrow().since(began);
+        let lagging = recent.lagging_nodes(&recent.commit_indices());
+        let mut behind: BTreeSet<NodeId> = lagging.into_iter().map(|(node, _)| node).collect();
+        behind.extend(&exited);
+
+        let reasons: Vec<String> = exited.iter().map(|node| format!("{node} is down")).collect();
+        Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
     }
 
     async fn await_settled(&self, before: &ClusterStatus) -> Settling {
