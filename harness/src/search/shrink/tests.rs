@@ -70,6 +70,20 @@ fn one_partition_of_thirty_faults_is_found_and_everything_else_is_made_small() {
 }
 
 #[test]
+fn of_several_workloads_one_is_kept_if_it_fails_alone() {
+    let plan = || planned("  alongside: [set, counter]\n");
+    let has = |plan: &PlannedRun, name: &str| {
+        plan.by_workload().iter().any(|one| one.workload.name() == name)
+    };
+
+    let (best, _) = search(plan(), Vec::new(), |plan| has(plan, "counter"));
+    assert_eq!((best.workload.name(), best.alongside.len()), ("counter", 0));
+
+    let (best, _) = search(plan(), Vec::new(), |plan| has(plan, "set") && has(plan, "counter"));
+    assert_eq!(best.alongside.len(), 2);
+}
+
+#[test]
 fn a_right_hint_saves_trials_and_a_wrong_one_costs_one() {
     let fails = |plan: &PlannedRun| partitions(plan) >= 1;
     let (best, with) = search(thirty(), vec![vec![FaultId(15)]], fails);
