@@ -1,5 +1,8 @@
 # Garage 2.2, an S3 store with quorums and no leader. Source: `consistency_mode` in its "Configuration file
 # format", which promises that a read sees the writes that were acknowledged before it.
+#
+# This is the description as it was tested. It lacks `bootstrap_peers`, so nodes that all restart early do not
+# find each other again (docs/bugs.md).
 name: garage
 leaders: none
 run: garage -c {folder}/garage.toml server
