@@ -144,7 +144,7 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     // Gates that came close are listed too. How many there are depends on the machine.
     let sections = screen.split_inclusive("\n\n").filter(|section| !section.starts_with("CLOSE"));
     let lines = sections.flat_map(str::lines).count();
-    assert!(lines <= 41, "the screen has {lines} lines");
+    assert!(lines <= 40, "the screen has {lines} lines");
 
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let shown = readme.split("```text\n").nth(1).unwrap();

@@ -131,7 +131,7 @@ fn the_headline_counts_only_successful_operations() {
     let counted = &mut suite.runs[0].operations[0];
     (counted.ok, counted.fail, counted.info) = (47, 1600, 74);
     let screen = on_screen(&(suite, details), 120, &PLAIN);
-    assert!(screen.contains(" 47 successful operations,"), "{screen}");
+    assert!(screen.contains(" 47 successful operations "), "{screen}");
 }
 
 #[test]

@@ -402,8 +402,8 @@ fn proven(suite: &SuiteRecord) -> Vec<String> {
 fn tests_passed(tests: &[&RunRecord]) -> String {
     let successes: u64 = tests.iter().map(|run| words::successes(run)).sum();
     let faults = match tests.iter().map(|run| words::faults_seen(run).0).sum() {
-        0 => "but no fault took effect, so the store was not tested under faults".to_string(),
-        faults => format!("{} that took effect", units::counted(faults, "fault")),
+        0 => ", but no fault took effect, so the store was not tested under faults".to_string(),
+        faults => format!(" under {}", units::counted(faults, "fault")),
     };
 
     // A run that passes with an anomaly lists it as a known bug.
@@ -417,7 +417,7 @@ fn tests_passed(tests: &[&RunRecord]) -> String {
     };
 
     let mut lines = vec![format!(
-        "{} {outcome} {}: {}, {faults}.{known}",
+        "{} {outcome} {}: {}{faults}.{known}",
         words::targets(tests),
         units::counted(tests.len() as u64, "run"),
         units::counted(successes, "successful operation"),
