@@ -59,6 +59,19 @@ fn a_known_bug_does_not_fail_a_search() {
 }
 
 #[test]
+fn a_plan_with_a_known_crash_does_not_pass_while_replicas_are_not_compared() {
+    let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
+    let toy = Toy::new().nodes(3).with_positions().flaw("slow-replica=1.5");
+
+    explore(
+        toy.flaw("panic-after-pause").target(known),
+        "--shape own-pause --set nodes=3 --election 500ms -n 1",
+        UNDECIDED,
+        &["only known bugs: number-7"],
+    );
+}
+
+#[test]
 fn a_node_that_does_not_start_without_its_data_is_no_finding() {
     let toy = Toy::new().nodes(3).with_positions().flaw("data-directory").flaw("needs-data");
 

@@ -152,7 +152,22 @@ fn harms(run: &FinishedRun) -> BTreeSet<Harm> {
     let began: BTreeSet<_> = began.map(|fault| fault.id).collect();
 
     let faults = run.plan.faults.iter().filter(|planned| began.contains(&planned.id));
-    faults.flat_map(|planned| harms_of(&planned.fault.needs())).copied().collect()
+    let mut harms: BTreeSet<Harm> =
+        faults.flat_map(|planned| harms_of(&planned.fault.needs())).copied().collect();
+
+    // Only some stores exit on a disk error, and are then started again.
+    if harms.contains(&Harm::DiskError) && has_restart(run) {
+        harms.insert(Harm::Restart);
+    }
+    harms
+}
+
+fn has_restart(run: &FinishedRun) -> bool {
+    let mut started = BTreeSet::new();
+    run.events.iter().any(|record| match &record.event {
+        Event::Process { node, change: ProcessChange::Started, .. } => !started.insert(*node),
+        _ => false,
+    })
 }
 
 fn harms_of(needs: &Needs) -> &'static [Harm] {
@@ -163,7 +178,7 @@ fn harms_of(needs: &Needs) -> &'static [Harm] {
     match (needs.data, needs.resource()) {
         (Some(OnData::UnsyncedLost), _) => &[Harm::Restart, Harm::PowerCut],
         (Some(OnData::Damaged), _) => &[Harm::Restart, Harm::Damage],
-        (Some(_), resource) if resource.includes_processes() => &[Harm::Restart, Harm::DiskError],
+        (Some(_), resource) if resource.includes_processes() => &[Harm::DiskError],
         (_, Resource::Clock) => &[Harm::Clock],
         (Some(_), _) | (_, Resource::Links | Resource::Scheduling) => &[Harm::Network],
         (None, _) => &[Harm::Restart],
@@ -206,7 +221,11 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId) -> Option<String> {
         _ => None,
     });
 
-    let line = listed.or_else(|| log_lines::of_crash(&run.directory, crashed));
+    // The message of a panic can continue after the line that matched a pattern of the description.
+    let line = match (listed, log_lines::of_crash(&run.directory, crashed)) {
+        (Some(listed), Some(whole)) if whole.contains(&listed) => Some(whole),
+        (listed, guessed) => listed.or(guessed),
+    };
     line.as_deref().map(log_lines::quote)
 }
 
