@@ -33,6 +33,9 @@ const OPENING_SHARE: f64 = 0.1;
 /// The combinations that are drawn before a shape counts as having no plan.
 const ATTEMPTS: usize = 60;
 
+/// The same before the search ends for lack of plans. With `--shape`, few combinations may be valid.
+const LAST_ATTEMPTS: usize = 2_000;
+
 /// The state of the campaign on which the next plan depends.
 pub(super) struct Situation<'a> {
     pub log: &'a Log,
@@ -253,7 +256,12 @@ impl Planner {
             .filter(|part| part.dimension == Dimension::Shape && (is_by_name || part.weight() > 0));
         let mut shapes: Vec<(f64, &Part)> = shapes.map(|shape| (turn(shape), *shape)).collect();
         shapes.sort_by(|one, other| one.0.total_cmp(&other.0));
-        shapes.into_iter().find_map(|(_, shape)| self.compose(&[shape], &parts, calibration))
+
+        let first_with_plan = |attempts| {
+            let compose = |shape| self.compose_within(attempts, &[shape], &parts, calibration);
+            shapes.iter().find_map(|(_, shape)| compose(*shape))
+        };
+        first_with_plan(ATTEMPTS).or_else(|| first_with_plan(LAST_ATTEMPTS))
     }
 
     /// Returns the best of a few valid plans that have the `fixed` parts.
@@ -263,11 +271,21 @@ impl Planner {
         others: &[&Part],
         calibration: Calibration,
     ) -> Option<Proposal> {
+        self.compose_within(ATTEMPTS, fixed, others, calibration)
+    }
+
+    fn compose_within(
+        &self,
+        attempts: usize,
+        fixed: &[&Part],
+        others: &[&Part],
+        calibration: Calibration,
+    ) -> Option<Proposal> {
         let name = format!("explored-{:04}", self.next);
         let seed = self.seed.child(&name);
         let rng = &mut seed.stream("explore");
 
-        let mut candidates = (0..ATTEMPTS).filter_map(|_| {
+        let mut candidates = (0..attempts).filter_map(|_| {
             let parts = composer::complete(fixed, others, rng)
                 .filter(|parts| self.may_reach_moment(parts))?;
             let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
