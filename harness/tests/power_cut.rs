@@ -14,7 +14,7 @@ use std::thread;
 use splitbrain::store::disk;
 use splitbrain::testbed::host::local::intercept;
 
-use crate::broken_stores::{Toy, UNDECIDED};
+use crate::broken_stores::{FAIL, Toy, UNDECIDED};
 
 fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };
@@ -73,6 +73,20 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
         .run("duration: 4s")
         .run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
         .ends(UNDECIDED, &["no-crash held", "all data had been synced"]);
+}
+
+#[test]
+fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_the_load() {
+    if !is_possible() {
+        return;
+    }
+    let toy = || {
+        let toy = Toy::new().flaw("data-directory").flaw("empty-identity");
+        toy.run("duration: 4s").run("faults: [{ disk-loss: { node: n1, at: 1s, for: 100ms } }]")
+    };
+
+    toy().run("sync_before_load: true").ends(FAIL, &["lost-write", "no-crash held"]);
+    toy().ends(FAIL, &["identity"]);
 }
 
 #[test]

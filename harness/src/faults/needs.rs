@@ -127,6 +127,11 @@ impl Needs {
         self.features.contains(&feature)
     }
 
+    /// Returns whether the victims lose what they have not synced.
+    pub fn cuts_power(&self) -> bool {
+        self.data == Some(OnData::UnsyncedLost)
+    }
+
     /// Returns the instrumentation with which the nodes must be started.
     pub fn instrument(&self) -> Option<Instrument> {
         self.features.iter().find_map(|feature| match feature {

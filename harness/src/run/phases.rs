@@ -20,11 +20,12 @@ use crate::faults::schedule::FaultPlan;
 use crate::faults::{Injection, Injector};
 use crate::results::{secret, space};
 use crate::store::GroupId;
+use crate::store::disk::DiskControl;
 use crate::suite::stop::Stop;
-use crate::testbed::Testbed as _;
 use crate::testbed::cluster::Frozen;
 use crate::testbed::host::local::cpu_time::CpuTime;
 use crate::testbed::status::ClusterStatus;
+use crate::testbed::{NodeChange, Testbed as _};
 
 /// The time for which a status must persist to count as stable: several polls of every node.
 const STABLE_FOR: Duration = Duration::from_millis(300);
@@ -85,6 +86,9 @@ impl Run<'_> {
         if !is_serving {
             return Ok(());
         }
+        if self.plan.sync_before_load {
+            self.sync_disks().await?;
+        }
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
         let before = self.cluster.status().borrow().clone();
@@ -104,6 +108,17 @@ impl Run<'_> {
             self.run_checks().await
         };
         self.unless_interrupted(observe).await.map(drop)
+    }
+
+    /// Makes the files of all nodes durable. Only a run with a power cut keeps track of unsynced data.
+    async fn sync_disks(&self) -> anyhow::Result<()> {
+        if self.plan.faults.iter().any(|planned| planned.fault.needs().cuts_power()) {
+            for node in NodeId::first(self.plan.target.nodes) {
+                let orders = DiskControl { sync_all: true, ..DiskControl::default() };
+                self.cluster.change(node, NodeChange::Disk(orders)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Awaits `work`, or records an interrupt and returns `None`.

@@ -254,6 +254,7 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         purpose: Purpose::Test,
         faults: Vec::new(),
         in_order: false,
+        sync_before_load: false,
         gates: Gates::default(),
         liveness: None,
         backup: None,

@@ -100,6 +100,9 @@ pub struct DiskControl {
     pub sync_delay_ms: u64,
     /// Whether syncs block.
     pub stall_syncs: bool,
+    /// Whether all earlier changes become durable. A layer does that only once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sync_all: bool,
 }
 
 /// A loss of power.
@@ -146,6 +149,7 @@ impl Default for DiskControl {
             fail: None,
             sync_delay_ms: 0,
             stall_syncs: false,
+            sync_all: false,
         }
     }
 }

@@ -180,6 +180,9 @@ pub struct Run {
     /// repeated run has this key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_order: bool,
+    /// Whether all files are synced before the load, so that no power cut loses what the first start wrote.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sync_before_load: bool,
     /// Thresholds on measured values, such as `recovery: "<= 3s"`.
     #[serde(default, skip_serializing_if = "Gates::is_empty")]
     pub gates: Gates,

@@ -82,8 +82,27 @@ impl FaultyDisk {
         Ok(FaultyDisk { orders: orders.to_owned(), state: Mutex::new(State { journal, report }) })
     }
 
+    /// Reads the orders, and carries out `sync-all`. The caller must not hold the state.
     fn orders(&self) -> io::Result<DiskControl> {
-        DiskControl::read(&self.orders)
+        let orders = DiskControl::read(&self.orders)?;
+        if orders.sync_all {
+            self.sync_all_once()?;
+        }
+        Ok(orders)
+    }
+
+    fn sync_all_once(&self) -> io::Result<()> {
+        let mut state = self.state();
+        if state.report.synced_all {
+            return Ok(());
+        }
+
+        let upto = state.journal.next();
+        state.journal.write(Event::WrittenBack { upto })?;
+        state.journal.write(Event::JournalSynced { upto })?;
+
+        state.report.synced_all = true;
+        state.report.write(&self.orders)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

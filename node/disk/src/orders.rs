@@ -37,6 +37,9 @@ pub(super) struct DiskControl {
     /// Syncs block while this is set.
     #[serde(default)]
     pub(super) stall_syncs: bool,
+    /// All earlier changes become durable, as by sync(1). It is carried out only once.
+    #[serde(default)]
+    pub(super) sync_all: bool,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -79,6 +82,7 @@ impl Default for DiskControl {
             fail: None,
             sync_delay_ms: 0,
             stall_syncs: false,
+            sync_all: false,
         }
     }
 }
@@ -134,7 +138,7 @@ mod tests {
         };
         assert_eq!(DiskControl::read(dir.path()).expect("none"), DiskControl::default());
         let all = r#"{"version":1,"power-cut":{"number":1,"torn":77},"full":"growth",
-            "fail":"syncs","sync-delay-ms":20,"stall-syncs":true}"#;
+            "fail":"syncs","sync-delay-ms":20,"stall-syncs":true,"sync-all":true}"#;
         let expected = DiskControl {
             version: VERSION,
             power_cut: Some(PowerCut { number: 1, torn: Some(77), only_contents: false }),
@@ -142,6 +146,7 @@ mod tests {
             fail: Some(Fail::Syncs),
             sync_delay_ms: 20,
             stall_syncs: true,
+            sync_all: true,
         };
         assert_eq!(read(all).expect("the example"), expected);
         assert_eq!(read(r#"{"version":1}"#).expect("nothing"), DiskControl::default());

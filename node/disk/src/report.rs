@@ -34,6 +34,9 @@ pub(super) struct Report {
     pub(super) stalled_syncs: u64,
     /// The unsynced bytes when a sync last stalled.
     pub(super) unsynced_bytes: u64,
+    /// Whether the order `sync-all` has been carried out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) synced_all: bool,
 }
 
 impl Default for Report {
@@ -52,6 +55,7 @@ impl Default for Report {
             late_ms: 0,
             stalled_syncs: 0,
             unsynced_bytes: 0,
+            synced_all: false,
         }
     }
 }

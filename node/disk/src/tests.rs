@@ -22,6 +22,23 @@ impl Machine {
 }
 
 #[test]
+fn the_order_to_sync_all_is_carried_out_once() {
+    let mut machine = Machine::new();
+    let disk = machine.start();
+    machine.write(&disk, "before", "kept");
+    machine.order(json!({"sync-all": true}));
+    machine.write(&disk, "after", "lost");
+    drop(disk);
+
+    machine.write(&machine.start(), "after-a-restart", "lost");
+    machine.cut_power(None);
+    drop(machine.start());
+
+    assert_eq!(machine.read("before").as_deref(), Some("kept"));
+    assert_eq!((machine.read("after"), machine.read("after-a-restart")), (None, None));
+}
+
+#[test]
 fn a_kill_loses_nothing_and_a_power_failure_loses_all_unsynced_data() {
     let mut machine = Machine::new();
     let disk = machine.start();

@@ -155,6 +155,9 @@ impl Space {
             .map(|mix| context.usable_part_of(mix))
             .transpose()?;
 
+        let mut possible = faults.iter().chain(mix.iter().flat_map(|mix| &mix.faults));
+        let cuts_power = possible.any(|spec| spec.fault.needs().cuts_power());
+
         let least_timeout =
             Time::from_millis((calibration.latency.0 * TIMEOUT_IN_LATENCIES / 1000) as u32);
         let timeout = value::<Time>(draw, "timeout")?.max(least_timeout);
@@ -165,6 +168,7 @@ impl Space {
             duration: Some(duration),
             timeout: Some(timeout.min(duration).min(limits::TIMEOUT_MAX)),
             stop: value(draw, "stop")?,
+            sync_before_load: cuts_power && value(draw, "sync-before-load")?,
             consistency: variant.base.consistency,
             workload,
             alongside,

@@ -74,6 +74,8 @@ pub struct PlannedRun {
     pub faults: Vec<PlannedFault>,
     /// Whether a fault waits until all earlier ones have begun or were skipped.
     pub in_order: bool,
+    /// Whether all files are synced before the load.
+    pub sync_before_load: bool,
     /// The system calls on a node's files that become events. No suite sets this.
     pub traced_calls: BTreeSet<FileCall>,
     /// The thresholds on measures.
@@ -247,6 +249,7 @@ fn plan(
         },
         faults: plan_faults(run, target.nodes, duration, &mut seed.stream("plan")),
         in_order: run.in_order,
+        sync_before_load: run.sync_before_load,
         traced_calls: BTreeSet::new(),
         target,
         consistency: run.level(suite),
@@ -375,6 +378,7 @@ impl PlannedRun {
                 faults: self.faults.iter().map(PlannedFault::to_spec).collect(),
                 mix: None,
                 in_order: self.in_order,
+                sync_before_load: self.sync_before_load,
                 gates: self.gates.clone(),
                 checks: self.checks.clone(),
                 liveness: self.liveness,
