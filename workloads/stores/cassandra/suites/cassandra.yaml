@@ -27,6 +27,7 @@ runs:
   # The isolated node keeps writes that timed out. After the heal it returns them, and the other nodes
   # return the older values until its hints are replayed. So hints are flushed late here, and most
   # operations are reads, which overwrite nothing. A write in progress can do the same without any fault.
+  # After a cut that drops packets, TCP would stay silent until the next cut, so these cuts stall.
   - name: canary-writes-time-out
     target:
       set:
@@ -38,7 +39,7 @@ runs:
     rate: 60
     duration: 37s
     workload: { register: { keys: 40, reads: 85, compare-and-sets: 0 } }
-    faults: [{ partition: { isolate: n1, scope: peers, at: 2s, every: 7s, for: 4s } }]
+    faults: [{ partition: { isolate: n1, scope: peers, action: stall, at: 2s, every: 7s, for: 4s } }]
     gates: { convergence: "<= 60s" }
     expect: { fail-without-faults: stale-read }
     control: { set: { read-repair: blocking } }

@@ -4,7 +4,8 @@ target: mysql-group
 defaults: { clients: 12, rate: 60, duration: 13s, timeout: 500ms }
 runs:
   - name: primary-killed
-    workload: set
+    # Most lists are sent during the failover, and fail.
+    workload: { set: { lists: 100 } }
     faults: [{ kill: { node: leader, at: 1s, until: { other_leader: true, acknowledged: 20 }, at_most: 11500ms } }]
 
   - name: primary-paused
