@@ -71,7 +71,7 @@ pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
     (own.verdict != Verdict::Unknown).then_some(lost)
 }
 
-/// Counts the lost writes that each node still returns in its final local read. They are lost even
+/// Counts the lost writes that each node still returns in its last local read. They are lost even
 /// so, because a client of another node does not see them.
 pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u64> {
     let written = lost.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
@@ -79,8 +79,17 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
         _ => None,
     });
     let written: BTreeSet<Value> = written.collect();
-    let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
+
+    // The audit repeats its reads, and a node can drop a write between two of them.
+    let mut last_reads = BTreeMap::new();
     for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
+        if read.reply().is_some() {
+            last_reads.insert((read.node, read.op.to_string()), read);
+        }
+    }
+
+    let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
+    for read in last_reads.into_values() {
         let values = match read.reply() {
             Some(Reply::Listed(values)) => &values[..],
             Some(Reply::Read(Some(value))) => std::slice::from_ref(value),
@@ -326,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_writes_that_a_node_still_holds_are_counted() {
+    fn lost_writes_that_a_node_holds_in_its_last_read_are_counted() {
         let mut builder = builder();
         let list = |consistency| Op::List { prefix: Key::new("s/"), consistency };
         let listed = |values: &[i64]| {
@@ -334,6 +343,7 @@ mod tests {
         };
         let (one, all) = (Consistency::Local, Consistency::Linearizable);
         builder.push(1, 2, list(all), listed(&[1, 4]), true, 9_000_000, 9_001_000);
+        builder.push(1, 2, list(one), listed(&[1, 2, 4]), true, 9_001_200, 9_001_800);
         builder.push(1, 1, list(one), listed(&[1, 2, 3]), true, 9_002_000, 9_003_000);
         builder.push(1, 2, list(one), listed(&[1, 4]), true, 9_004_000, 9_005_000);
         let lost = [OperationId(1), OperationId(2)];
