@@ -9,7 +9,7 @@ run: >-
   --stale_read {stale-reads} --election_timeout 1000 --heartbeat_timeout 200 --leadership_timeout 600
 set: { stale-reads: 0 }
 install: "install it: npm install antietcd@1.3, and put node_modules/.bin on PATH"
-crash: ["BUG:"]
+crash: ["Error: BUG:"]
 
 status: { POST: /v3/maintenance/status, body: {} }
 leader: /leader
@@ -46,3 +46,7 @@ fails:
   - { status: [400, 501] }
   - { status: 503, text: Quorum not available }
   - { status: 503, text: Leader is unavailable }
+
+explore:
+  # A single node never elects itself.
+  promises: [{ nodes: [3, 5] }]
