@@ -1,13 +1,11 @@
 # An example of `services`: stateless nodes in front of one SeaweedFS.
 name: object-store
 about: stateless nodes that keep every value in SeaweedFS
-# SeaweedFS names Unix sockets in /tmp after its ports, so with fixed ports concurrent runs would join.
-ports: [volume]
 services:
   objects:
     run: >-
-      weed -logtostderr server -dir {folder} -ip {client.host} -ip.bind {client.host} -master.port {peer.port}
-      -volume.port {volume.port} -filer -filer.port {client.port} -filer.saveToFilerLimit 1024
+      weed -logtostderr server -dir {folder} -ip {client.host} -ip.bind {client.host} -master.port 29333
+      -volume.port 28080 -filer -filer.port {client.port} -filer.saveToFilerLimit 1024
     ready: { GET: / }
 run: python3 {folder}/node.py {client} {objects.dial}
 status: { GET: /ready }
