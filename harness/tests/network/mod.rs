@@ -455,9 +455,10 @@ async fn a_client_proxy_listens_again_while_its_socket_is_referenced_elsewhere()
 
 #[tokio::test]
 async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
-    let fixture = Fixture::new().await;
     let (link, back) = (Link::peers(N1, N2), Link::peers(N2, N1));
     for victim in [N1, N2] {
+        // A proxy may notice late that a connection of the last round was closed, and would count it.
+        let fixture = Fixture::new().await;
         let (mut dialled, mut accepted) = fixture.connect(N1, N2).await;
         dialled.write_all(b"before").await.unwrap();
         expect(&mut accepted, b"before").await;
