@@ -100,7 +100,7 @@ pub struct DiskControl {
     pub sync_delay_ms: u64,
     /// Whether syncs block.
     pub stall_syncs: bool,
-    /// Whether all earlier changes become durable. A layer does that only once.
+    /// Makes all earlier changes durable, like sync(1). This takes effect only once for each node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub sync_all: bool,
 }

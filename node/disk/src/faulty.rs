@@ -82,7 +82,7 @@ impl FaultyDisk {
         Ok(FaultyDisk { orders: orders.to_owned(), state: Mutex::new(State { journal, report }) })
     }
 
-    /// Reads the orders, and carries out `sync-all`. The caller must not hold the state.
+    /// Reads the orders, and carries out `sync-all`. The caller must not hold the lock on `state`.
     fn orders(&self) -> io::Result<DiskControl> {
         let orders = DiskControl::read(&self.orders)?;
         if orders.sync_all {

@@ -37,7 +37,7 @@ pub(super) struct DiskControl {
     /// Syncs block while this is set.
     #[serde(default)]
     pub(super) stall_syncs: bool,
-    /// All earlier changes become durable, as by sync(1). It is carried out only once.
+    /// Makes all earlier changes durable, like sync(1). Only the first call that sees it does so.
     #[serde(default)]
     pub(super) sync_all: bool,
 }

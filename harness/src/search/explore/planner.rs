@@ -33,7 +33,7 @@ const OPENING_SHARE: f64 = 0.1;
 /// The combinations that are drawn before a shape counts as having no plan.
 const ATTEMPTS: usize = 60;
 
-/// The same before the search ends for lack of plans. With `--shape`, few combinations may be valid.
+/// The combinations that are drawn before the search ends for lack of plans. With `--shape`, few may be valid.
 const LAST_ATTEMPTS: usize = 2_000;
 
 /// The state of the campaign on which the next plan depends.

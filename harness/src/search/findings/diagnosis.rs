@@ -155,7 +155,7 @@ fn harms(run: &FinishedRun) -> BTreeSet<Harm> {
     let mut harms: BTreeSet<Harm> =
         faults.flat_map(|planned| harms_of(&planned.fault.needs())).copied().collect();
 
-    // Only some stores exit on a disk error, and are then started again.
+    // A disk error includes a restart only if the store exited on it.
     if harms.contains(&Harm::DiskError) && has_restart(run) {
         harms.insert(Harm::Restart);
     }
