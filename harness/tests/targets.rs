@@ -292,6 +292,15 @@ fn a_known_anomaly_passes_and_one_that_is_gone_fails() {
 }
 
 #[test]
+fn a_service_that_exits_during_the_start_is_named() {
+    let directory = tempfile::tempdir().unwrap();
+    let description = "like: store\nservices: { cache: { run: 'false' } }\n";
+    fs::write(directory.path().join("with-cache.yaml"), description).unwrap();
+    let suite = "suite: beside\ntarget: with-cache.yaml\nruns: [{ name: any, workload: { register: {} } }]\n";
+    run(directory.path(), suite, 4, &["it was `cache`"]);
+}
+
+#[test]
 fn a_sidecar_and_a_service_can_be_hit_alone() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";

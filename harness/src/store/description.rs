@@ -72,7 +72,7 @@ pub struct Description {
     pub spare: Option<String>,
     /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
     pub kinds: Vec<NodeKind>,
-    /// The names of the ports that each node has in addition to `{client}` and `{peer}`.
+    /// The names of the ports that each process has in addition to `{client}` and `{peer}`.
     pub ports: Vec<String>,
     /// The command lines of extra processes of each node, such as an agent, by name.
     pub sidecars: BTreeMap<String, String>,

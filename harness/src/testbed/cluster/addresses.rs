@@ -84,7 +84,7 @@ pub(super) async fn assign(
             open_port(proxies, owner, endpoints.client, &callers)?;
         }
         let address = namespace.map_or(proxies.address(), Namespace::address);
-        for name in description.ports.iter().filter(|_| node.0 <= members) {
+        for name in &description.ports {
             let listen = address.port_at(description.host, format!("{node} {name}"))?;
             endpoints.ports.insert(name.clone(), open_port(proxies, owner, listen, &callers)?);
         }

@@ -109,7 +109,10 @@ impl Cluster {
         let what = match self.target.description().services.nodes().get(usize::from(node.0) - 1) {
             Some(service) => format!("the service {service}"),
             None if self.target.description().compose.is_some() => "a dependency".to_string(),
-            None => program.display().to_string(),
+            None => match self.topology.sidecars.get(&node) {
+                Some(sidecar) => format!("`{sidecar}`"),
+                None => program.display().to_string(),
+            },
         };
         tail.failure(
             format!("{node} ended by itself ({status}) {when}; it was {what}"),
