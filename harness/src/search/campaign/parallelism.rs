@@ -41,8 +41,11 @@ struct Meter {
     limit_max: usize,
     measured: Instant,
     cpu: CpuTime,
-    /// The moving average of the busy share of the processors.
-    busy: f64,
+    /// The limit that holds even on a busy machine, so that other programs do not take all of our share. It is
+    /// 1 until a run has shown that the nodes do not starve, because one cluster may need all processors.
+    limit_min: usize,
+    /// The moving average of the busy share of the processors; `None` before the first measurement.
+    busy: Option<f64>,
     /// The bytes that were available before the first cluster.
     memory: u64,
 }
@@ -66,7 +69,8 @@ impl Parallelism {
             limit_max: workers as usize,
             measured: Instant::now(),
             cpu,
-            busy: 0.0,
+            limit_min: 1,
+            busy: None,
             memory,
         });
         Parallelism { limit: 1, meter }
@@ -78,8 +82,7 @@ impl Parallelism {
             && meter.measured.elapsed() >= INTERVAL
         {
             let busy = meter.measure_busy_share();
-            // Other programs can keep the machine busy, and must not take all of our share.
-            let by_processors = next_limit(self.limit, running, busy).max(processors() as usize);
+            let by_processors = next_limit(self.limit, running, busy).max(meter.limit_min);
             let limit = by_processors.min(meter.clusters_in_memory(running));
             self.limit = limit.clamp(1, meter.limit_max);
         }
@@ -88,9 +91,14 @@ impl Parallelism {
 
     /// Backs off if the nodes of a finished run were starved.
     pub(super) fn learn(&mut self, events: &[EventRecord]) {
+        let Some(meter) = &mut self.meter else { return };
+
         let run = Window { from: Micros(0), to: events.last().map_or(Micros(0), |last| last.us) };
-        if self.meter.is_some() && Starvation::of(events, run.from).explains(run).is_some() {
+        if Starvation::of(events, run.from).explains(run).is_some() {
             self.limit = (self.limit * 3 / 4).max(1);
+            meter.limit_min = 1;
+        } else {
+            meter.limit_min = processors() as usize;
         }
     }
 }
@@ -109,11 +117,11 @@ impl Meter {
     fn measure_busy_share(&mut self) -> f64 {
         if let Some(now) = CpuTime::now() {
             let share = now.busy_share_since(self.cpu, self.measured.elapsed(), processors());
-            self.busy = f64::midpoint(self.busy, share);
+            self.busy = Some(self.busy.map_or(share, |busy| busy.midpoint(share)));
             self.cpu = now;
         }
         self.measured = Instant::now();
-        self.busy
+        self.busy.unwrap_or(1.0)
     }
 
     /// Returns how many clusters fit into half of the memory. They grow while they run.
@@ -162,5 +170,19 @@ mod tests {
         fixed.learn(&starved);
 
         assert_eq!((measured.limit, fixed.limit), (6, 8));
+    }
+
+    #[test]
+    fn a_busy_machine_gets_several_clusters_only_after_a_run_that_was_not_starved() {
+        let starved = [EventRecord { us: Micros(1_000), event: Event::Starved(Micros(900)) }];
+        let limit_min = |parallelism: &Parallelism| parallelism.meter.as_ref().unwrap().limit_min;
+        let mut parallelism = Parallelism::measured(8);
+        assert_eq!(limit_min(&parallelism), 1);
+
+        parallelism.learn(&[]);
+        assert_eq!(limit_min(&parallelism), processors() as usize);
+
+        parallelism.learn(&starved);
+        assert_eq!(limit_min(&parallelism), 1);
     }
 }
