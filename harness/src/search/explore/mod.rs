@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_reports::judge::{ExitCode, FAULTS_TOOK_EFFECT, WAITS_MET};
-use splitbrain_reports::record::{FaultRecord, GateRecord, RunRecord, RunResult};
+use splitbrain_reports::record::{Effect, FaultRecord, GateRecord, RunRecord, RunResult};
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waiver};
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::Verdict;
@@ -185,6 +185,13 @@ impl Strategy for Explorer<'_> {
             run.trial.is_complete = run.record.faults.iter().any(FaultRecord::took_effect);
         }
 
+        if run.trial.result == RunResult::Pass
+            && !run.trial.is_complete
+            && let Some(why) = run.record.faults.iter().find_map(why_skipped)
+        {
+            run.trial.why = why;
+        }
+
         run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
         run.trial.file_calls = file_calls::of_run(run);
         findings::diagnose(run, log, &self.planner.space.subject.known);
@@ -233,6 +240,11 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
         }
     }
     Ok(proposals)
+}
+
+fn why_skipped(fault: &FaultRecord) -> Option<String> {
+    let Effect::Skipped(why) = &fault.effect else { return None };
+    Some(format!("fault {} ({}) did not begin: {why}", fault.id.0, fault.kind))
 }
 
 /// Returns the median duration of the runs so far.
