@@ -4,6 +4,8 @@
 //! first. The requests go over one plain HTTP connection, because a connection pool would repeat
 //! some of them.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
@@ -41,6 +43,14 @@ struct Leaf {
     is_deleted: bool,
     #[serde(default)]
     value: Json,
+}
+
+/// A revision and its ancestors, the newest first.
+#[derive(Deserialize)]
+struct History {
+    /// The length of the newest revision.
+    start: u64,
+    ids: Vec<String>,
 }
 
 impl Leaf {
@@ -151,10 +161,7 @@ impl CouchDb {
         Ok(leaves.into_iter().map(|leaf| leaf.revision).collect())
     }
 
-    /// Replaces the last revision by `document`, and then deletes the other revisions.
-    ///
-    /// One `_bulk_docs` request is not safe for this: it would delete them even if the first step
-    /// meets a conflict.
+    /// Replaces the last revision by `document`, and deletes the other revisions.
     async fn replace(
         &self,
         node: &mut Node,
@@ -162,18 +169,57 @@ impl CouchDb {
         mut revisions: Vec<String>,
         mut document: Json,
     ) -> Result<Json, OpError> {
-        if let Some(winner) = revisions.pop() {
-            document["_rev"] = winner.into();
-        }
-        self.put(node, key, document).await?;
-        for loser in revisions {
-            match self.put(node, key, json!({ "_rev": loser, "_deleted": true })).await {
-                // The first step has already taken effect.
-                Err(OpError::Failed(why)) => return Err(OpError::Unknown(why)),
-                result => result?,
+        match revisions.pop() {
+            None => self.put(node, key, document).await?,
+            Some(winner) if revisions.is_empty() => {
+                document["_rev"] = winner.into();
+                self.put(node, key, document).await?;
+            }
+            Some(winner) => {
+                let mut documents = vec![self.child_of(node, key, &winner, document).await?];
+                for loser in revisions {
+                    let deletion = json!({ "_deleted": true });
+                    documents.push(self.child_of(node, key, &loser, deletion).await?);
+                }
+                self.insert_revisions(node, documents).await?;
             }
         }
         Ok(json!({}))
+    }
+
+    /// Adds to `document` a new revision that follows `parent`, and the whole history of that revision.
+    async fn child_of(
+        &self,
+        node: &mut Node,
+        key: &str,
+        parent: &str,
+        mut document: Json,
+    ) -> Result<Json, OpError> {
+        let path = format!("/{DATABASE}/{}?rev={parent}&revs=true&{}", encoded(key), self.quorums);
+        let mut history = History::deserialize(&node.get(&path).await?["_revisions"])?;
+
+        let mut hasher = DefaultHasher::new();
+        (parent, document.to_string()).hash(&mut hasher);
+        history.ids.insert(0, format!("{:032x}", hasher.finish()));
+
+        document["_id"] = key.into();
+        document["_revisions"] = json!({ "start": history.start + 1, "ids": history.ids });
+        Ok(document)
+    }
+
+    /// Stores revisions as the replicator does, so that none can meet a conflict.
+    ///
+    /// Ordinary updates succeed or fail one by one. A write could then take effect while a value that it
+    /// replaces remains, which the checkers would report as resurrected.
+    async fn insert_revisions(&self, node: &mut Node, documents: Vec<Json>) -> Result<(), OpError> {
+        let path = format!("/{DATABASE}/_bulk_docs?{}", self.quorums);
+        let body = json!({ "new_edits": false, "docs": documents });
+        match node.request(Method::POST, &path, Some(body)).await? {
+            (201, errors) if errors == json!([]) => Ok(()),
+            (202, _) if self.trusts_accepted => Ok(()),
+            (202, _) => Err(OpError::Unknown("202 accepted".to_string())),
+            (status, error) => Err(OpError::Unknown(reason(status, &error))),
+        }
     }
 
     async fn put(&self, node: &mut Node, key: &str, document: Json) -> Result<(), OpError> {
