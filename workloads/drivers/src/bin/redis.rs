@@ -111,8 +111,10 @@ impl Store for Redis {
             }
             Operation::Poll { log, from, is_final } => {
                 let range = cmd("XRANGE").arg(log).arg(format!("0-{from}")).arg("+").take();
+                // In a cluster, the client's node may have no copy of the log.
+                let is_local = !is_final && self.shards.is_none();
                 let consistency =
-                    if is_final { Consistency::Linearizable } else { Consistency::Local };
+                    if is_local { Consistency::Local } else { Consistency::Linearizable };
                 let entries: Vec<Value> = self.read(redis, consistency, range).await?;
                 let message = |entry| {
                     let (id, (_, value)): (String, (String, String)) = from_redis_value_ref(entry)?;
