@@ -12,6 +12,7 @@ parts:
     - { name: own-kill, faults: [{ kill: { node: n1, for: 100ms } }] }
     - { name: own-stop, faults: [{ stop: { node: n1, for: 100ms } }] }
     - { name: own-pause, faults: [{ pause: { node: n1, for: 500ms } }] }
+    - { name: no-successor, faults: [{ pause: { node: n3, until: { other_leader: true, leader_is: n2 }, at_most: 500ms } }] }
     - { name: lost-disk, faults: [{ wipe: { node: n3, for: 100ms } }] }
 ";
 
@@ -56,6 +57,32 @@ fn a_known_bug_does_not_fail_a_search() {
     let toy = Toy::new().flaw("panic-after-pause").target(known);
 
     explore(toy, "--shape own-kill --shape own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);
+}
+
+#[test]
+fn the_known_bug_of_a_suite_does_not_excuse_a_further_workload() {
+    let toy = Toy::new()
+        .flaw("stale-reads")
+        .workload("append")
+        .run("alongside: [{ register: { keys: 2, compare-and-sets: 0 } }]")
+        .run("known: { anomaly: stale-read, issue: only-lists }");
+
+    explore(
+        toy,
+        "--shape own-pause -n 1",
+        FAIL,
+        &["lost-write, stale-read", "(workload: register"],
+    );
+}
+
+#[test]
+fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
+    explore(
+        Toy::new().nodes(3).with_positions(),
+        "--shape no-successor --set nodes=3 --election 500ms -n 1",
+        UNDECIDED,
+        &["1 incomplete"],
+    );
 }
 
 #[test]

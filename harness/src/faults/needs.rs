@@ -231,7 +231,9 @@ impl Feature {
             Feature::Leader => {
                 requires(target.reports_leader(), "`leader` or `role`, so the leader is unknown")
             }
-            Feature::Positions => requires(target.reports_position(), "`applied` and `committed`"),
+            Feature::Positions => {
+                requires(target.reports_position(), "pair of `applied` and `committed`")
+            }
             Feature::Promote => requires(target.promote.is_some(), "`promote`"),
             Feature::Membership | Feature::SpareNode => {
                 requires(target.spare.is_some(), "`spare`, `add` and `remove`")

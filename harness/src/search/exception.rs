@@ -43,10 +43,14 @@ impl Exception {
     }
 }
 
-/// Checks that no exception applies to a plan with these faults.
-pub(super) fn check(exceptions: &[Exception], faults: &[&AnyFault]) -> Result<(), String> {
-    // Whether an earlier fault has already used up the minority.
-    let mut has_hit_minority = false;
+/// Checks that no exception applies to a plan with these faults in a cluster of this size.
+pub(super) fn check(
+    exceptions: &[Exception],
+    faults: &[&AnyFault],
+    nodes: u16,
+) -> Result<(), String> {
+    // Whether an earlier fault has already used up the minority. A single node has none.
+    let mut has_hit_minority = nodes == 1;
 
     for fault in faults {
         let mut hits_minority = false;
@@ -79,7 +83,7 @@ mod tests {
             AnyFault::read(kind, serde_json::json!({ "node": node })).unwrap().unwrap()
         };
         let faults: Vec<AnyFault> = faults.iter().map(read).collect();
-        check(&[Exception::new(exception, "why").unwrap()], &Vec::from_iter(&faults)).is_ok()
+        check(&[Exception::new(exception, "why").unwrap()], &Vec::from_iter(&faults), 3).is_ok()
     }
 
     #[test]
@@ -95,6 +99,15 @@ mod tests {
         assert!(allows(exception, &[("disk-loss", "leader"), ("kill", "all")]));
         assert!(!allows(exception, &[("disk-loss", "all")]));
         assert!(!allows(exception, &[("disk-loss", "leader"), ("disk-torn", "follower")]));
+    }
+
+    #[test]
+    fn the_only_node_is_a_majority() {
+        let exceptions = [Exception::new("kill of majority", "why").unwrap()];
+        let kill =
+            AnyFault::read("kill", serde_json::json!({ "node": "leader" })).unwrap().unwrap();
+
+        assert!(check(&exceptions, &[&kill], 1).is_err());
     }
 
     #[test]

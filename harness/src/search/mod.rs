@@ -8,6 +8,7 @@ pub mod crash_points;
 mod exception;
 pub mod explore;
 mod findings;
+mod known;
 pub mod replay;
 pub mod shrink;
 pub mod subject;

@@ -3,17 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{Day, Expectation, KnownBug, Purpose};
+use sha2::{Digest as _, Sha256};
+use splitbrain_reports::record::{Expectation, Purpose};
 use splitbrain_workloads::history::level::Conflicts;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::exception::Exception;
 use super::findings::is_symptom;
+use super::known::KnownBugs;
 use crate::config::from_json;
 use crate::config::usage::usage;
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::exploration::{Exploration, KnownFinding, Promise};
+use crate::store::exploration::{Exploration, Promise};
 use crate::store::spec::{DEFAULT_NODES, TargetSpec};
 use crate::suite::gates::Gates;
 use crate::suite::limits::NODES_MAX;
@@ -33,8 +35,7 @@ pub struct Given {
 pub struct Subject {
     /// One for each promise; at least one.
     pub(super) variants: Vec<Variant>,
-    /// The bugs that are tolerated today.
-    pub(super) known: Vec<KnownFinding>,
+    pub(super) known: KnownBugs,
     pub(super) given: Given,
     pub(super) kinds: KnownTargets,
 }
@@ -67,16 +68,7 @@ impl Subject {
             ))
         })?;
 
-        let today = Day(chrono::Utc::now().date_naive());
-        let mut known = exploration.known;
-        known.extend(plan.known.iter().map(known_finding));
-        for expired in known.extract_if(.., |bug| bug.until.is_some_and(|until| until < today)) {
-            tracing::warn!(
-                "the known bug {} is past its `until`, and is no longer tolerated",
-                expired.issue
-            );
-        }
-
+        let known = KnownBugs::new(exploration.known, &plan.known);
         let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.clone() };
         let mut base = without_schedule(plan);
         let mut promises = Vec::new();
@@ -104,13 +96,17 @@ impl Subject {
         description.has_own_processes() && base.hosts.is_empty()
     }
 
-    /// Returns a hash of the descriptions, the settings, the levels and the user's workload.
+    /// Returns a hash of the descriptions, their input files, the settings, the levels, the known bugs and
+    /// the user's workloads and checks.
     pub(super) fn fingerprint(&self, options: &str) -> String {
         let parts = self.variants.iter().map(|Variant { base, description, sizes, .. }| {
-            let workload = self.given.is_suite.then_some(&base.workload);
-            (description, base.target.all_settings(), base.consistency, sizes, workload)
+            let load =
+                self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
+            let inputs: Vec<_> =
+                description.copies.values().map(|path| hash_of_file(path)).collect();
+            (description, inputs, base.target.all_settings(), base.consistency, sizes, load)
         });
-        super::fingerprint(&(parts.collect::<Vec<_>>(), options))
+        super::fingerprint(&(parts.collect::<Vec<_>>(), &self.known, options))
     }
 
     /// Returns the target of a variant with the settings that make snapshots frequent.
@@ -267,12 +263,7 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
     }
 }
 
-fn known_finding(bug: &KnownBug) -> KnownFinding {
-    KnownFinding {
-        symptoms: vec![bug.anomaly.name().to_string()],
-        under: Vec::new(),
-        log: None,
-        issue: bug.issue.clone(),
-        until: bug.until,
-    }
+/// Returns `None` for a file that cannot be read, which the start of a node reports.
+fn hash_of_file(path: &str) -> Option<Vec<u8>> {
+    Some(Sha256::digest(std::fs::read(path).ok()?).to_vec())
 }

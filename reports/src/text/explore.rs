@@ -22,6 +22,8 @@ pub struct ExploreStep<'a> {
     pub result: RunResult,
     /// Whether it showed known bugs, and nothing else.
     pub is_known: bool,
+    /// Whether it did all that its plan says.
+    pub is_complete: bool,
     /// The reason for the result.
     pub why: &'a str,
     /// The time since the start of the search.
@@ -30,11 +32,15 @@ pub struct ExploreStep<'a> {
 
 /// Renders a progress line, followed by the reason if the run did not pass.
 pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
-    let result = if step.is_known { "KNOWN" } else { words::result(step.result) };
+    let result = match step.result {
+        _ if step.is_known => "KNOWN",
+        RunResult::Pass if !step.is_complete => "INCOMPLETE",
+        result => words::result(result),
+    };
     let head = format!("[{:>7}]  {}  {}  ", duration(step.seconds), step.name, result);
     let mut lines = table::wrapped(&head, &step.parts.join(" "));
-    if step.result != RunResult::Pass || step.is_known {
-        lines.extend(table::wrapped("           ", step.why));
+    if step.result != RunResult::Pass || step.is_known || !step.is_complete {
+        lines.extend(step.why.lines().flat_map(|line| table::wrapped("           ", line.trim())));
     }
     theme::finish(&lines, style).trim_end().to_string()
 }
@@ -52,7 +58,7 @@ pub struct ExploreReport {
     pub runs: usize,
     /// The number of those that neither passed nor failed.
     pub undecided: usize,
-    /// The number of those that passed, although a fault never began.
+    /// The number of those that passed, although they did not do all that their plans say.
     pub incomplete: usize,
     /// The number of further runs that the end of the search cut short.
     pub cut_short: usize,

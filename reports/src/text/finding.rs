@@ -187,7 +187,8 @@ pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
     }
 
     sections.push("## To reproduce".to_string());
-    let instruction = "Save this as `suite.yaml`, and run `splitbrain run suite.yaml --repeat 5`";
+    let instruction = "Save this as `suite.yaml`, adapt any paths of files to your machine, and run \
+                       `splitbrain run suite.yaml --repeat 5`";
     sections.push(block(instruction, "yaml", finding.suite.trim_end()));
     sections.join("\n\n") + "\n"
 }
@@ -198,7 +199,7 @@ fn block(introduction: &str, language: &str, text: &str) -> String {
 
 fn expected(finding: &Finding, run: &RunRecord) -> String {
     if let Some(gate) = run.gates.iter().find(|gate| gate.name == finding.kind) {
-        return format!("This holds: {}.", gate.rule);
+        return format!("The store keeps the rule \"{}\".", gate.rule);
     }
 
     let mut kinds = run.judgements.iter().flat_map(|judgement| judgement.found.keys());

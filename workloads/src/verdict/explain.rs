@@ -36,8 +36,9 @@ impl AnomalyKind {
             AnomalyKind::LostWrite => {
                 "\
 The store acknowledged a write. Later no read returns the value, although no
-later write replaced it. Reports show the lost writes of a run in the section
-LOSS.
+later write replaced it.
+
+Reports show the lost writes of a run in the section LOSS.
 
 Example   c1 writes x=7 at n1 and gets ok; n1 crashes; every later read of x
           returns 3.

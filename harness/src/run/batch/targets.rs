@@ -1,6 +1,7 @@
 //! Opens the targets of a batch, and checks that this machine can run its plans.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -80,6 +81,14 @@ impl Targets {
         }
         hosts::check(runs.iter().map(|run| (run, &*targets.of(run).0, &targets.of(run).1)))?;
         Ok(targets)
+    }
+
+    /// Returns the name, the version and the hash of each program.
+    pub fn programs(&self) -> BTreeSet<String> {
+        let records = self.opened.iter().map(|(_, (_, record))| record);
+        records
+            .map(|one| format!("{} {} (sha256 {:.12})", one.name, one.version, one.binary))
+            .collect()
     }
 
     /// Returns the target of a run. Panics if [`Targets::open`] did not get a run with that target.

@@ -1,6 +1,7 @@
 //! `campaign.jsonl`: a header, and a line for each run. `--resume` and `merge` learn from it what a
 //! campaign has done.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -44,6 +45,9 @@ pub struct Header {
     pub subject: String,
     /// A hash of everything that must be equal for `--resume` and `merge`.
     pub fingerprint: String,
+    /// The programs that its runs test, which must be equal too. Empty until they are opened.
+    #[serde(default)]
+    pub programs: BTreeSet<String>,
     /// The seed of the plans.
     pub seed: u64,
     /// The number of this part, and the number of parts.
@@ -67,6 +71,7 @@ impl Header {
             kind,
             subject,
             fingerprint,
+            programs: BTreeSet::new(),
             seed: seed.0,
             part: (1, 1),
             command: None,
@@ -78,6 +83,25 @@ impl Header {
     pub(in crate::search) fn with_part(self, part: Option<Part>) -> Header {
         let part = part.map_or((1, 1), |Part { number, of }| (number as u64, of as u64));
         Header { part, ..self }
+    }
+
+    /// Records the programs under test. Refuses others than those of an earlier session, whose passes would
+    /// say nothing about them.
+    pub(super) fn set_programs(&mut self, programs: BTreeSet<String>) -> anyhow::Result<()> {
+        if let Some(why) = self.why_other_programs(&programs) {
+            return Err(usage(format!(
+                "this search {why}\n  = help: start a new one, without --resume"
+            )));
+        }
+        self.programs = programs;
+        Ok(())
+    }
+
+    /// Returns the difference, unless the campaign has tested no other programs than these.
+    pub(super) fn why_other_programs(&self, programs: &BTreeSet<String>) -> Option<String> {
+        let tested = self.programs.difference(programs).next()?;
+        let now = programs.difference(&self.programs).next()?;
+        Some(format!("has tested {tested}, and not {now}"))
     }
 
     /// Returns whether both are parts of the same campaign.
@@ -196,6 +220,18 @@ mod tests {
     use splitbrain_reports::record::RunResult;
 
     use super::*;
+
+    #[test]
+    fn a_campaign_is_not_resumed_with_another_program() {
+        let mut header = Header::new(Kind::Explore, "kv".into(), "one".into(), Seed(7));
+        let mut resume = |program: &str| header.set_programs([program.to_string()].into());
+
+        assert!(resume("kv 1.0").is_ok());
+        assert!(resume("kv 1.0").is_ok());
+        assert!(
+            resume("kv 2.0").unwrap_err().to_string().contains("tested kv 1.0, and not kv 2.0")
+        );
+    }
 
     #[test]
     fn only_the_complete_lines_of_the_same_campaign_are_resumed() {

@@ -52,6 +52,9 @@ fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
         if !header.belongs_with(&other.log.header) {
             return Some(format!("is of another search than {}", other.directory.path().display()));
         }
+        if let Some(why) = header.why_other_programs(&other.log.header.programs) {
+            return Some(why);
+        }
         if header.part == other.log.header.part {
             return Some(format!("is part {} again", header.part.0));
         }

@@ -100,6 +100,7 @@ impl<'a> Campaign<'a> {
         parallelism: Parallelism,
     ) -> anyhow::Result<Self> {
         let directory = &batch.directory;
+        log.header.set_programs(batch.targets.programs())?;
         log.header.command.get_or_insert_with(|| batch.origin.command.clone());
         log.write(directory.path())?;
 

@@ -28,6 +28,7 @@ pub struct Trial {
     /// The reason for the result.
     pub why: String,
     /// Whether it did what its plan says: the load and all faults began, and at least one took effect.
+    /// In `explore`, each failover that it waits for must also have happened.
     pub is_complete: bool,
     /// The median latency of its operations.
     pub latency: Option<Micros>,

@@ -78,7 +78,7 @@ impl Crash {
     pub(super) fn check_promised(self, variant: &Variant) -> Result<(), String> {
         let (kind, parameters) = self.fault();
         let fault = AnyFault::read(kind, parameters).and_then(Result::ok).expect("this is a fault");
-        exception::check(&variant.exceptions, &[&fault])
+        exception::check(&variant.exceptions, &[&fault], variant.base.target.nodes)
     }
 
     /// Returns the kind of fault and its parameters, as in a suite.

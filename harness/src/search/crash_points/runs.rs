@@ -9,7 +9,7 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::findings;
-use crate::store::exploration::KnownFinding;
+use crate::search::known::KnownBugs;
 
 /// How often a run is tried that decides nothing. Threads race, so a point can be missed once.
 const ATTEMPTS: usize = 2;
@@ -24,7 +24,7 @@ pub(super) struct Planned {
 /// The recordings or the trials of a sweep.
 pub(super) struct Runs<'a> {
     pub all: &'a [Planned],
-    pub known: &'a [KnownFinding],
+    pub known: &'a KnownBugs,
     pub until_failure: bool,
     /// Gets each finished run, with the number of runs that are left.
     pub progress: &'a dyn Fn(&text::Trial, usize),

@@ -41,6 +41,7 @@ use super::subject::Subject;
 use super::{findings, from_yaml};
 use crate::config::units::Time;
 use crate::config::usage::usage;
+use crate::faults::schedule::End;
 use crate::run::batch::selection::Part;
 use crate::suite::plan::PlannedRun;
 
@@ -176,6 +177,9 @@ impl Strategy for Explorer<'_> {
             run.trial.result = RunResult::Pass;
         }
 
+        let gap = why_incomplete(run);
+        run.trial.is_complete &= gap.is_none();
+
         // Two kinds of plan are complete even if some faults never began. A measurement of the failover
         // may find that no node takes over, and a mix can draw more faults than fit into the load.
         let cause = Cause::of(&run.trial.parts);
@@ -187,7 +191,7 @@ impl Strategy for Explorer<'_> {
 
         if run.trial.result == RunResult::Pass
             && !run.trial.is_complete
-            && let Some(why) = run.record.faults.iter().find_map(why_skipped)
+            && let Some(why) = gap
         {
             run.trial.why = why;
         }
@@ -208,6 +212,7 @@ impl Strategy for Explorer<'_> {
             parts: &trial.parts,
             result: trial.result,
             is_known: trial.failure.is_none() && !trial.known.is_empty(),
+            is_complete: trial.is_complete,
             why: &trial.why,
             seconds: trial.seconds,
         });
@@ -242,9 +247,20 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
     Ok(proposals)
 }
 
-fn why_skipped(fault: &FaultRecord) -> Option<String> {
-    let Effect::Skipped(why) = &fault.effect else { return None };
-    Some(format!("fault {} ({}) did not begin: {why}", fault.id.0, fault.kind))
+/// Describes the first fault that did not begin, or that waited in vain for another leader.
+fn why_incomplete(run: &FinishedRun) -> Option<String> {
+    run.record.faults.iter().find_map(|fault| {
+        let name = format!("fault {} ({})", fault.id.0, fault.kind);
+        if let Effect::Skipped(why) = &fault.effect {
+            return Some(format!("{name} did not begin: {why}"));
+        }
+
+        let planned = run.plan.faults.iter().find(|planned| planned.id == fault.id)?;
+        let why = fault.end_wait.as_ref()?.why_unmet()?;
+        let awaits_leader =
+            matches!(&planned.end, End::Until { condition, .. } if condition.other_leader);
+        awaits_leader.then(|| format!("{name} ended too early: {why}"))
+    })
 }
 
 /// Returns the median duration of the runs so far.

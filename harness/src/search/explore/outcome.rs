@@ -107,7 +107,7 @@ pub(super) fn report(
     }
 
     let is_undecided = |trial: &&Trial| !matches!(trial.result, RunResult::Pass | RunResult::Fail);
-    let undecided = log.plans().filter(is_undecided).filter(|trial| trial.known.is_empty());
+    let undecided = log.plans().filter(is_undecided);
     let kept = undecided.clone().filter(|trial| directory.run(&trial.name).path().exists());
 
     let report = ExploreReport {
@@ -208,14 +208,19 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     }
 
     if log.trials.is_empty() {
-        return Some("no plan ran to its end");
+        return Some("no plan was possible, or none ran to its end");
     }
 
-    // A known crash leaves its runs undecided.
     let passed = log.plans().filter(|trial| trial.result == RunResult::Pass);
-    let others =
-        log.plans().filter(|trial| trial.result != RunResult::Pass && trial.known.is_empty());
-    if passed.clone().count() <= others.count() {
+    let (with_known, others): (Vec<&Trial>, Vec<&Trial>) = log
+        .plans()
+        .filter(|trial| trial.result != RunResult::Pass)
+        .partition(|trial| !trial.known.is_empty());
+    let complete = passed.clone().filter(|trial| trial.is_complete).count();
+    if complete < with_known.len() {
+        return Some("known bugs left most plans undecided; `except` leaves out their faults");
+    }
+    if !others.is_empty() && complete <= others.len() {
         return Some("most plans did not test enough");
     }
 

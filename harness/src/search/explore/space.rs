@@ -244,6 +244,7 @@ impl FaultContext<'_> {
         exception::check(
             &self.variant.exceptions,
             &Vec::from_iter(faults.iter().map(|spec| &spec.fault)),
+            self.nodes,
         )?;
         faults.iter().try_for_each(|spec| self.check_machine(spec))
     }
@@ -252,7 +253,7 @@ impl FaultContext<'_> {
     fn usable_part_of(&self, mut mix: Mix) -> Result<Mix, String> {
         mix.faults.retain(|spec| {
             self.check_target(spec).is_ok()
-                && exception::check(&self.variant.exceptions, &[&spec.fault; 2]).is_ok()
+                && exception::check(&self.variant.exceptions, &[&spec.fault; 2], self.nodes).is_ok()
                 && self.check_machine(spec).is_ok()
         });
         if mix.faults.is_empty() {
@@ -270,7 +271,7 @@ impl FaultContext<'_> {
         // Without elections, nothing stops the old leader when another node is promoted.
         let is_allowed = |fault: &AnyFault| {
             (calibration.fails_over_by(Cause::Kill) || !fault.needs().has(Feature::Promote))
-                && exception::check(&self.variant.exceptions, &[fault]).is_ok()
+                && exception::check(&self.variant.exceptions, &[fault], self.nodes).is_ok()
         };
         let mut candidates = random::candidates(&self.variant.description, self.nodes);
         candidates.retain(is_allowed);

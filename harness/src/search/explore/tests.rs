@@ -195,6 +195,21 @@ fn a_search_passes_only_if_most_of_its_plans_did() {
 }
 
 #[test]
+fn a_search_does_not_pass_if_a_known_bug_leaves_most_plans_undecided() {
+    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+    search.step(None);
+
+    for expected in [RunResult::Pass, RunResult::Undecided] {
+        search.step(None);
+        let trial = search.log.trials.last_mut().unwrap();
+        trial.result = RunResult::Undecided;
+        trial.known = vec!["17".to_string()];
+
+        assert_eq!(search.result(&[Waiver::Machine]), expected);
+    }
+}
+
+#[test]
 fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
     let kind = small(
         "explore: { set: { sync: always }, promises: [{ nodes: [5], except: { kill: it forgets } }] }",
@@ -254,6 +269,18 @@ fn a_misspelled_fault_in_a_part_is_an_error() {
         Explorer::new(subject(full(), Given::default()), options, Seed(7), None, &|_| {}).err();
 
     assert!(error.unwrap().to_string().contains("the part mine is wrong"));
+}
+
+#[test]
+fn a_changed_input_file_is_another_search() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let kind = small(&format!("copies: {{ kv.py: '{}' }}", file.path().display()));
+    let fingerprint = || subject(kind.clone(), Given::default()).fingerprint("");
+
+    let before = fingerprint();
+    std::fs::write(&file, "a bug").unwrap();
+
+    assert_ne!(fingerprint(), before);
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::faults::{Feature, Needs, Resource};
 use crate::search::campaign::FinishedRun;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, Observation};
+use crate::search::known::KnownBugs;
 use crate::search::to_yaml;
 use crate::store::exploration::{Harm, KnownFinding};
 
@@ -22,7 +23,7 @@ use crate::store::exploration::{Harm, KnownFinding};
 const LINES_MAX: usize = 60;
 
 /// Fills in the failure of a trial, the `known` bugs that it shows, and the patterns of its log.
-pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[KnownFinding]) {
+pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &KnownBugs) {
     let usual = log_lines::of_passing_runs(log);
     let mut lines = log_lines::unusual(&run.directory, run.record.target.nodes, &usual);
     if run.trial.result == RunResult::Pass {
@@ -47,7 +48,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &[Kno
         lines,
         suite: to_yaml(&run.plan),
     };
-    run.trial.known = remove_known(&mut failure, known);
+    run.trial.known = remove_known(&mut failure, &known.for_run(&run.record));
 
     if failure.symptoms.is_empty() {
         let is_decided = run.record.workloads().all(is_decided);
@@ -68,10 +69,15 @@ fn is_decided(record: &RunRecord) -> bool {
 /// Returns the symptoms of the workloads that have the result of the run, the most severe first.
 fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
     let mut all: Vec<Observation> = Vec::new();
-    for observation in run.workloads().filter(|one| one.result == run.result).flat_map(observations)
-    {
-        if all.iter().all(|earlier| earlier.symptom != observation.symptom) {
-            all.push(observation);
+    for workload in run.workloads().filter(|one| one.result == run.result) {
+        for mut observation in observations(workload) {
+            if !run.alongside.is_empty() && matches!(observation.symptom, Symptom::Anomaly(_)) {
+                observation.what =
+                    format!("{} (workload: {})", observation.what, workload.workload);
+            }
+            if all.iter().all(|earlier| earlier.symptom != observation.symptom) {
+                all.push(observation);
+            }
         }
     }
 
