@@ -11,8 +11,8 @@ use super::facts::Facts;
 use super::{violation, wording};
 use crate::record::RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
 use crate::record::{
-    Backup, Effect, Expectation, GateOutcome, GateRecord, KnownBug, RunResult, StopRecord,
-    check_gate,
+    Backup, Effect, Event, Expectation, GateOutcome, GateRecord, KnownBug, Metric, RunResult,
+    StopRecord, check_gate,
 };
 use crate::units;
 
@@ -105,6 +105,13 @@ impl Findings<'_> {
         let known = &self.run.setup.known;
         let found = || self.judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
         let unexpected = found().find(|kind| known.iter().all(|bug| bug.anomaly != *kind));
+        if let Some(gate) = self.starved_convergence()
+            && found().all(|kind| kind == AnomalyKind::Divergence)
+            && find(self.gates, GateOutcome::Broken).is_none()
+            && unexpected.is_some()
+        {
+            return (Undecided, not_measured(gate));
+        }
         if self.verdict == Verdict::Fail && (unexpected.is_some() || found().next().is_none()) {
             return (Fail, self.violation(unexpected.filter(|_| !known.is_empty())));
         }
@@ -142,6 +149,17 @@ impl Findings<'_> {
                 format!("every checker and every measured gate passed; not measured: {names}"),
             ),
         }
+    }
+
+    /// Returns the gate `convergence` if the machine starved the nodes while they should have converged.
+    /// Without a single leader, nodes that still differ may then only be late.
+    fn starved_convergence(&self) -> Option<&GateRecord> {
+        let starved = self.run.starved_until(|event| matches!(event, Event::Compared(_)));
+        if self.run.setup.leaders.is_one() || starved.is_none() {
+            return None;
+        }
+        let gate = self.gates.iter().find(|gate| gate.name == Metric::Convergence.name())?;
+        (gate.outcome == GateOutcome::NotMeasured).then_some(gate)
     }
 
     /// Returns the reason why a run without failures still cannot pass, if there is one.
