@@ -22,7 +22,7 @@ pub struct Exploration {
 
 /// What a store promises in one configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Promise {
     /// The name in reports.
     pub name: Option<String>,
@@ -37,6 +37,8 @@ pub struct Promise {
     /// The faults under which it does not hold, each with the reason: `KIND`, `KIND of leader` or
     /// `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
     pub except: BTreeMap<String, String>,
+    /// The shapes and parts of plans that make no sense for the store, each with the reason.
+    pub except_parts: BTreeMap<String, String>,
 }
 
 /// A bug of the store that a search may find again.

@@ -170,6 +170,7 @@ impl Catalog {
             catalog.parts.iter_mut().for_each(|part| part.is.retain(|name| name != "snapshots"));
         }
         catalog.split_maintenance(subject);
+        catalog.check_excepted_parts(subject)?;
         catalog.add_promises_and_sizes(subject)?;
         catalog.parts.sort_by_key(|part| part.dimension);
         Ok(catalog)
@@ -191,6 +192,15 @@ impl Catalog {
             }
         }
         Ok(())
+    }
+
+    fn check_excepted_parts(&self, subject: &Subject) -> anyhow::Result<()> {
+        let mut names = subject.variants.iter().flat_map(|one| one.promise.except_parts.keys());
+        let Some(unknown) = names.find(|name| self.find(name).is_none()) else { return Ok(()) };
+
+        Err(usage(format!(
+            "`except-parts` of the description: expected a shape or a part, got `{unknown}`\n  = help: docs/exploring.md lists them"
+        )))
     }
 
     /// Replaces all loads by that of the user's suite, which stands in for each of them.

@@ -18,9 +18,9 @@
 #   $a + 50ms   a sum of times
 #
 # `at` is 600ms by default, or 200ms with a trigger, and `at_most` is the duration. These variables come from
-# the description: $task, $service, $scope (with or without the links to services), $replica (a follower, or
-# any node if no leader is known), $lag (the time after which a follower needs a snapshot) and
-# $drop-old-entries ($restart-others if only that makes a leader send one).
+# the description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
+# $replica (a follower, or any node if no leader is known), $lag (the time after which a follower needs a
+# snapshot) and $drop-old-entries ($restart-others if only that makes a leader send one).
 #
 # Each dimension begins with the part that needs the least.
 

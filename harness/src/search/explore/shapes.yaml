@@ -96,7 +96,7 @@ parts:
       needs: [no-known-leader]
       only: *usual
       choose: *measuring
-      faults: [{ partition: { isolate: n1, at: 1s, for: 10s } }]
+      faults: [{ partition: { isolate: n1, scope: $widest-scope, at: 1s, for: 10s } }]
 
     # The messages of the leader are slow, and then lost. So it hears from a successor that knows less.
     - name: successor-knows-less

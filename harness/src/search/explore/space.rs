@@ -119,6 +119,11 @@ impl Space {
     ) -> Result<Run, Refusal> {
         let variant = &self.subject.variants[constant::<usize>(parts, "promise")?];
         let nodes: u16 = constant(parts, "nodes")?;
+        if let Some(why) =
+            parts.iter().find_map(|part| variant.promise.except_parts.get(&part.name))
+        {
+            return Err(why.clone().into());
+        }
         for need in parts.iter().flat_map(|part| &part.needs) {
             check_need(*need, variant, calibration)?;
         }
@@ -370,6 +375,7 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
     let variables = [
         ("task", tasks),
         ("service", services),
+        ("widest-scope", scopes.last().cloned().into_iter().collect()),
         ("scope", scopes),
         ("lag", vec![json!(lag)]),
         (

@@ -225,6 +225,19 @@ fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
 }
 
 #[test]
+fn an_excepted_part_is_in_no_plan_and_must_exist() {
+    let kind = |part: &str| {
+        small(&format!("explore: {{ promises: [{{ except-parts: {{ {part}: no use }} }}] }}"))
+    };
+
+    let plans = Search::new(kind("restart"), 1, with_election(400)).plans(40);
+    assert!(plans.iter().all(|plan| !plan.parts.contains(&"restart".to_string())));
+
+    let misspelled = Catalog::load(&subject(kind("restar"), Given::default()), None);
+    assert!(misspelled.is_err_and(|error| error.to_string().contains("got `restar`")));
+}
+
+#[test]
 fn a_search_does_not_pass_with_a_promise_that_it_has_not_tested() {
     let kind = small("explore: { promises: [{ name: one }, { name: two, workloads: [bank] }] }");
     let mut search = Search::new(kind, 1, with_election(400));
