@@ -51,4 +51,8 @@ vars:
 
 explore:
   set: { conflicts: resolve }
-  promises: [{ nodes: [3], consistency: eventual=siblings, workloads: [siblings, set] }]
+  promises:
+    - nodes: [3]
+      consistency: eventual=siblings
+      workloads: [siblings, set]
+      except: { wipe: an operator has to create the database and its replications again }

@@ -60,3 +60,4 @@ conformance:
 
 explore:
   set: { min-in-sync: 2, flush-messages: 1 }
+  promises: [{ nodes: [4], workloads: [log] }]

@@ -55,6 +55,8 @@ when:
     n1: { progress: false, final-write: false }
 
 explore:
-  # With several writers, the servers diverge by design.
-  set: { writers: n1, options: --sync-binlog=1 }
+  set:
+    # With several writers, the servers diverge by design.
+    writers: n1
+    options: --sync-binlog=1 --sync-master-info=1 --sync-relay-log=1 --sync-relay-log-info=1
   promises: [{ nodes: [3] }]

@@ -3,9 +3,13 @@ name: object-store
 about: stateless nodes that keep every value in SeaweedFS
 services:
   objects:
+    # `weed server` would connect its parts through Unix sockets in /tmp, where concurrent runs meet each other.
     run: >-
-      weed -logtostderr server -dir {folder} -ip {client.host} -ip.bind {client.host} -master.port 29333
-      -volume.port 28080 -filer -filer.port {client.port} -filer.saveToFilerLimit 1024
+      sh -c 'cd {folder};
+      weed -logtostderr master -ip {client.host} -port 29333 -mdir . -peers none &
+      weed -logtostderr volume -ip {client.host} -port 28080 -dir . -mserver {client.host}:29333 &
+      exec weed -logtostderr filer -ip {client.host} -port {client.port} -master {client.host}:29333
+      -defaultStoreDir . -localSocket filer.sock -saveToFilerLimit 1024'
     ready: { GET: / }
 run: python3 {folder}/node.py {client} {objects.dial}
 status: { GET: /ready }
@@ -14,3 +18,11 @@ http:
   write: { PUT: "/{cluster}-{key}", body: "{value}" }
 install: "install Python 3, and SeaweedFS from https://github.com/seaweedfs/seaweedfs/releases"
 include: [node.py]
+
+explore:
+  promises:
+    - except: { "disk-*": &stateless the nodes have no files, wipe: *stateless }
+      except-parts:
+        file-write: *stateless
+        partial-cut: &alone the nodes do not talk to each other
+        one-way-cut: *alone

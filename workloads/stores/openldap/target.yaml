@@ -39,8 +39,11 @@ conformance:
   - { set: { sets: values }, loads: [set] }
 
 explore:
+  set: { syncdata: accesslog, sessionlog: 10000, checkpoint: 1 }
   promises:
     # Concurrent changes of one entry can diverge even without a fault (README.md).
     - consistency: eventual=last-writer-wins
       workloads: [set]
-      except: { "clock-*": providers need synchronized clocks }
+      except:
+        "clock-*": providers need synchronized clocks
+        wipe: an operator has to create the database again

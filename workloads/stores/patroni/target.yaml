@@ -82,4 +82,6 @@ explore:
     - nodes: [3]
       consistency: read-committed
       workloads: [append]
-      except: { disk-flip: an operator has to copy a damaged standby again }
+      except:
+        disk-flip: an operator has to copy a damaged standby again
+        promote: only the synchronous standby can take over in a switchover

@@ -43,4 +43,6 @@ consistency: { linearizable: false, local: true }
 
 explore:
   promises:
-    - except: { "disk-*": the journal is a mapped file without syncs or checksums }
+    # Our server needs at least one peer.
+    - nodes: [3, 5]
+      except: { "disk-*": the journal is a mapped file without syncs or checksums }

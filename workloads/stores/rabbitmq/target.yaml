@@ -45,4 +45,4 @@ files: { plugins: "[]." }
 vars: { DIR: "{folder}", COOKIE: "{cluster.password}" }
 
 explore:
-  promises: [{ nodes: [3] }]
+  promises: [{ nodes: [3], workloads: [set] }]
