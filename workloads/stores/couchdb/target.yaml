@@ -19,7 +19,8 @@ env:
 after-each: [{ command: "sh {folder}/join.sh" }]
 # Start-up is CPU-bound: about 3 s for each node.
 start-timeout: 150s
-convergence-timeout: 15s
+# A replication waits 30 s on a dead connection, and as long again after its job has crashed.
+convergence-timeout: 90s
 exits: [0]
 on-disk: { data: "shards/*/splitbrain.*.couch" }
 version: sh {folder}/version.sh {installed}/couchdb/bin/couchdb

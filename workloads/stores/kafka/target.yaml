@@ -60,4 +60,7 @@ conformance:
 
 explore:
   set: { min-in-sync: 2, flush-messages: 1 }
-  promises: [{ nodes: [4], workloads: [log] }]
+  promises:
+    - nodes: [4]
+      workloads: [log]
+      except-parts: { all-restart-one-late: no broker is only a follower }
