@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
-use sha2::{Digest as _, Sha256};
 use splitbrain_reports::record::{Expectation, Purpose};
 use splitbrain_workloads::history::level::Conflicts;
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -13,6 +12,7 @@ use super::findings::is_symptom;
 use super::known::KnownBugs;
 use crate::config::from_json;
 use crate::config::usage::usage;
+use crate::results::hash;
 use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::exploration::{Exploration, Promise};
@@ -102,8 +102,9 @@ impl Subject {
         let parts = self.variants.iter().map(|Variant { base, description, sizes, .. }| {
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
+            // The start of a node reports a file that cannot be read.
             let inputs: Vec<_> =
-                description.copies.values().map(|path| hash_of_file(path)).collect();
+                description.copies.values().map(|path| hash::hash(path.as_ref()).ok()).collect();
             (description, inputs, base.target.all_settings(), base.consistency, sizes, load)
         });
         super::fingerprint(&(parts.collect::<Vec<_>>(), &self.known, options))
@@ -261,9 +262,4 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         control: None,
         ..plan
     }
-}
-
-/// Returns `None` for a file that cannot be read, which the start of a node reports.
-fn hash_of_file(path: &str) -> Option<Vec<u8>> {
-    Some(Sha256::digest(std::fs::read(path).ok()?).to_vec())
 }

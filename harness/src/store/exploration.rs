@@ -37,7 +37,7 @@ pub struct Promise {
     /// The faults under which it does not hold, each with the reason: `KIND`, `KIND of leader` or
     /// `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
     pub except: BTreeMap<String, String>,
-    /// The shapes and parts of plans that make no sense for the store, each with the reason.
+    /// The shapes and parts of plans that do not apply to the store, each with the reason.
     pub except_parts: BTreeMap<String, String>,
 }
 

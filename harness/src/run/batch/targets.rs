@@ -1,7 +1,6 @@
 //! Opens the targets of a batch, and checks that this machine can run its plans.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -247,7 +247,7 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
     Ok(proposals)
 }
 
-/// Describes the first fault that did not begin, or that waited in vain for another leader.
+/// Describes the first fault that did not begin, or whose wait for a new leader timed out.
 fn why_incomplete(run: &FinishedRun) -> Option<String> {
     run.record.faults.iter().find_map(|fault| {
         let name = format!("fault {} ({})", fault.id.0, fault.kind);

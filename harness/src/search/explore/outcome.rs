@@ -220,7 +220,7 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     if complete < with_known.len() {
         return Some("known bugs left most plans undecided; `except` leaves out their faults");
     }
-    if !others.is_empty() && complete <= others.len() {
+    if !others.is_empty() && complete <= others.len() + with_known.len() {
         return Some("most plans did not test enough");
     }
 

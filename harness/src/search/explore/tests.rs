@@ -210,6 +210,19 @@ fn a_search_does_not_pass_if_a_known_bug_leaves_most_plans_undecided() {
 }
 
 #[test]
+fn undecided_plans_with_and_without_a_known_bug_count_together() {
+    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+    search.plans(4);
+
+    search.log.trials[2].result = RunResult::Undecided;
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
+
+    search.log.trials[3].result = RunResult::Undecided;
+    search.log.trials[3].known = vec!["17".to_string()];
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+}
+
+#[test]
 fn plans_have_the_settings_of_the_promise_and_none_of_its_exceptions() {
     let kind = small(
         "explore: { set: { sync: always }, promises: [{ nodes: [5], except: { kill: it forgets } }] }",

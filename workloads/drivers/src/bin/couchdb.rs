@@ -48,7 +48,7 @@ struct Leaf {
 /// A revision and its ancestors, the newest first.
 #[derive(Deserialize)]
 struct History {
-    /// The length of the newest revision.
+    /// The generation of the newest revision: the `N` in `N-HASH`.
     start: u64,
     ids: Vec<String>,
 }
