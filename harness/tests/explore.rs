@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
+use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
 use crate::crash_points::ends;
 
 /// Shapes with one harm each, so that the test does not depend on what a search draws.
@@ -117,4 +117,27 @@ fn a_run_that_did_not_start_keeps_its_logs() {
     let directory = explore(toy, "--shape own-kill -n 1", ENVIRONMENT, &[]);
 
     assert!(directory.path().join("runs/latest/explored-0001/nodes/n1/stderr.log").exists());
+}
+
+#[test]
+fn parts_that_had_other_programs_or_known_bugs_are_not_merged() {
+    let directory =
+        explore(Toy::new(), "--shape own-pause -n 1 --part 1/2 --seed 1 --out first", PASS, &[]);
+    let merge_with_second_part = |expected| {
+        let second = "explore suite.yaml --shapes-from shapes.yaml --no-shrink --shape own-pause -n 1 \
+                      --part 2/2 --seed 1 --out second";
+        ends(directory.path(), second, PASS, &[]);
+        ends(directory.path(), "merge first/latest second/latest", USAGE, &[expected]);
+    };
+
+    let log = directory.path().join("first/latest/campaign.jsonl");
+    let recorded = fs::read_to_string(&log).unwrap();
+    fs::write(&log, recorded.replacen(r#""programs":[""#, r#""programs":["older "#, 1)).unwrap();
+    merge_with_second_part("has tested");
+
+    fs::write(&log, recorded).unwrap();
+    let known = "explore: { known: [{ symptoms: [no-crash], log: lease, issue: number-7 }] }";
+    let suite = Toy::new().target(known).write_to(&directory);
+    fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+    merge_with_second_part("is of another search");
 }

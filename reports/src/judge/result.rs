@@ -49,6 +49,12 @@ fn decide_as_observed(findings: &Findings<'_>) -> Decision {
             findings.within_gates(findings.as_canary_of_check(name))
         }
     };
+    if run.setup.expectation.anomaly() == Some(AnomalyKind::Divergence)
+        && decision.0 == Pass
+        && let Some(gate) = findings.starved_convergence()
+    {
+        decision = (Undecided, not_measured(gate));
+    }
     if let Some(stop) = run.stopped() {
         decision = findings.after_stop(decision, stop);
     }

@@ -383,6 +383,11 @@ fn replicas_that_differ_after_the_machine_starved_them_prove_no_divergence() {
 
     assert_eq!(judge_case("diverged", &[], &[]).result, RunResult::Fail);
     assert_eq!(judge_case("diverged", &[(last, starved)], &[]).result, RunResult::Undecided);
+
+    let canary = (r#""expectation":"pass""#, r#""expectation":{"fail":"divergence"}"#);
+    let starved_canary = judge_case("diverged", &[canary, BY_ITSELF, (last, starved)], &[]);
+    assert_eq!(judge_case("diverged", &[canary, BY_ITSELF], &[]).result, RunResult::Pass);
+    assert_eq!(starved_canary.result, RunResult::Undecided);
 }
 
 #[test]

@@ -63,4 +63,6 @@ explore:
   promises:
     - nodes: [4]
       workloads: [log]
-      except-parts: { all-restart-one-late: no broker is only a follower }
+      except-parts:
+        all-restart-one-late: no broker is only a follower
+        victim-leads: a broker that has restarted is not in sync, and cannot lead (see the suite kafka-in-sync)

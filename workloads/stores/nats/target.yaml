@@ -21,10 +21,8 @@ ready: { log: Server is ready }
 after: [{ driver: prepare }]
 status: { driver: status }
 leader: /leader
-committed: /last
-# `last` is the end of the stream as this server knows it, not a commit index.
-invariants: []
-applied: /applied
+# Only the leader answers, so this is the number of entries that the server has not acknowledged to it.
+lag: /lag
 driver: splitbrain-nats --reads {reads}
 can: [compare-and-set, delete]
 conformance:

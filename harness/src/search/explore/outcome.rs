@@ -211,16 +211,13 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
         return Some("no plan was possible, or none ran to its end");
     }
 
-    let passed = log.plans().filter(|trial| trial.result == RunResult::Pass);
-    let (with_known, others): (Vec<&Trial>, Vec<&Trial>) = log
-        .plans()
-        .filter(|trial| trial.result != RunResult::Pass)
-        .partition(|trial| !trial.known.is_empty());
-    let complete = passed.clone().filter(|trial| trial.is_complete).count();
-    if complete < with_known.len() {
+    let (passed, unproven): (Vec<&Trial>, Vec<&Trial>) =
+        log.plans().partition(|trial| trial.result == RunResult::Pass && trial.is_complete);
+    let with_known = unproven.iter().filter(|trial| !trial.known.is_empty()).count();
+    if passed.len() < with_known {
         return Some("known bugs left most plans undecided; `except` leaves out their faults");
     }
-    if !others.is_empty() && complete <= others.len() + with_known.len() {
+    if unproven.len() > with_known && passed.len() <= unproven.len() {
         return Some("most plans did not test enough");
     }
 
@@ -230,7 +227,7 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
     let is_test = |trial: &Trial| {
         Cause::of(&trial.parts).is_none() && !(needs_faults && trial.has_part(NO_FAULTS))
     };
-    if !passed.into_iter().any(|trial| trial.is_complete && is_test(trial)) {
+    if !passed.into_iter().any(is_test) {
         return Some("no plan with the selected faults was complete");
     }
 

@@ -217,7 +217,7 @@ parts:
     # Bytes are in flight on slow links when their connections break, again and again.
     - name: broken-connections
       faults:
-        - reset: { node: $victim, again: 0.3E..1E, ...: $start, for: 4E }
+        - reset: { node: $victim, scope: $widest-scope, again: 0.3E..1E, ...: $start, for: 4E }
         - delay: { node: all, by: $latency, spread: 20ms, trigger: $harmed, for: 4E }
 
     - name: slow-links

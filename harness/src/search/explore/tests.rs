@@ -210,6 +210,18 @@ fn a_search_does_not_pass_if_a_known_bug_leaves_most_plans_undecided() {
 }
 
 #[test]
+fn a_search_does_not_pass_if_most_of_its_plans_were_incomplete() {
+    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+    search.plans(4);
+
+    search.log.trials[2].is_complete = false;
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
+
+    search.log.trials[3].is_complete = false;
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+}
+
+#[test]
 fn undecided_plans_with_and_without_a_known_bug_count_together() {
     let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
     search.plans(4);

@@ -92,15 +92,14 @@ impl Store for Nats {
 
 /// Returns the status of a server, as the bucket's leader reports it.
 fn status(bucket: &Info, server: &str) -> Json {
-    let last = bucket.state.last_sequence;
     let cluster = bucket.cluster.as_ref();
     let mut replicas = cluster.iter().flat_map(|cluster| &cluster.replicas);
-    let behind = match replicas.find(|replica| replica.name == server) {
+    let lag = match replicas.find(|replica| replica.name == server) {
         Some(replica) if !replica.current => replica.lag.unwrap_or(0).max(1),
         _ => 0,
     };
     let leader = cluster.and_then(|cluster| cluster.leader.as_ref());
-    json!({ "leader": leader, "last": last, "applied": last.saturating_sub(behind) })
+    json!({ "leader": leader, "lag": lag })
 }
 
 impl Nats {
