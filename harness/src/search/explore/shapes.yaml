@@ -232,15 +232,16 @@ parts:
         - $disks
 
     # The answers of the followers reach the leader ever later. Then its own messages are lost, and the
-    # old answers keep arriving after the others have elected a new leader.
+    # old answers keep arriving after the others have elected a new leader. The delay also outlasts the
+    # intervals at which stores repeat requests, which seldom shrink with their election timeout.
     - name: late-answers
       weight: 3
       needs: [failover-by-cut]
       only: { load: [append, compare-and-set], size: [3-nodes] }
-      choose: { clients: [60], rate: [20/E], timeout: [2.5E], duration: [16E + 6s] }
+      choose: { clients: [60], rate: [20/E], timeout: [2.5E], duration: [12E + 14s] }
       faults:
-        - delay: { node: leader, direction: inbound, by: 4.5E, ramp: 4E, for: 11E }
-        - partition: { one-way: { node: leader, direction: outbound }, action: stall, at: 6E + 600ms, for: 5E }
+        - delay: { node: leader, direction: inbound, by: 2E + 3s, ramp: 2E + 2s, for: 6E + 7s }
+        - partition: { one-way: { node: leader, direction: outbound }, action: stall, at: 3E + 4s..5s, for: 2E + 3s }
 
     # Two leaders each remove a member, the second before it has committed an entry. Then each half of
     # four nodes may be a majority (raft-dev, 10 July 2015).
