@@ -122,6 +122,15 @@ fn a_wiped_node_gets_its_data_from_the_others() {
 }
 
 #[test]
+fn a_node_can_be_wiped_while_its_clients_are_cut_off() {
+    let faults = "faults:
+      - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } }, at_most: 8s }
+      - wipe: { node: n2, at: 3s, for: 1s }";
+    let run = [REGISTER, "duration: 10s", faults];
+    gossip("0.2 none", MANY, &run, PASS, &["2 of 2 faults took effect"]);
+}
+
+#[test]
 fn a_description_that_expects_one_leader_is_told_of_leaders_many() {
     let target = "status: { GET: /status }\n  role: /role";
     let expected = ["3 nodes say that they lead", "add `leaders: many`"];

@@ -81,6 +81,8 @@ class Seeded:
 
 LOST = ("lost-write", "divergence")
 SIBLINGS = "eventual=siblings"
+# By default this profile keeps a counter in a register, which loses additions without any bug.
+MULTI_LEADER = "profile=couchdb counters=crdt"
 BUGS = [
     Published("etcd/20418", "etcd", ("stale-read",), unless=LOST),
     Published("etcd/15271", "etcd", ("duplicate",), unless=("divergence",)),
@@ -106,10 +108,10 @@ BUGS = [
         snapshot-without-last-entry lose-entry-at-segment-end resurrect-torn-tail skip-checksum
         watch-ignores-compaction""".split()),
     Seeded("store", "lease-without-margin", "reads=lease"),
-    Seeded("store", "reply-before-fsync", "profile=couchdb", SIBLINGS),
-    Seeded("store", "reuse-writer-id", "profile=couchdb", SIBLINGS),
-    Seeded("store", "merge-drops-sibling", "profile=couchdb", SIBLINGS),
-    Seeded("store", "feed-skips-gap", "profile=couchdb feeds=ring", SIBLINGS),
+    Seeded("store", "reply-before-fsync", MULTI_LEADER, SIBLINGS),
+    Seeded("store", "reuse-writer-id", MULTI_LEADER, SIBLINGS),
+    Seeded("store", "merge-drops-sibling", MULTI_LEADER, SIBLINGS),
+    Seeded("store", "feed-skips-gap", f"{MULTI_LEADER} feeds=ring", SIBLINGS),
     Seeded("store", "drop-hint-early", "profile=riak nodes=5 n=2 r=1 w=1", SIBLINGS),
     Seeded("store", "count-answer-twice", "leaders=none read-repair=blocking read-before-write=on", "linearizable"),
 ]

@@ -33,6 +33,8 @@ pub enum Resource {
     /// The processes, the disk and the links.
     #[default]
     Node,
+    /// The same, but a fault of the links that began earlier may continue.
+    NodeAndFreeLinks,
     /// The clocks. Their evidence is independent of all other faults.
     Clock,
     /// The tasks. They are meant to overlap with other kinds of fault.
@@ -42,7 +44,8 @@ pub enum Resource {
 impl Resource {
     /// Returns whether a fault that holds this may end processes and start them.
     pub fn includes_processes(self) -> bool {
-        matches!(self, Resource::Processes | Resource::ProcessesAndDisk | Resource::Node)
+        use Resource::{Node, NodeAndFreeLinks, Processes, ProcessesAndDisk};
+        matches!(self, Processes | ProcessesAndDisk | Node | NodeAndFreeLinks)
     }
 
     /// Returns whether a node with a fault on `other` counts as faulted for a fault on this resource.
@@ -51,12 +54,12 @@ impl Resource {
         self == other || !is_independent(self) && !is_independent(other)
     }
 
-    /// Returns whether two faults cannot hold these resources of one node at the same time.
-    pub fn excludes(self, other: Resource) -> bool {
-        use Resource::{DiskSpeed, Links, Node, Processes, Scheduling};
-        match (self, other) {
-            _ if !self.affected_by(other) => false,
-            (Node, _) | (_, Node) => true,
+    /// Returns whether a fault cannot take this resource of a node while another fault holds `held`.
+    pub fn is_excluded_by(self, held: Resource) -> bool {
+        use Resource::{DiskSpeed, Links, Node, NodeAndFreeLinks, Processes, Scheduling};
+        match (self, held) {
+            _ if !self.affected_by(held) => false,
+            (Node, _) | (_, Node | NodeAndFreeLinks) => true,
             (Links, _) | (_, Links) => false,
             (DiskSpeed, Scheduling | Processes) | (Scheduling | Processes, DiskSpeed) => false,
             _ => true,
@@ -93,7 +96,7 @@ impl Claim {
         let times = self.planned.zip(holder.claim.planned);
         let is_next_of_mix = self.is_drawn && times.is_some_and(|(own, other)| own.0 >= other.1);
         let may_kill = self.kills && holder.killable.contains(&node);
-        is_next_of_mix || self.resource.excludes(holder.claim.resource) && !may_kill
+        is_next_of_mix || self.resource.is_excluded_by(holder.claim.resource) && !may_kill
     }
 }
 

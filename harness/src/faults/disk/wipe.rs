@@ -10,7 +10,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
-    Selector, Skip,
+    Resource, Selector, Skip,
 };
 use crate::testbed::{DataChange, DataDir, Listing, NodeChange};
 
@@ -31,6 +31,7 @@ impl Fault for Wipe {
         Needs {
             data: Some(OnData::Damaged),
             blocks_clients: true,
+            holds: Resource::NodeAndFreeLinks,
             ..Needs::of(&[Feature::Positions, Feature::OwnProcesses])
         }
     }

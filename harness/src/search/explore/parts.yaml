@@ -47,6 +47,8 @@ choose:
   where: [null]
   # Too short for a failover, about as long, and longer.
   length: [100ms..0.6E, 0.8E..1.5E, 2.5E..3.5E]
+  # The time before a power cut in which syncs do not return.
+  unsynced: [150ms]
   harmed: [{ event: fault-active, label: harm }]
   healed: [{ event: fault-healed, label: harm }]
   restart-others: [{ kill: { node: majority, at: $lag + 400ms, for: 50ms } }]
@@ -116,6 +118,15 @@ parts:
       faults:
         - partition: { isolate: leader, action: stall, until: { trigger: $harmed }, at_most: $wait }
 
+    # Each node has taken writes alone. They exchange them just after the harm has begun.
+    - name: merging
+      weight: 5
+      needs: [no-single-leader]
+      only: { size: [cluster], moment: [any-time] }
+      choose: { at: [2500ms], unsynced: [1s] }
+      faults:
+        - partition: { isolate: all, action: stall, until: { trigger: { ...: $harmed, delay: 100ms } } }
+
     - name: maintenance
       weight: 6
       choose: { ready: [{ event: fault-active, label: task }], wait: [4s], where: [source] }
@@ -167,12 +178,12 @@ parts:
     - name: power-cut
       weight: 8
       is: [crash]
-      faults: [{ disk-loss: { node: $victim, ...: $start, for: 150ms, down: 50ms } }]
+      faults: [{ disk-loss: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
     - name: torn-write
       weight: 3
       is: [crash]
-      faults: [{ disk-torn: { node: $victim, ...: $start, for: 150ms, down: 50ms } }]
+      faults: [{ disk-torn: { node: $victim, ...: $start, for: $unsynced, down: 50ms } }]
 
     - name: shutdown
       faults: [{ stop: { node: $victim, ...: $start, for: $length } }]
@@ -216,6 +227,7 @@ parts:
 
     # Bytes are in flight on slow links when their connections break, again and again.
     - name: broken-connections
+      weight: 2
       faults:
         - reset: { node: $victim, scope: $widest-scope, again: 0.3E..1E, ...: $start, for: 4E }
         - delay: { node: all, by: $latency, spread: 20ms, trigger: $harmed, for: 4E }
@@ -383,6 +395,10 @@ parts:
     - name: registers
       is: [contended, registers]
       choose: { workload: [{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }] }
+    # A stale read shows even if it is possible only for a moment.
+    - name: one-register
+      is: [contended, registers]
+      choose: { workload: [{ register: { keys: 1, reads: 85, compare-and-sets: 0 } }] }
     - name: append
       weight: 4
       is: [lasting]

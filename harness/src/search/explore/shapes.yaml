@@ -24,7 +24,7 @@ parts:
     # other. That changes the order of steps which usually follow each other within microseconds.
     - name: contention
       weight: 0
-      share: 0.3
+      share: 0.2
       only: { load: [transactions] }
       choose:
         clients: [32, 60]
@@ -60,6 +60,19 @@ parts:
               - partition: { isolate: leader, scope: $scope, for: 2.5E, weight: 2 }
               - partition: { halves: random, action: reject, for: 2E, weight: 2 }
               - reset: { node: all, for: 100ms }
+
+    # A power cut tears a record only if that spans several sectors, and one cut seldom hits such a record.
+    # Slow disks make the nodes write large batches, and a further cut costs less than a new cluster.
+    - name: repeated-torn-writes
+      weight: 5
+      only: { load: [lasting], size: [usual-size] }
+      choose:
+        clients: [60]
+        rate: [2R]
+        duration: [6E + 6s]
+        stop: [at-end]
+        mix: [{ pause: 150ms, at_most: 100, faults: [{ disk-torn: { node: random, for: 200ms, down: 50ms } }] }]
+      faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 6E + 5s } }]
 
     # One to five faults of any kind, at random times.
     - name: random
@@ -111,7 +124,7 @@ parts:
     # A cut-off leader collects entries that are never committed. The first messages of its successor to
     # it are lost, so the successor has to search for the last entry that they share.
     - name: diverged-log
-      weight: 2
+      weight: 3
       needs: [failover-by-cut]
       only: { load: [long-watch, append, set], size: [3-nodes] }
       choose: { clients: [48], timeout: [1E], snapshots: [false], duration: [10E + 8s] }
@@ -125,12 +138,12 @@ parts:
     # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
     # the request for its vote until it is back. This does not depend on how long a start takes.
     - name: forgotten-vote
-      weight: 2
+      weight: 4
       needs: [failover-by-cut]
       only: { load: [lasting], size: [3-nodes] }
       choose:
         latency: [40ms + 0.05E]
-        later: [0.7E..0.9E, 0.5E..0.7E]
+        later: [0.1E..0.3E, 0.3E..0.5E]
         voter:
           - kill: { node: follower, trigger: { event: became-leader }, for: $later }
           - kill: { node: follower, trigger: { event: became-leader }, for: $later }
@@ -170,7 +183,7 @@ parts:
     # entries of its own. A is elected again and copies its old entries, while no client can add a new one.
     # B is elected again, and overwrites them. At last A leads, so that clients see what it has applied.
     - name: figure-8
-      weight: 2
+      weight: 4
       needs: [failover-by-cut]
       only: { load: [lasting], size: [3-nodes] }
       choose: { clients: [60], rate: [25/E], timeout: [0.7E, 8E], snapshots: [false], second: [0.6E], third: [0.5E + 100ms], duration: [24E + 7s] }
@@ -192,7 +205,7 @@ parts:
     # Each new leader is cut off after a few round trips, and its predecessor returns. So logs diverge, and
     # are repaired only in part. This is figure 8 for leaders that write an entry when they are elected.
     - name: short-reigns
-      weight: 2
+      weight: 3
       needs: [failover-by-cut]
       only: { load: [lasting], size: [3-nodes] }
       choose: { clients: [60], rate: [1.5R], timeout: [1E], second: [0s, 0s..0.5E], third: [0.1E..1E], fourth: [0s..1E], duration: [24E + 7s] }
@@ -221,9 +234,9 @@ parts:
     # A new leader knows less than its predecessor committed. It takes long to commit its first entry,
     # because its only follower lags.
     - name: slow-first-commit
-      weight: 2
+      weight: 3
       needs: [failover-by-cut]
-      only: { load: [registers], size: [3-nodes] }
+      only: { load: [one-register], size: [3-nodes] }
       choose: { clients: [60], timeout: [2.5E], disks: [{ disk-slow: { node: all, by: 0.1E..0.2E, for: 4E } }, null], duration: [14E + 10s] }
       faults:
         - delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 1E } } }
@@ -246,6 +259,7 @@ parts:
     # Two leaders each remove a member, the second before it has committed an entry. Then each half of
     # four nodes may be a majority (raft-dev, 10 July 2015).
     - name: competing-changes
+      weight: 3
       needs: [failover-by-cut]
       only: { load: [lasting], size: [4-nodes] }
       choose: { timeout: [1E], duration: [16E + 12s] }
@@ -258,6 +272,7 @@ parts:
 
     # A follower restarts twice while the requests that it has forwarded wait for the disk of the leader.
     - name: quick-restarts
+      weight: 2
       needs: [failover-by-cut]
       only: { load: [registers, append], size: [3-nodes] }
       choose: { clients: [60], rate: [3R], timeout: [3E], duration: [12E + 10s] }
@@ -271,9 +286,9 @@ parts:
     # The clock of a cut-off leader is slow, so its lease outlasts the election of another. Followers that
     # lose their connection may campaign as early as they can.
     - name: slow-clock
-      weight: 2
+      weight: 3
       needs: [failover-by-cut]
-      only: { load: [registers], size: [3-nodes] }
+      only: { load: [one-register], size: [3-nodes] }
       choose: { clients: [60], rate: [4R], timeout: [0.4E], clock: [both, both, both, wall], speed: [70%, 70%, 90%], duration: [10E + 6s] }
       faults:
         - clock-drift: { node: leader, rate: $speed, clock: $clock, at: 400ms, for: 3E + 1s }
@@ -287,7 +302,7 @@ parts:
       only: { load: [lasting], size: [3-nodes] }
       choose: { clients: [30], rate: [2R], timeout: [1s], duration: [20s] }
       faults:
-        - partition: { isolate: all, scope: clients, at: 1s, for: 2s }
+        - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } } }
         - wipe: { node: random, at: 3s, for: 50ms }
         # The others must not fill it before it has taken new writes.
         - pause: { node: majority, trigger: { event: fault-active, match: wipe }, until: { trigger: { event: fault-healed, match: wipe, delay: 200ms } } }

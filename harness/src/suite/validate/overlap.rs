@@ -48,7 +48,7 @@ fn blocks(first: &FaultSpec, second: &FaultSpec) -> bool {
     let may_end_early = first.schedule.before.is_some() || held.ends_early;
     let may_kill = wanted.kills && held.resource() == Resource::Scheduling;
     share_a_node
-        && held.resource().excludes(wanted.resource())
+        && wanted.resource().is_excluded_by(held.resource())
         && !may_kill
         && !may_end_early
         && began.plus(lasts).minus(begins).duration() > MAX_WAIT
