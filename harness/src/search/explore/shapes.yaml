@@ -20,6 +20,13 @@ parts:
       parts: *all
       only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
 
+    # A crash in the middle of a change of several files leaves the most to recover, and only some loads
+    # show what the recovery has lost or repeated. Independent choices give this too seldom as well.
+    - name: interrupted-file-change
+      weight: 12
+      parts: *all
+      only: { moment: [file-rename, file-deletion], load: [lasting] }
+
     # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
     # other. That changes the order of steps which usually follow each other within microseconds.
     - name: contention
