@@ -33,7 +33,7 @@ pub enum Resource {
     /// The processes, the disk and the links.
     #[default]
     Node,
-    /// The same, but a fault of the links that began earlier may continue.
+    /// The whole node, which a fault can take even while a network fault is active on it.
     NodeAndFreeLinks,
     /// The clocks. Their evidence is independent of all other faults.
     Clock,
@@ -54,7 +54,7 @@ impl Resource {
         self == other || !is_independent(self) && !is_independent(other)
     }
 
-    /// Returns whether a fault cannot take this resource of a node while another fault holds `held`.
+    /// Returns whether a fault that needs this resource must wait for one that holds `held`.
     pub fn is_excluded_by(self, held: Resource) -> bool {
         use Resource::{DiskSpeed, Links, Node, NodeAndFreeLinks, Processes, Scheduling};
         match (self, held) {

@@ -102,7 +102,7 @@ impl Subject {
         let parts = self.variants.iter().map(|Variant { base, description, sizes, .. }| {
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
-            // The start of a node reports a file that cannot be read.
+            // An unreadable file is ignored here, because starting a node reports that error.
             let inputs: Vec<_> =
                 description.copies.values().map(|path| hash::hash(path.as_ref()).ok()).collect();
             (description, inputs, base.target.all_settings(), base.consistency, sizes, load)

@@ -185,8 +185,12 @@ impl Strategy for Explorer<'_> {
         let cause = Cause::of(&run.trial.parts);
         let mut parts =
             run.trial.parts.iter().flat_map(|name| self.planner.space.catalog.find(name));
-        if cause.is_some() || parts.any(catalog::Part::has_mix) {
-            run.trial.is_complete = run.record.faults.iter().any(FaultRecord::took_effect);
+        let with_mix = parts.find(|part| part.has_mix());
+        if cause.is_some() || with_mix.is_some() {
+            // The fixed faults beside a mix only prepare it, so one of its own must take effect too.
+            let fixed = with_mix.map_or(0, |part| part.faults.len());
+            let effective = run.record.faults.iter().filter(|fault| fault.took_effect()).count();
+            run.trial.is_complete = effective > fixed;
         }
 
         if run.trial.result == RunResult::Pass

@@ -21,7 +21,7 @@ parts:
       only: { state: [lagging-follower], harm: [crash], aftermath: [victim-leads] }
 
     # A crash in the middle of a change of several files leaves the most to recover, and only some loads
-    # show what the recovery has lost or repeated. Independent choices give this too seldom as well.
+    # show what the recovery has lost or repeated. Independent choices seldom combine the two.
     - name: interrupted-file-change
       weight: 12
       parts: *all
@@ -143,7 +143,7 @@ parts:
     # All nodes die. A and B return, and A is elected with the vote of B. It is cut off before any of its
     # entries reach B. Then the old leader C returns, B restarts, and C asks B for its vote in the same epoch.
     # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
-    # the request for its vote until it is back. This does not depend on how long a start takes.
+    # the request for its vote until it is back. B must listen before the candidate's first timeout.
     - name: forgotten-vote
       weight: 4
       needs: [failover-by-cut]

@@ -94,11 +94,14 @@ impl Store for Nats {
 fn status(bucket: &Info, server: &str) -> Json {
     let cluster = bucket.cluster.as_ref();
     let mut replicas = cluster.iter().flat_map(|cluster| &cluster.replicas);
+    let leader = cluster.and_then(|cluster| cluster.leader.as_deref());
+
     let lag = match replicas.find(|replica| replica.name == server) {
-        Some(replica) if !replica.current => replica.lag.unwrap_or(0).max(1),
-        _ => 0,
+        Some(replica) if replica.current => Some(0),
+        Some(replica) => Some(replica.lag.unwrap_or(0).max(1)),
+        // The leader does not list itself. The lag of any other unlisted server is unknown.
+        None => (leader == Some(server)).then_some(0),
     };
-    let leader = cluster.and_then(|cluster| cluster.leader.as_ref());
     json!({ "leader": leader, "lag": lag })
 }
 
