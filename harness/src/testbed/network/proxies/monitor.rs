@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
@@ -21,7 +21,7 @@ use splitbrain_reports::record::{Bypass, NetworkFinding, Party};
 use splitbrain_workloads::operation::NodeId;
 
 use super::SharedState;
-use super::peer_identity::PeerIdentity;
+use super::peer_identity::{PeerIdentity, UnknownProcess};
 use crate::testbed::host::local::address::ephemeral_range;
 use crate::testbed::host::local::command::Commands;
 use crate::testbed::host::local::process_table::{self, ProcessTable};
@@ -98,9 +98,19 @@ struct Sampler {
     commands: Option<u64>,
     /// The connections to nodes that no node held at the last survey, by inode.
     unowned: HashSet<u32>,
+    /// The sockets of the harness, of its drivers and of nodes, by inode. Linux does not reuse these soon.
+    identified: HashSet<u32>,
     /// The UDP listeners of nodes.
     udp: BTreeMap<NodeId, SocketAddr>,
     found: BTreeMap<(NodeId, NodeId), Bypass>,
+}
+
+/// A TCP connection to a node, as the caller sees it.
+struct Call {
+    inode: u32,
+    local: SocketAddrV4,
+    remote: SocketAddrV4,
+    to: NodeId,
 }
 
 /// Maps sockets to the nodes that hold them.
@@ -195,6 +205,7 @@ impl Sampler {
             self_callers: HashSet::new(),
             commands,
             unowned: HashSet::new(),
+            identified: HashSet::new(),
             udp: BTreeMap::new(),
             found: BTreeMap::new(),
         })
@@ -294,35 +305,58 @@ impl Sampler {
     /// Finds the processes outside the run that stay connected to a node for two surveys. The proxies
     /// miss those that connect directly, and a daemon that connected before its command exited.
     fn survey_unknown_callers(&mut self) -> io::Result<()> {
-        let own: HashSet<u32> = process_table::sockets(std::process::id()).collect();
-        let proxies = Listeners(self.shared.exempting_listeners());
         let earlier = std::mem::take(&mut self.unowned);
+        let mut calls = self.unowned_calls()?;
+        self.unowned = calls.iter().map(|call| call.inode).collect();
+
+        calls.retain(|call| earlier.contains(&call.inode));
+        if calls.is_empty() {
+            return Ok(());
+        }
+
+        // The harness holds the sockets of all its clusters, so they are listed only when needed.
+        self.identified.extend(process_table::sockets(std::process::id()));
+
+        for Call { inode, local, remote, to } in calls {
+            if self.identified.contains(&inode) || self.shared.unknown_callers().contains_key(&to) {
+                continue;
+            }
+
+            match self.shared.peers.identify(local, remote, None)? {
+                PeerIdentity::Known(_) => _ = self.identified.insert(inode),
+                PeerIdentity::Unknown(process) if !may_be_killed_node(&process) => {
+                    self.shared.unknown_callers().insert(to, process.to_string());
+                }
+                PeerIdentity::Unknown(_) | PeerIdentity::Command | PeerIdentity::Gone => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the connections to nodes that are in use, and whose process is not known yet.
+    fn unowned_calls(&mut self) -> io::Result<Vec<Call>> {
+        let proxies = Listeners(self.shared.exempting_listeners());
+
+        let mut calls = Vec::new();
         for socket in self.diag.tcp(CONNECTED)? {
-            let Some(inode) = socket.inode.filter(|inode| !own.contains(inode)) else { continue };
+            let Some(inode) = socket.inode.filter(|inode| !self.identified.contains(inode)) else {
+                continue;
+            };
             if self.owners.of(socket.inode).is_some() || self.is_idle(&socket) {
                 continue;
             }
+
             // Hosts have other reasons to talk to each other, so only what the run has started counts.
             let on_host = self.elsewhere.iter().find(|(ip, _)| *ip == socket.remote.ip());
             let on_host = on_host.filter(|_| self.owners.is_supervised(inode)).map(|(_, to)| *to);
             let to = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket)).or(on_host);
-            let (Some(to), SocketAddr::V4(local), SocketAddr::V4(remote)) =
+            if let (Some(to), SocketAddr::V4(local), SocketAddr::V4(remote)) =
                 (to, socket.local, socket.remote)
-            else {
-                continue;
-            };
-            self.unowned.insert(inode);
-            if earlier.contains(&inode)
-                && !self.shared.unknown_callers().contains_key(&to)
-                && let PeerIdentity::Unknown(process) =
-                    self.shared.peers.identify(local, remote, None)?
-                // Otherwise it is a killed node, which can take long to close its sockets.
-                && (process.found.is_some() || !geteuid().is_root() && process.uid != geteuid().as_raw())
             {
-                self.shared.unknown_callers().insert(to, process.to_string());
+                calls.push(Call { inode, local, remote, to });
             }
         }
-        Ok(())
+        Ok(calls)
     }
 
     fn survey_udp(&mut self) -> io::Result<()> {
@@ -417,6 +451,11 @@ impl Sampler {
             entry.or_insert_with(|| Bypass::Connection { from, to, way: way() });
         }
     }
+}
+
+/// A killed node hides its descriptors, and can take long to close its sockets.
+fn may_be_killed_node(process: &UnknownProcess) -> bool {
+    process.found.is_none() && (geteuid().is_root() || process.uid == geteuid().as_raw())
 }
 
 fn cpu_time() -> io::Result<Duration> {
