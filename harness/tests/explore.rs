@@ -14,6 +14,15 @@ parts:
     - { name: own-pause, faults: [{ pause: { node: n1, for: 500ms } }] }
     - { name: no-successor, faults: [{ pause: { node: n3, until: { other_leader: true, leader_is: n2 }, at_most: 500ms } }] }
     - { name: lost-disk, faults: [{ wipe: { node: n3, for: 100ms } }] }
+    - name: idle-mix
+      faults: [{ pause: { node: n1, for: 500ms } }]
+      choose:
+        duration: [3s]
+        stop: [at-end]
+        mix:
+          - pause: 500ms
+            at_most: 2
+            faults: [{ command: { node: n1, inject: 'true', heal: 'true', proof: 'false', for: 100ms } }]
 ";
 
 #[track_caller]
@@ -83,6 +92,11 @@ fn a_plan_that_waits_in_vain_for_another_leader_is_incomplete() {
         UNDECIDED,
         &["1 incomplete"],
     );
+}
+
+#[test]
+fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
+    explore(Toy::new(), "--shape idle-mix -n 1", UNDECIDED, &["1 incomplete"]);
 }
 
 #[test]
