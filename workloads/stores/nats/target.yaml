@@ -40,4 +40,5 @@ explore:
       except:
         disk-loss of majority: &unsynced files are synced only every two minutes
         disk-torn of majority: *unsynced
+      except-parts: { file-sync: *unsynced }
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }

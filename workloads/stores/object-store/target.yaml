@@ -24,5 +24,6 @@ explore:
     - except: { "disk-*": &stateless the nodes have no files, wipe: *stateless }
       except-parts:
         file-write: *stateless
+        file-sync: *stateless
         partial-cut: &alone the nodes do not talk to each other
         one-way-cut: *alone

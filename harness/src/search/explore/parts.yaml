@@ -152,10 +152,14 @@ parts:
     - name: file-write
       only: { harm: [crash], victim: [source] }
       choose:
-        call: [file-write, file-sync]
+        call: [file-write]
         nth: [1, 2..6]
         start: &at-call
           - { label: harm, at: $at, at_most: $wait, trigger: { after: [$ready], event: $call, node: $where, nth: $nth } }
+
+    - name: file-sync
+      only: { harm: [crash], victim: [source] }
+      choose: { call: [file-sync], nth: [1, 2..6], start: *at-call }
 
     # These calls complete a change of several files, so a crash there leaves the most to recover.
     - name: file-rename
