@@ -380,6 +380,9 @@ impl FaultTask {
         let began = Instant::now();
         let deadline = began + MAX_WAIT;
         let mut waited_for = None;
+
+        // A new clone counts every earlier status as a change, so one in each round would never wait.
+        let mut status = self.shared.injector.status.clone();
         loop {
             if let Some((before, limit)) = self.fault.before.zip(self.limit())
                 && Instant::now() >= limit
@@ -405,7 +408,6 @@ impl FaultTask {
                 self.turn.send_replace(true);
             }
             waited_for.get_or_insert(reason);
-            let mut status = self.shared.injector.status.clone();
             self.unless_load_ends(tokio::time::timeout(POLL_INTERVAL, status.changed()))
                 .await
                 .map(drop)?;
