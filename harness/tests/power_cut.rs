@@ -90,6 +90,22 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
 }
 
 #[test]
+fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
+    if !is_possible() {
+        return;
+    }
+    let first = "{ disk-loss: { node: n1, at: 1s, for: 200ms } }";
+    let second = "{ disk-loss: { node: n1, at: 1100ms, for: 3s } }";
+
+    Toy::new()
+        .flaw("data-directory")
+        .run("sync_before_load: true")
+        .run("duration: 7s")
+        .run(&format!("faults: [{first}, {second}]"))
+        .ends(FAIL, &["2 of 2 faults took effect"]);
+}
+
+#[test]
 fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
     const LISTENING: &str = "SPLITBRAIN_TEST_LISTENS_UNDER_THE_LAYER";
     if std::env::var_os(LISTENING).is_some() {

@@ -14,7 +14,7 @@ use super::launch::append;
 use super::{Cluster, lock};
 use crate::results::secret;
 use crate::store::clock::{ClockControl, ClockReading};
-use crate::store::disk::DiskReport;
+use crate::store::disk::{DiskControl, DiskReport, PowerCut};
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::{Check, Request};
 use crate::store::task::Task;
@@ -70,7 +70,8 @@ impl Testbed for Cluster {
                 self.host.files().change_data(node, change).await?;
             }
             NodeChange::Disk(orders) => {
-                let orders = serde_json::to_vec(&orders)?;
+                let power_cut = self.latest_power_cut(node, orders.power_cut);
+                let orders = serde_json::to_vec(&DiskControl { power_cut, ..orders })?;
                 self.host.files().write(node, NodeFile::DiskControl, &orders).await?;
             }
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
@@ -306,6 +307,18 @@ impl Testbed for Cluster {
 }
 
 impl Cluster {
+    /// Records a `new` power cut, and returns the latest one of the node.
+    ///
+    /// The file layer applies a cut only once, when it next starts. Orders that left it out before
+    /// then would turn it into a mere kill.
+    fn latest_power_cut(&self, node: NodeId, new: Option<PowerCut>) -> Option<PowerCut> {
+        let mut power_cuts = lock(&self.power_cuts);
+        if let Some(cut) = new {
+            power_cuts.insert(node, cut);
+        }
+        power_cuts.get(&node).copied()
+    }
+
     /// Returns the limit for listing or changing the members. A request is repeated until the list is
     /// right, so it can be abandoned early. A command must not be killed halfway.
     fn members_timeout(&self, request: Option<&Request>) -> Duration {

@@ -99,6 +99,7 @@ impl Cluster {
             exits,
             instruments,
             replacements: Mutex::default(),
+            power_cuts: Mutex::default(),
             clocks: Mutex::default(),
             activity: RwLock::default(),
             first_start: Default::default(),

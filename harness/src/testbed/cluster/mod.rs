@@ -36,6 +36,7 @@ use super::status::{ClusterStatus, StatusPoller};
 use crate::results::directory::RunDirectory;
 use crate::results::secret;
 use crate::store::clock::ClockControl;
+use crate::store::disk::PowerCut;
 use crate::store::{Target, Topology};
 use crate::testbed::status::Polling;
 
@@ -67,6 +68,8 @@ pub struct Cluster {
     instruments: BTreeSet<Instrument>,
     /// The nodes that run another program than the target's own.
     replacements: Mutex<BTreeMap<NodeId, Replacement>>,
+    /// The latest power cut that was ordered for each node.
+    power_cuts: Mutex<BTreeMap<NodeId, PowerCut>>,
     /// The current skew of each node's clocks.
     clocks: Mutex<BTreeMap<NodeId, ClockControl>>,
     /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
