@@ -85,3 +85,6 @@ explore:
       except:
         disk-flip: an operator has to copy a damaged standby again
         promote: only the synchronous standby can take over in a switchover
+      except-parts:
+        file-write: &sidecar the agent starts PostgreSQL, and the calls of sidecars are not intercepted
+        file-sync: *sidecar

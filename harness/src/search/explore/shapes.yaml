@@ -69,7 +69,8 @@ parts:
               - reset: { node: all, for: 100ms }
 
     # A power cut tears a record only if that spans several sectors, and one cut seldom hits such a record.
-    # Slow disks make the nodes write large batches, and a further cut costs less than a new cluster.
+    # The cuts wait for the end of the slow disks, which leave large batches to write. Then they follow each
+    # other at once, and hit nodes that are still starting.
     - name: repeated-torn-writes
       weight: 5
       only: { load: [lasting], size: [usual-size] }
@@ -144,6 +145,7 @@ parts:
     # entries reach B. Then the old leader C returns, B restarts, and C asks B for its vote in the same epoch.
     # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
     # the request for its vote until it is back. B must listen before the candidate's first timeout.
+    # Some stores count as back only with a quorum, so those cuts have a limit.
     - name: forgotten-vote
       weight: 4
       needs: [failover-by-cut]
@@ -157,7 +159,7 @@ parts:
           - disk-loss: { node: follower, trigger: { event: became-leader }, for: 1ms, down: $later }
         duration: [12E + 14s]
       faults:
-        - partition: { isolate: all, action: stall, until: { trigger: { event: fault-healed, nth: 2 } } }
+        - partition: { isolate: all, action: stall, until: { trigger: { event: fault-healed, nth: 2 } }, at_most: 1E + 3s }
         - delay: { node: follower, by: $latency, until: { trigger: { event: became-leader, delay: 100ms } } }
         - kill: { node: leader, until: { trigger: { event: became-leader } } }
         - kill: { node: follower, for: 1ms }
@@ -166,7 +168,7 @@ parts:
           partition: { isolate: source, action: stall, trigger: { event: became-leader }, until: { trigger: { event: became-leader, delay: 0.5E } } }
         - $voter
         # The three heals are those of the delay, of C and of B.
-        - partition: { isolate: all, action: stall, trigger: { event: became-leader }, until: { trigger: { event: fault-healed, nth: 3 } } }
+        - partition: { isolate: all, action: stall, trigger: { event: became-leader }, until: { trigger: { event: fault-healed, nth: 3 } }, at_most: 4E + 6s }
 
     # The same in a store with pre-votes, which an operator's request to lead skips. C has the longer log,
     # so B cannot pass a pre-vote of its own.
