@@ -40,6 +40,9 @@ include: [member.sh, replication.cnf]
 files: { operator.sh: null, check.sh: null, lead.sql: null }
 vars: { NODES: "{nodes}", PEERS: null, SEMI_SYNC: null, REPLICA_DELAY: null }
 
+# A member can take more than 20 s to leave the group, or to join it again and catch up.
+timeouts: { settle: 60s, stop: 60s }
+
 explore:
   set: { consistency-level: BEFORE }
   promises:
