@@ -76,12 +76,8 @@ fn the_known_bug_of_a_suite_does_not_excuse_a_further_workload() {
         .run("alongside: [{ register: { keys: 2, compare-and-sets: 0 } }]")
         .run("known: { anomaly: stale-read, issue: only-lists }");
 
-    explore(
-        toy,
-        "--shape own-pause -n 1",
-        FAIL,
-        &["lost-write, stale-read", "(workload: register"],
-    );
+    // The list of symptoms ends before `where`. It begins with `lost-write` only if a final read was stale.
+    explore(toy, "--shape own-pause -n 1", FAIL, &["stale-read where", "(workload: register"]);
 }
 
 #[test]
