@@ -381,7 +381,7 @@ impl FaultTask {
         let deadline = began + MAX_WAIT;
         let mut waited_for = None;
 
-        // A new clone counts every earlier status as a change, so one in each round would never wait.
+        // Clone outside the loop: `changed` returns at once on each new clone, which would spin.
         let mut status = self.shared.injector.status.clone();
         loop {
             if let Some((before, limit)) = self.fault.before.zip(self.limit())
