@@ -47,14 +47,6 @@ problem() { # what is missing, the next step
 need() { # Debian package, program
   has "$2" || add packages "$1"
 }
-need_libfaketime() {
-  ! compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || return 0
-  if is_root && has apt-get; then
-    add packages libfaketime
-  else
-    echo "note: runs with clock faults need the package libfaketime, which only root can install" >&2
-  fi
-}
 need_driver() { # feature of workloads/drivers
   [ ! -e workloads/drivers/Cargo.toml ] || add drivers "$1"
 }

@@ -115,6 +115,50 @@ fn nothing_survives_a_killed_harness_at_any_moment() {
     }
 }
 
+/// Starts a run in which one node is stalled and has a slow clock.
+fn start_traced(directory: &Path) -> KillOnDrop {
+    let suite = "suite: busy\ntarget: store\nruns: [{ name: busy, workload: set, duration: 110s, faults: [\
+        { clock-drift: { node: all, rate: 50%, at: 500ms, for: 100s } }, \
+        { stall: { node: leader, function: 'splitbrain_node::', within: 10s, at: 1s, for: 100s } }] }]";
+    let harness = KillOnDrop(start_suite(directory, suite));
+
+    until(&harness.0, "both faults", |_| events(directory).matches("\"in-force\"").count() == 2);
+    harness
+}
+
+#[test]
+fn no_traced_process_survives_a_killed_harness() {
+    if crate::traced::can_trace() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut harness = start_traced(directory.path());
+
+        let seen = family(harness.0.id());
+        harness.0.kill().unwrap();
+        all_end(&seen, "a killed harness");
+    }
+}
+
+#[test]
+fn a_killed_tracer_ends_the_run_and_is_not_blamed_on_the_store() {
+    if !crate::traced::can_trace() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let mut harness = start_traced(directory.path());
+
+    let seen = family(harness.0.id());
+    let is_tracer = |pid: &u32| {
+        std::fs::read(format!("/proc/{pid}/cmdline"))
+            .is_ok_and(|line| line.ends_with(b"__tracer\0"))
+    };
+    let tracer = alive(&seen).into_iter().find(is_tracer).unwrap();
+    kill(Pid::from_raw(tracer as i32), Signal::SIGKILL).unwrap();
+
+    assert_eq!(harness.0.wait().unwrap().code(), Some(4));
+    assert!(events(directory.path()).contains("the tracer of n"));
+    all_end(&seen, "a killed tracer");
+}
+
 #[test]
 fn a_command_fault_is_healed_once_even_if_the_harness_is_killed() {
     for (lasts, signal) in [("100s", Some(Signal::SIGKILL)), ("500ms", None)] {

@@ -323,12 +323,7 @@ fn a_failed_start_shows_its_cause() {
 }
 
 #[test]
-fn a_time_in_another_format_and_a_driver_without_writes_are_explained_before_the_load() {
-    let time = Project::with_target("{ like: store, nodes: 1, time: /running_us }");
-    assert_contains(
-        &time.call(&["run", "suite.yaml"], &[], 4),
-        &["`time` finds", "expected RFC 3339"],
-    );
+fn a_driver_without_writes_is_explained_before_the_load() {
     let driver = Project::with_target("{ like: store, nodes: 1, driver: sh refusing.sh }");
     driver.write("refusing.sh", REFUSING);
     let expected =

@@ -70,6 +70,22 @@ grep -q "3 nodes on a, b, c" runs/latest/report.txt || fail "the report does not
 find runs/latest/lossy/nodes/n2/data -type f | grep -q . || fail "the data of n2 was not copied"
 if ! nothing_runs || ! no_files; then fail "a finished run left something behind"; fi
 
+cat >traced.yaml <<'END'
+suite: traced
+hosts: [a, b, c]
+target: store
+runs:
+  - name: traced
+    workload: set
+    rate: 50
+    duration: 60s
+    stop: after-faults
+    faults:
+      - clock-jump: { node: all, by: 1h, at: 500ms, for: 1s }
+      - stall: { node: leader, function: "splitbrain_node::storage::", within: 10s, at: 2s, for: 500ms }
+END
+[ "$(uname -m)" != x86_64 ] || run 0 "2 of 2 faults took effect" traced.yaml
+
 # A daemon on a could carry data between the nodes, past every partition.
 cat >daemon.yaml <<'END'
 suite: daemon

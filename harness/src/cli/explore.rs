@@ -18,9 +18,11 @@ use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::crash_points::{Phase, Scope, Sweep};
 use crate::search::explore::{Explorer, Options, RANDOM};
 use crate::search::replay::RecordedRun;
+use crate::search::stall_points::{self, StallSweep};
 use crate::search::subject::Subject;
 use crate::store;
 use crate::suite::plan::PlannedRun;
+use crate::testbed::tracer::FunctionPattern;
 
 /// The range of the rest of the budget that is spent on shrinking.
 const SHRINK_MIN: Time = Time::from_secs(60);
@@ -31,7 +33,8 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 Examples:
   splitbrain explore my-store.yaml --budget 8h
   splitbrain explore store --shape power-cut --shape 'victim-leads*' --workload watch
-  splitbrain explore store --set bug=vote-twice --first")]
+  splitbrain explore store --set bug=vote-twice --first
+  splitbrain explore store --stall-points --functions single_leader")]
 pub(super) struct Args {
     #[command(flatten)]
     subject: SubjectArgs,
@@ -90,6 +93,21 @@ pub(super) struct Args {
     /// Crash at the first N calls of each operation; by default at the first
     #[arg(long, value_name = "N", value_parser = number(1..=100), requires = "crash_points", help_heading = "Crash points")]
     depth: Option<u32>,
+
+    /// Instead of searching, stall a thread at each function that runs under load
+    #[arg(long, help_heading = "Stall points")]
+    #[arg(conflicts_with_all = ["runs", "shape", "workload", "shapes_from", "random", "election", "waive", "crash_points"])]
+    stall_points: bool,
+    /// Try only the functions whose names contain this, where * stands for any text; can be repeated
+    #[arg(long, value_name = "PATTERN", value_parser = function_pattern, requires = "stall_points", help_heading = "Stall points")]
+    functions: Vec<FunctionPattern>,
+    /// Try each function N times; by default as often as the budget allows
+    #[arg(long, value_name = "N", value_parser = number(1..=1000), requires = "stall_points", help_heading = "Stall points")]
+    rounds: Option<u32>,
+}
+
+fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
+    text.to_string().try_into()
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
@@ -103,11 +121,17 @@ pub(super) fn main(args: &Args) -> CommandResult {
             // The link `latest` may point elsewhere before the search ends.
             resume: args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone())),
         };
-        if args.crash_points { search.sweep(&subject) } else { search.explore(subject) }
+        if args.crash_points {
+            search.sweep_crash_points(&subject)
+        } else if args.stall_points {
+            search.sweep_stall_points(&subject)
+        } else {
+            search.explore(subject)
+        }
     })
 }
 
-/// What both kinds of search need.
+/// What all kinds of search need.
 struct Search<'a> {
     args: &'a Args,
     pool: &'a Pool,
@@ -170,7 +194,7 @@ impl Search<'_> {
             .map(drop)
     }
 
-    fn sweep(&self, subject: &Subject) -> CommandResult {
+    fn sweep_crash_points(&self, subject: &Subject) -> CommandResult {
         let args = self.args;
         let scope = Scope {
             phases: args.phase.clone(),
@@ -191,6 +215,28 @@ impl Search<'_> {
             })?;
         output.publish(&batch.directory.report(), &|style| text::sweep(&report, style))?;
         Ok(report.exit)
+    }
+
+    fn sweep_stall_points(&self, subject: &Subject) -> CommandResult {
+        let args = self.args;
+        let scope = stall_points::Scope {
+            functions: args.functions.clone(),
+            rounds: args.rounds,
+            part: args.part,
+            budget: args.budget.duration(),
+            until_failure: args.first,
+        };
+        let output = &args.output;
+        let progress = |step: &ExploreStep<'_>| {
+            output.note(&text::explore_step(step, &style::file(output.style)))
+        };
+        let sweep = StallSweep::new(subject, scope, &progress)?;
+        let log = Log::open(sweep.header(self.seed), self.resume.as_deref())?;
+
+        let batch = self.batch("stall-points", std::slice::from_ref(sweep.example()), &log)?;
+        let report = sweep.run(Campaign::new(&batch, log, self.parallelism())?)?;
+        output.publish(&batch.directory.report(), &|style| text::stall_sweep(&report, style))?;
+        Ok(report.exit.0)
     }
 
     fn batch(&self, name: &str, plans: &[PlannedRun], log: &Log) -> Result<Batch<'_>, Failure> {

@@ -9,7 +9,8 @@ use crate::config::units::Time;
 use crate::store::description::Description;
 use crate::store::disk;
 use crate::store::files::FileRole;
-use crate::testbed::{Instrument, Placement, Replacement};
+use crate::testbed::tracer::Skew;
+use crate::testbed::{Instrument, Placement, Replacement, tracer};
 
 /// Everything that validation, planning and the testbed must know about a fault before it runs.
 #[derive(Clone, Debug, Default)]
@@ -40,12 +41,14 @@ pub struct Needs {
     pub blocks_clients: bool,
     /// Whether the fault acts on the system call that triggered it.
     pub held_call: bool,
-    /// The part of its victims that the fault holds, unless it is a clock fault or a task.
+    /// The part of its victims that the fault holds, unless it is a task.
     pub holds: Resource,
     /// Whether the fault kills its victims, and may do so while they are paused or starting.
     pub kills: bool,
     /// Whether the fault may give up a victim before its planned end.
     pub ends_early: bool,
+    /// The error that the fault gives the clocks.
+    pub skew: Skew,
 }
 
 /// A feature of a target on which a fault depends.
@@ -63,10 +66,10 @@ pub enum Feature {
     FileLayer,
     /// All writes can be made to fail: by a file layer if there is one, or else by RLIMIT_FSIZE.
     FailingWrites,
-    /// The wall clock can be changed and read.
-    WallClock,
-    /// The monotonic clock can be changed and read.
-    MonotonicClock,
+    /// A tracer can give the nodes false clocks.
+    FalseClocks,
+    /// A tracer can stop a thread at a function.
+    Stalls,
     /// The status of the nodes reveals the leader.
     Leader,
     /// The status of the nodes includes their log positions.
@@ -127,6 +130,11 @@ impl Needs {
         self.features.contains(&feature)
     }
 
+    /// Returns whether the nodes must run under a tracer.
+    pub fn is_traced(&self) -> bool {
+        self.instrument() == Some(Instrument::Tracer)
+    }
+
     /// Returns whether the victims lose what they have not synced.
     pub fn cuts_power(&self) -> bool {
         self.data == Some(OnData::UnsyncedLost)
@@ -136,24 +144,23 @@ impl Needs {
     pub fn instrument(&self) -> Option<Instrument> {
         self.features.iter().find_map(|feature| match feature {
             Feature::FileLayer | Feature::FailingWrites => Some(Instrument::Disk),
-            Feature::WallClock | Feature::MonotonicClock => Some(Instrument::Clock),
+            Feature::FalseClocks | Feature::Stalls => Some(Instrument::Tracer),
             _ => None,
         })
     }
 
     /// Returns the part of its victims that the fault holds.
     pub fn resource(&self) -> Resource {
-        match self.instrument() {
-            _ if self.task.is_some() => Resource::Task,
-            Some(Instrument::Clock) => Resource::Clock,
-            Some(Instrument::Disk | Instrument::Calls(_)) | None => self.holds,
-        }
+        if self.task.is_some() { Resource::Task } else { self.holds }
     }
 
     /// Returns why this machine cannot meet the needs for `target`, if it cannot.
     pub fn unavailable_here(&self, target: &Description) -> Option<String> {
         if self.has(Feature::Packets) {
             return Placement::of(target, &[]).require_switch("it").err().map(|error| error.what);
+        }
+        if self.is_traced() {
+            return tracer::unavailable().map(String::from);
         }
         (self.has(Feature::FileLayer) && target.disk.is_none())
             .then(disk::cannot_mount)?
@@ -205,19 +212,7 @@ impl Feature {
                 requires(!is_external || target.pause.is_some(), "`pause` and `resume`")
                     .or(requires(is_provable, "`process` and `paused`, to prove the effect"))
             }
-            Feature::MonotonicClock if target.uses_faketime() => Some(
-                "libfaketime cannot change the steady clock, which the kernel's timers use; write \
-                 `clock: wall`"
-                    .to_string(),
-            ),
-            Feature::WallClock if target.uses_faketime() => {
-                Feature::OwnProcesses.missing_from(target)
-            }
-            Feature::WallClock | Feature::MonotonicClock => {
-                let is_readable = target.time.is_some() && target.running.is_some();
-                requires(target.clock.is_some(), "`clock`, such as `clock: libfaketime`")
-                    .or(requires(is_readable, "`time` and `running`"))
-            }
+            Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
             Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
                 if !target.leaders.is_one() =>
             {
@@ -289,6 +284,7 @@ fn supported_kinds(target: &Description) -> Vec<&'static str> {
         };
         !target.refuses.contains_key(kind.name)
             && (kind.name != "task" || !target.tasks.is_empty())
+            && (kind.name != "stall" || Feature::Stalls.missing_from(target).is_none())
             && (examples.is_empty() || examples.iter().any(is_met))
     });
     kinds.map(|kind| kind.name).collect()
@@ -305,8 +301,10 @@ mod tests {
     #[test]
     fn a_target_supports_the_faults_whose_needs_it_meets() {
         let local = supported("{ run: kv, refuses: { stop: it ignores SIGTERM } }");
-        assert!(["kill", "disk-loss", "partition"].iter().all(|kind| local.contains(kind)));
-        assert!(!["stop", "wipe", "promote", "clock-jump"].iter().any(|kind| local.contains(kind)));
+        assert!(
+            ["kill", "disk-loss", "clock-drift", "stall"].iter().all(|kind| local.contains(kind))
+        );
+        assert!(!["stop", "wipe", "promote"].iter().any(|kind| local.contains(kind)));
 
         let external = supported("{ addresses: ['127.0.0.1:1'], pause: a, resume: b }");
         assert!(["pause", "partition", "command"].iter().all(|kind| external.contains(kind)));
@@ -319,9 +317,6 @@ mod tests {
         assert!(
             ["kill", "stop", "pause", "disk-full"].iter().all(|kind| containers.contains(kind))
         );
-        assert!(!["wipe", "disk-loss", "upgrade"].iter().any(|kind| containers.contains(kind)));
-
-        let faketime = supported("{ run: kv, clock: libfaketime }");
-        assert!(faketime.contains(&"clock-jump") && !faketime.contains(&"clock-drift"));
+        assert!(!["wipe", "disk-loss", "clock-jump"].iter().any(|kind| containers.contains(kind)));
     }
 }

@@ -100,6 +100,8 @@ registry! {
         "freeze nodes with SIGSTOP; continue them with SIGCONT",
     process::slow::Slow.node = "slow":
         "slow nodes down: stop and continue them many times a second",
+    process::stall::Stall.node = "stall":
+        "stop a thread at a function and freeze its process; that thread returns late",
     admin::promote::Promote.node = "promote":
         "tell a node to become the leader, as an operator would",
     admin::membership::Membership.node = "membership":
@@ -138,6 +140,8 @@ registry! {
         "make the clocks of nodes run too slow or too fast",
     clock::jump::ClockJump.node = "clock-jump":
         "set a clock of nodes forward or back",
+    clock::strobe::ClockStrobe.node = "clock-strobe":
+        "set the wall clock of nodes forward and back many times",
     admin::task::RunTask.node = "task":
         "run an operator's task of the description, such as resharding",
     admin::command::Command.node = "command":

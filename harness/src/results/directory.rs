@@ -324,11 +324,6 @@ impl RunDirectory {
         self.node(node).join(DISK)
     }
 
-    /// The file that sets the offset and rate of a node's clocks.
-    pub fn clock(&self, node: NodeId) -> PathBuf {
-        self.node(node).join("clock")
-    }
-
     /// The directory with programs that an `upgrade` fault copied.
     pub fn programs(&self) -> PathBuf {
         self.path.join(PROGRAMS)

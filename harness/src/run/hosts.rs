@@ -69,12 +69,14 @@ fn check_all(runs: Vec<(&PlannedRun, &Target, &TargetRecord)>) -> anyhow::Result
         }
         let hosts =
             inspected.iter().filter(|(known, _)| *known == subject).flat_map(|(_, hosts)| hosts);
-        for (host, Inspection { cannot_mount, cannot_intercept, .. }) in hosts {
+        for (host, Inspection { cannot_mount, cannot_intercept, cannot_trace, .. }) in hosts {
             for planned in &run.faults {
                 let mounts = planned.fault.needs().has(Feature::FileLayer)
                     && target.description().disk.is_none();
                 let intercepts = !planned.start.calls().is_empty();
+                let traces = planned.fault.needs().is_traced();
                 let why = cannot_mount.as_ref().filter(|_| mounts);
+                let why = why.or(cannot_trace.as_ref().filter(|_| traces));
                 if let Some(why) = why.or(cannot_intercept.as_ref().filter(|_| intercepts)) {
                     bail!(
                         "{}: cannot inject {} on host {host}: {why}\n  = help: log in as root there, or \

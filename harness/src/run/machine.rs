@@ -1,4 +1,4 @@
-//! Checks the kernel features that a run needs: FUSE for disk faults, and network namespaces.
+//! Checks the kernel features that a run needs: FUSE, seccomp, ptrace and network namespaces.
 
 use crate::store::SetupError;
 use crate::store::description::Description;
@@ -25,11 +25,15 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<SetupErro
         let help = "allow seccomp(2) in the container, or leave this run out with --only";
         return Some(SetupError { what, help: help.to_string() });
     }
-    let injected = run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
+    run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
         let why = fault.needs().unavailable_here(description)?;
-        Some(format!("{}: cannot inject {}: {why}", run.name, fault.kind()))
-    });
-    let help = "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`; \
-                or leave this run out with --only";
-    injected.map(|what| SetupError { what, help: help.to_string() })
+        let what = format!("{}: cannot inject {}: {why}", run.name, fault.kind());
+        let remedy = if fault.needs().is_traced() {
+            "use an x86-64 machine that allows ptrace(2): a container may need `--cap-add SYS_PTRACE`, and \
+             kernel.yama.ptrace_scope must be 0 or 1"
+        } else {
+            "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`"
+        };
+        Some(SetupError { what, help: format!("{remedy}; or leave this run out with --only") })
+    })
 }

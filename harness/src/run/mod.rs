@@ -19,6 +19,7 @@ mod direct_client;
 pub mod evaluate;
 mod first_start;
 mod fixed_ports;
+mod functions;
 mod hosts;
 pub mod interactive;
 pub mod job;

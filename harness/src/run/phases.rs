@@ -17,7 +17,7 @@ use super::load::Load;
 use super::routing::Router;
 use super::{Run, first_start, starvation};
 use crate::faults::schedule::FaultPlan;
-use crate::faults::{Injection, Injector};
+use crate::faults::{Feature, Injection, Injector};
 use crate::results::{secret, space};
 use crate::store::GroupId;
 use crate::store::disk::DiskControl;
@@ -88,6 +88,9 @@ impl Run<'_> {
         }
         if self.plan.sync_before_load {
             self.sync_disks().await?;
+        }
+        if self.plan.faults.iter().any(|planned| planned.fault.needs().has(Feature::Stalls)) {
+            self.cluster.read_functions().await?;
         }
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
@@ -209,6 +212,7 @@ impl Run<'_> {
         let mut backup = pin!(backup.fuse());
         let mut sampling = pin!(self.sample_replicas());
         let mut adjusting = pin!(self.adjust_load_to_faults(&routers));
+        let mut recording = pin!(self.record_functions());
         let shed = loop {
             // While a branch below runs, `clients` is not polled and starts no operation.
             tokio::select! {
@@ -221,6 +225,7 @@ impl Run<'_> {
                 () = &mut backup => continue,
                 never = &mut sampling => match never {},
                 never = &mut adjusting => match never {},
+                recorded = &mut recording, if plan.records_functions => recorded?,
                 kind = live_check.proven() => self.stop_early(kind).await?,
                 () = &mut certain, if plan.stop == Stop::AfterFaults && plan.backup.is_none() => {}
                 () = self.interrupted() => {}

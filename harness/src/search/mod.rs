@@ -11,6 +11,7 @@ mod findings;
 mod known;
 pub mod replay;
 pub mod shrink;
+pub mod stall_points;
 pub mod subject;
 
 use sha2::{Digest as _, Sha256};

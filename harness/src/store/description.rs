@@ -39,8 +39,8 @@ pub(super) const REDIRECT_BY_LOCATION: &str = "location";
 pub(super) const REDIRECT_BY_DRIVER: &str = "driver";
 
 /// The keys that have a meaning only for nodes that are local processes.
-pub(super) const LOCAL_KEYS: [&str; 9] =
-    ["run", "first", "spare", "ports", "sidecars", "one-by-one", "links", "disk", "clock"];
+pub(super) const LOCAL_KEYS: [&str; 8] =
+    ["run", "first", "spare", "ports", "sidecars", "one-by-one", "links", "disk"];
 
 /// The description of a store under test. Its strings are templates; docs/targets.md lists the
 /// names in braces.
@@ -188,10 +188,6 @@ pub struct Description {
     pub voters: Option<String>,
     /// A pointer into the same answer: the non-voting members.
     pub learners: Option<String>,
-    /// A pointer into the status: a monotonic clock, in microseconds.
-    pub running: Option<String>,
-    /// A pointer into the status: the wall clock, in RFC 3339.
-    pub time: Option<String>,
     /// The command line of an interactive client.
     pub console: Option<String>,
     /// The command that prints the version.
@@ -226,8 +222,6 @@ pub struct Description {
     pub tasks: BTreeMap<String, Task>,
     /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
     pub disk: Option<String>,
-    /// Arguments that make a node read clock offsets from `{file}`, or `libfaketime`.
-    pub clock: Option<String>,
     /// Glob patterns for the log, data, snapshot and metadata files in `{data}`.
     pub on_disk: BTreeMap<FileRole, FilePattern>,
     /// How a search makes the store write and send snapshots.
@@ -477,11 +471,6 @@ impl Description {
     /// Returns whether the keys are divided among groups, each with its own leader.
     pub fn is_sharded(&self) -> bool {
         self.group.is_some()
-    }
-
-    /// Returns whether clock faults go through libfaketime.
-    pub fn uses_faketime(&self) -> bool {
-        self.clock.as_deref() == Some("libfaketime")
     }
 
     /// Returns whether the status has log positions or a lag.

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::Day;
 use splitbrain_workloads::history::level::Level;
 
+use crate::config::units::Percent;
+
 /// What `splitbrain explore` must know to report only real and new bugs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -16,6 +18,10 @@ pub struct Exploration {
     pub set: BTreeMap<String, String>,
     /// The promises that the plans test in turn. By default there is one: the strongest, under all faults.
     pub promises: Vec<Promise>,
+    /// How much slower or faster than real time the steady clock of a node may run without breaking a promise.
+    /// Without it, only wall clocks are made wrong.
+    #[serde(rename = "max-drift")]
+    pub max_drift: Option<Percent>,
     /// The bugs that are reported, but do not fail a search.
     pub known: Vec<KnownFinding>,
 }
@@ -77,6 +83,8 @@ pub enum Harm {
     Damage,
     /// A clock is wrong.
     Clock,
+    /// One thread of a node is late.
+    Stall,
     /// An operator runs a task, or changes the leader or the members.
     Operator,
 }

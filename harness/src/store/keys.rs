@@ -57,7 +57,6 @@ pub(super) fn scope(path: &[&str]) -> Scope {
         ["set", ..] => Scope::Setting,
         ["version" | "check"] => Scope::BeforeCluster,
         ["disk"] => Scope::Constant(&["folder"]),
-        ["clock"] => Scope::Constant(&["file"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
         | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each", _]
         | ["tasks", _, "steps", _]

@@ -353,8 +353,6 @@ impl NameChecker<'_> {
             (vec!["seconds-behind"], &description.seconds_behind),
             (vec!["voters"], &description.voters),
             (vec!["learners"], &description.learners),
-            (vec!["time"], &description.time),
-            (vec!["running"], &description.running),
         ];
         pointers
             .extend(description.owner.iter().map(|owner| (vec!["owner", "group"], &owner.group)));

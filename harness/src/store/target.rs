@@ -15,10 +15,8 @@ use splitbrain_reports::record::{Invariant, Leaders, Role};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Capability, Key, NodeId};
 
-use super::clock::{ClockControl, NodeClock};
 use super::description::{Description, VARS_FILE, to_json};
 use super::driver::{DriverClient, DriverNode};
-use super::faketime;
 use super::http::{self, HttpClient};
 use super::names::Names;
 use super::node_kinds::{self, NodeKind};
@@ -395,41 +393,6 @@ impl Target {
         Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
     }
 
-    /// Returns the arguments that make a node read its clock offsets from `file`; `None` if the store
-    /// does not support that.
-    pub fn clock_control(&self, file: &Path) -> Option<Vec<String>> {
-        let file = file.display().to_string();
-        let clock =
-            self.description.clock.as_ref().filter(|_| !self.description.uses_faketime())?;
-        Some(clock.split_whitespace().map(|word| word.replace("{file}", &file)).collect())
-    }
-
-    /// Returns the contents of the clock control file.
-    pub fn clock_file_contents(&self, control: &ClockControl) -> String {
-        match self.description.uses_faketime() {
-            true => faketime::file_contents(control),
-            false => control.words(),
-        }
-    }
-
-    /// Reads a node's clocks, bypassing the proxies.
-    pub async fn clock(
-        &self,
-        topology: &Topology,
-        node: NodeId,
-        limit: Duration,
-    ) -> Option<NodeClock> {
-        let Description { running, time, .. } = &*self.description;
-        let answer =
-            self.ask(self.status_request(node)?, topology, node, None, limit).await.ok()?;
-        let time = template::plain(&answer.find(time.as_ref()?));
-        let wall = chrono::DateTime::parse_from_rfc3339(&time).ok()?.timestamp_micros();
-        Some(NodeClock {
-            running: Duration::from_micros(answer.find(running.as_ref()?).as_u64()?),
-            wall,
-        })
-    }
-
     /// Probes whether a process is ready. The error quotes its answer.
     pub async fn ready(
         &self,
@@ -606,12 +569,7 @@ impl Target {
             let what = || format!("`{key}: {at}` finds nothing in the status {}", last.excerpt());
             is_nowhere.then(what)
         });
-        let time = self.description.time.as_ref().map(|at| template::plain(&last.find(at)));
-        let no_time = time.filter(|time| chrono::DateTime::parse_from_rfc3339(time).is_err());
-        let no_time = no_time.map(|time| {
-            format!("`time` finds `{time}`; expected RFC 3339, such as 2026-03-01T12:00:00.250Z")
-        });
-        nowhere.or(no_time).or(is_late.then(|| format!("the last status was {}", last.excerpt())))
+        nowhere.or(is_late.then(|| format!("the last status was {}", last.excerpt())))
     }
 
     /// Asks a node to become the leader, bypassing the proxies. The error quotes its answer.

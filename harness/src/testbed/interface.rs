@@ -14,7 +14,7 @@ use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
-use crate::store::clock::ClockReading;
+use super::tracer::{ClocksRead, FunctionPattern, Skew, Stall};
 use crate::store::disk::{DiskControl, DiskReport};
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::Request;
@@ -55,12 +55,12 @@ pub enum NodeChange {
     Disk(DiskControl),
     /// Forbid (`true`) or allow all file writes by the main process, if there is one.
     ForbidWrites(bool),
-    /// Make both clocks run at this multiple of real time.
-    ClockRate(f64),
-    /// Set the wall clock this many milliseconds ahead of the real time.
-    WallClockOffset(i64),
-    /// Advance the monotonic clock.
-    AdvanceMonotonicClock(Duration),
+    /// Make the clocks wrong, or right again.
+    Clocks(Skew),
+    /// Wait at most this long until a thread enters the function. Then stop it, and the rest of its process.
+    Stall(FunctionPattern, Duration),
+    /// Resume the rest of that process, and after this time the thread.
+    EndStall(Duration),
 }
 
 /// A running cluster. A [`TargetFailure`](splitbrain_reports::record::TargetFailure) error is a finding
@@ -123,12 +123,14 @@ pub trait Testbed: Send + Sync {
     /// Returns whether a node passes its readiness check now.
     async fn is_ready(&self, node: NodeId) -> bool;
 
-    /// Reads a node's clocks together with ours; `None` if the node does not answer.
-    async fn clock(&self, node: NodeId) -> Option<ClockReading>;
+    /// Returns the error of a node's clocks, and the clocks that its server has read since that was set.
+    async fn clocks_read(&self, _node: NodeId) -> anyhow::Result<ClocksRead> {
+        Ok(ClocksRead::default())
+    }
 
-    /// Returns how many microseconds a node's wall clock is ahead of ours, or why that is unknown.
-    async fn wall_offset(&self, node: NodeId) -> Result<i64, String> {
-        ClockReading::wall_offset(self.clock(node).await, node)
+    /// Returns the thread of a node that is stalled now, if there is one.
+    async fn stall(&self, _node: NodeId) -> anyhow::Result<Option<Stall>> {
+        Ok(None)
     }
 
     /// Returns a node's main process, if it is alive.
@@ -190,11 +192,6 @@ pub trait Testbed: Send + Sync {
     /// Returns the node of a sidecar. Any other process is its own owner.
     fn owner(&self, process: NodeId) -> NodeId {
         process
-    }
-
-    /// Returns whether wall clocks are changed through libfaketime.
-    fn uses_faketime(&self) -> bool {
-        false
     }
 
     /// Returns a task of the description.

@@ -15,6 +15,7 @@ pub mod network;
 mod placement;
 pub mod ssh;
 pub mod status;
+pub mod tracer;
 
 pub use host::breakpoints::{FileCall, HeldCall};
 pub use host::files::{DataChange, DataDir, FileName, Listing, LogPosition};

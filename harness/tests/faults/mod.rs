@@ -1,7 +1,7 @@
 //! Faults on real processes: each one proves its effect, and reports "no effect" if the testbed
 //! ignores its changes.
 
-mod disk_and_clock;
+mod disk;
 mod links;
 mod overlaps;
 mod partitions;

@@ -10,7 +10,6 @@ use async_trait::async_trait;
 use nix::sys::signal::Signal;
 use splitbrain::faults::Injector;
 use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::store::clock::ClockReading;
 use splitbrain::store::disk::DiskReport;
 use splitbrain::store::{MemberChange, Members, Replica};
 use splitbrain::suite::plan::PlannedRun;
@@ -142,7 +141,7 @@ impl Testbed for SleepCluster {
                 };
                 self.installed.lock().unwrap().insert(node, program);
             }
-            change => unreachable!("{change:?} is tested in disk_and_clock.rs"),
+            change => unreachable!("{change:?} is tested in another file"),
         }
         Ok(())
     }
@@ -164,10 +163,6 @@ impl Testbed for SleepCluster {
         let mut command = std::process::Command::new("sh");
         let status = command.args(["-c", line]).current_dir(self.directory.path()).status()?;
         Ok(u16::try_from(status.code().unwrap_or(255)).unwrap())
-    }
-
-    async fn clock(&self, _node: NodeId) -> Option<ClockReading> {
-        None
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {

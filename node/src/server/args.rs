@@ -107,10 +107,6 @@ pub struct NodeArgs {
     #[arg(long, value_name = "BYTES", default_value_t = wal::Options::default().segment_bytes)]
     segment_bytes: u64,
 
-    /// File that skews the clocks of this node; it is read at every clock reading
-    #[arg(long, value_name = "FILE", hide = true)]
-    clock_control: Option<PathBuf>,
-
     /// Directory with orders for disk faults; use it always or never with one data directory
     #[arg(long, value_name = "DIR", hide = true)]
     disk_faults: Option<PathBuf>,
@@ -372,7 +368,6 @@ impl NodeArgs {
             lock_service,
             record_inputs: self.record_inputs,
             segment_bytes: self.segment_bytes,
-            clock_control: self.clock_control,
             disk_faults: self.disk_faults,
         })
     }

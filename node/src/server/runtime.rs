@@ -37,7 +37,7 @@ use crate::storage::wal::{self, Identity, Log, Recovered, Writer};
 use crate::transport::{
     AddressBook, AdvertisedAddresses, Event, Hello, Links, LivenessTable, Peer, listen,
 };
-use crate::types::NodeId;
+use crate::types::{NodeId, WallTime};
 
 /// The checked arguments of a node; `args.rs` describes them.
 #[derive(Debug)]
@@ -56,7 +56,6 @@ pub(crate) struct NodeConfig {
     pub(crate) profile: String,
     pub(crate) model: Model,
     pub(crate) lock_service: Option<(Kind, Vec<reqwest::Url>)>,
-    pub(crate) clock_control: Option<PathBuf>,
     pub(crate) disk_faults: Option<PathBuf>,
     pub(crate) record_inputs: bool,
     /// The size of new segments of the log.
@@ -188,7 +187,7 @@ impl Node {
         let (call, calls) = mpsc::unbounded_channel();
         let shared = Shared {
             me: *me,
-            clock: Clock::start(config.clock_control.as_deref())?,
+            clock: Clock::start()?,
             cluster: config.cluster.clone(),
             profile: config.profile.clone(),
             model: model.clone(),
@@ -264,7 +263,7 @@ impl Node {
     ) -> Result<()> {
         // Read leases require that the clock is read after all requests of the batch have arrived.
         let now = self.shared.clock.now()?;
-        self.step(now, Input::Clock(self.shared.clock.wall()));
+        self.step(now, Input::Clock(WallTime::of_this_machine()));
         for event in events.drain(..) {
             let input = match event {
                 Event::Frame { from, payload, .. } => Input::Frame { from, payload },

@@ -105,6 +105,15 @@ pub enum Event {
         /// The file, or its old and its new name, relative to the data directory.
         files: Vec<String>,
     },
+    /// A node enters a function regularly. Only the recording of a sweep over stall points has these.
+    FunctionRan {
+        /// The node.
+        node: NodeId,
+        /// Whether it was a leader.
+        is_leader: bool,
+        /// The name of the function.
+        function: String,
+    },
     /// For the first time, a node changed its data directory while it was serving. Only runs with a
     /// power cut look for that.
     DataChanged {

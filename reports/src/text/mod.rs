@@ -31,6 +31,7 @@ mod replay;
 mod run;
 mod scenarios;
 mod shrink;
+mod stall_points;
 mod stored_runs;
 mod summary;
 mod table;
@@ -57,6 +58,9 @@ pub use page::{fitted, of_width};
 pub use regression::{RegressionReport, gated};
 pub use replay::{Replay, ReplayedFault, replay};
 pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
+pub use stall_points::{
+    STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
+};
 pub use stored_runs::{StoredRun, stored_runs};
 pub use table::wrapped;
 pub use theme::{Charset, Style};

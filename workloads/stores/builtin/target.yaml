@@ -15,9 +15,6 @@ set:
   spares:
     values: ["1", "2"]
     about: number of spare nodes that the fault `membership` can add
-  clocks:
-    values: [libfaketime]
-    about: wall clocks are changed with libfaketime, instead of by the store itself
 
 # `--dial` keeps a member behind its proxy after `add` has announced its own address.
 run: >-
@@ -36,7 +33,6 @@ version: "{splitbrain} --version"
 on-disk: { log: "log/*.log", snapshot: snapshot, metadata: log/first }
 snapshots: { set: { snapshot-entries: "50", segment-bytes: "16384" }, few-keys: true }
 disk: --disk-faults {folder}
-clock: --clock-control {file}
 
 status: { GET: /status }
 role: /role
@@ -46,8 +42,6 @@ applied: /applied
 committed: /committed
 voters: /voters
 learners: /learners
-running: /running_us
-time: /clock
 promote: { POST: /promote }
 add: { POST: /members, body: { node: "{member}", peer: "{member.peer}" } }
 remove: { DELETE: "/members/{member}" }
@@ -250,7 +244,6 @@ when:
           # The statement was evaluated after the client's deadline, so nothing was written.
           fails: [{ status: 200, /value: "" }]
   weak-reads: { as-local: { consistency: { session: local, bounded: local } } }
-  clocks: { libfaketime: { clock: libfaketime } }
   routing: { redirect: { redirect: /leader } }
   election:
     lease:
@@ -267,6 +260,8 @@ when:
         [--peer={others.node}={others.dial}...] --lock-service http://{locks.dial}
 
 explore:
+  # The default margin of a lease covers one clock that is one and a half times as fast as another.
+  max-drift: 30%
   promises:
     # All workloads but `log`, whose messages expire with each snapshot.
     - workloads: [register, set, append, counter, bank, queue, lock, sessions, deletes, idempotent-retry, siblings, watch, jobs, unique-ids]

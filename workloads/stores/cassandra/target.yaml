@@ -30,10 +30,13 @@ set:
     default: periodic
     values: [periodic, batch]
     about: "commitlog_sync: every 10 s, or before a write is acknowledged"
+  converges:
+    default: "true"
+    values: ["true", "false"]
+    about: whether the replicas must become equal; only a repair guarantees that
   options: { about: "more options for Java, such as `-Dcassandra.settings.write_request_timeout=5s`" }
 run: sh {folder}/start.sh [{options}...]
 links: namespaces
-clock: libfaketime
 start-timeout: 180s
 # Hints are replayed within about 20 s.
 convergence-timeout: 45s
@@ -58,9 +61,11 @@ conformance:
   - { set: { reads: quorum, writes: quorum, timestamps: client, read-repair: none }, loads: [deletes] }
   - { set: { reads: all, writes: all, lwt: "true" }, loads: [compare-and-set], duration: 10s }
 when:
+  converges:
+    "false": { can: [delete] }
   lwt:
     "true": { can: [compare-and-set, delete, local-read] }
 
 explore:
-  set: { reads: quorum, writes: quorum, timestamps: client, sync: batch }
+  set: { reads: quorum, writes: quorum, timestamps: client, sync: batch, converges: "false" }
   promises: [{ nodes: [3], consistency: regular }]

@@ -2,5 +2,4 @@
 # Sourced by scripts/install-targets.sh.
 need slapd slapd
 need ldap-utils ldapsearch
-need_libfaketime
 need_driver openldap

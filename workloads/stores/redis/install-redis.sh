@@ -1,5 +1,4 @@
 # shellcheck shell=bash
 # Sourced by scripts/install-targets.sh.
 need redis-server redis-server
-need_libfaketime
 need_driver redis

@@ -18,7 +18,6 @@ after:
   - sh {folder}/join.sh replicas
   - touch {all.folder}/attached...
   - sh {folder}/join.sh sentinels
-clock: libfaketime
 on-disk: { log: "*.incr.aof", snapshot: "*.rdb", metadata: "*.manifest" }
 snapshots: { set: { rewrite-size: 2kb } }
 version: "{program}-server --version"

@@ -114,8 +114,6 @@ fn description(settings: Settings, program: &Path) -> Json {
     description["driver"] = json!(format!("\"{}\" driver", program.display()));
     description["can"] = json!(capabilities(settings.model));
     description["status"] = json!({ "driver": "status" });
-    description["time"] = json!("/time");
-    description["clock"] = json!("libfaketime");
     description["tasks"]["maintain"] = json!({
         "steps": [{ "driver": "maintain" }],
         "observe": { "driver": "status", "value": "/tasks" },

@@ -75,6 +75,7 @@ fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
         ("wipe", on("follower")),
         ("pause", on("leader")),
         ("slow", Ok(json!({ "node": "leader", "stopped": "40ms", "running": "20ms" }))),
+        ("stall", Ok(json!({ "node": "leader", "function": "store::replica::" }))),
         ("promote", Err(FIXED)),
         ("membership", Err(FIXED)),
         ("partition", Ok(json!({ "isolate": "leader" }))),
@@ -92,8 +93,9 @@ fn parameters() -> [(&'static str, Result<Json, Exclusion>); KINDS.len()] {
         ("disk-truncate", on("follower")),
         ("disk-rollback", Ok(json!({ "node": "follower", "age": "500ms" }))),
         ("syscall", Ok(json!({ "error": "EIO", "trigger": on_sync }))),
-        ("clock-drift", Err("the monotonic clock of the test store cannot be changed")),
+        ("clock-drift", Ok(json!({ "node": "follower", "rate": "200%" }))),
         ("clock-jump", Ok(json!({ "node": "follower", "by": "1h" }))),
+        ("clock-strobe", Ok(json!({ "node": "follower", "by": "2s", "period": "10ms" }))),
         ("task", Ok(json!({ "name": "maintain" }))),
         ("command", Ok(pause_by_command)),
     ]

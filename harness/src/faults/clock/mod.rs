@@ -1,4 +1,6 @@
 //! Faults of clocks.
 
+mod action;
 pub(crate) mod drift;
 pub(crate) mod jump;
+pub(crate) mod strobe;

@@ -29,6 +29,8 @@ pub enum Kind {
     Explore,
     /// `explore --crash-points`
     Sweep,
+    /// `explore --stall-points`
+    StallSweep,
     /// `shrink`
     Shrink,
     /// `replay -n`

@@ -19,6 +19,9 @@ pub struct Trial {
     pub plan: String,
     /// The names of the choices that led to the plan.
     pub parts: Vec<String>,
+    /// In a sweep over stall points: those that no thread reached. They are not among `parts`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<String>,
     /// The time from the start of the campaign to the end of the run.
     pub seconds: f64,
     /// The duration of the run, with its start and its judgement.
@@ -92,6 +95,7 @@ impl Trial {
             name: plan.clone(),
             plan,
             parts: Vec::new(),
+            missed: Vec::new(),
             seconds: 0.0,
             took: Micros(0),
             result,

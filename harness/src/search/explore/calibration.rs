@@ -67,7 +67,7 @@ impl Cause {
 }
 
 /// Returns the microseconds for which a fault waited for its `until`, if that was met.
-fn time_until_met(fault: &FaultRecord) -> Option<u64> {
+pub(in crate::search) fn time_until_met(fault: &FaultRecord) -> Option<u64> {
     let time = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
     (fault.end_wait == Some(WaitResult::Met)).then_some(time)
 }

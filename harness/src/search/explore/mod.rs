@@ -29,6 +29,7 @@ use splitbrain_reports::text::{ExploreReport, ExploreStep, Finding, Offer, Waive
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::Verdict;
 
+pub(super) use self::calibration::time_until_met;
 use self::calibration::{Cause, Failover};
 use self::catalog::Catalog;
 use self::planner::{Planner, Situation};
@@ -172,8 +173,7 @@ impl Strategy for Explorer<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        let is_enough = |one: &RunRecord| one.result == RunResult::Pass || lacks_only_faults(one);
-        if run.record.result == RunResult::Undecided && run.record.workloads().all(is_enough) {
+        if passes_apart_from_faults(&run.record) {
             run.trial.result = RunResult::Pass;
         }
 
@@ -272,6 +272,12 @@ fn usual_duration(log: &Log) -> Duration {
     let mut durations: Vec<u64> = log.trials.iter().map(|trial| trial.took.0).collect();
     durations.sort_unstable();
     Duration::from_micros(durations.get(durations.len() / 2).copied().unwrap_or(0))
+}
+
+/// Returns whether a run is undecided, although each workload has passed or [`lacks_only_faults`].
+pub(super) fn passes_apart_from_faults(record: &RunRecord) -> bool {
+    let is_enough = |one: &RunRecord| one.result == RunResult::Pass || lacks_only_faults(one);
+    record.result == RunResult::Undecided && record.workloads().all(is_enough)
 }
 
 /// Returns whether a run is undecided only because some of its faults did too little. That is normal for

@@ -28,7 +28,7 @@ const FIRST_ERRORS_MAX: usize = 4;
 const LATER_ERRORS_MAX: usize = 12;
 
 /// Returns the run because of which the search cannot continue, if there is one.
-pub(super) fn stopped_by(log: &Log) -> Option<&Trial> {
+pub(in crate::search) fn stopped_by(log: &Log) -> Option<&Trial> {
     let errors =
         log.trials.iter().rev().take_while(|trial| trial.result == RunResult::Environment).count();
     if errors == log.trials.len() && errors >= FIRST_ERRORS_MAX {

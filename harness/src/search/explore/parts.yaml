@@ -20,7 +20,8 @@
 # `at` is 600ms by default, or 200ms with a trigger, and `at_most` is the duration. These variables come from
 # the description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
 # $replica (a follower, or any node if no leader is known), $lag (the time after which a follower needs a
-# snapshot) and $drop-old-entries ($restart-others if only that makes a leader send one).
+# snapshot), $drop-old-entries ($restart-others if only that makes a leader send one) and $slow-clock (the keys
+# of a `clock-drift` that `max-drift` allows).
 #
 # Each dimension begins with the part that needs the least.
 
@@ -275,6 +276,11 @@ parts:
       only: { victim: [one-node] }
       choose: { to: [ahead, back], by: [3E, 1m] }
       faults: [{ clock-jump: { node: $victim, by: $by, to: $to, ...: $start, for: 3E } }]
+
+    - name: clock-strobe
+      only: { victim: [one-node] }
+      choose: { by: [0.5E, 3E], period: [1ms, 50ms] }
+      faults: [{ clock-strobe: { node: $victim, by: $by, period: $period, ...: $start, for: 3E } }]
 
     - name: change-of-members
       weight: 2

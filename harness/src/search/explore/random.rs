@@ -97,7 +97,7 @@ mod tests {
         // The user defines these.
         let names = KINDS.iter().filter(|kind| (kind.examples)().is_empty()).map(|kind| kind.name);
         let missing: Vec<&str> =
-            names.filter(|name| !["command", "task", "syscall"].contains(name)).collect();
+            names.filter(|name| !["command", "task", "syscall", "stall"].contains(name)).collect();
         assert_eq!(missing, Vec::<&str>::new());
     }
 

@@ -298,9 +298,9 @@ parts:
       weight: 3
       needs: [failover-by-cut]
       only: { load: [one-register], size: [3-nodes] }
-      choose: { clients: [60], rate: [4R], timeout: [0.4E], clock: [both, both, both, wall], speed: [70%, 70%, 90%], duration: [10E + 6s] }
+      choose: { clients: [60], rate: [4R], timeout: [0.4E], duration: [10E + 6s] }
       faults:
-        - clock-drift: { node: leader, rate: $speed, clock: $clock, at: 400ms, for: 3E + 1s }
+        - clock-drift: { node: leader, ...: $slow-clock, at: 400ms, for: 3E + 1s }
         - partition: { isolate: leader, action: stall, for: 3E }
         - reset: { node: source, trigger: { event: fault-active, match: partition }, for: 50ms }
 

@@ -12,15 +12,17 @@ use super::random;
 use super::template::{Choices, Draw};
 use crate::config::from_json;
 use crate::config::units::Time;
-use crate::faults::{AnyFault, Feature, Resource, Selector};
+use crate::faults::{AnyFault, Feature, Selector};
 use crate::search::exception;
 use crate::search::subject::{Subject, Variant};
+use crate::store::description::Description;
 use crate::store::spec::{SPARES, TargetSpec};
 use crate::suite::fault::FaultSpec;
 use crate::suite::mix::Mix;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{Run, limits, validate};
 use crate::testbed::host::local::intercept;
+use crate::testbed::tracer::Skew;
 
 /// The start of a fault that names none. The clients have written some data by then.
 const START: Time = Time::from_millis(600);
@@ -276,6 +278,7 @@ impl FaultContext<'_> {
         // Without elections, nothing stops the old leader when another node is promoted.
         let is_allowed = |fault: &AnyFault| {
             (calibration.fails_over_by(Cause::Kill) || !fault.needs().has(Feature::Promote))
+                && self.check_clocks(fault).is_ok()
                 && exception::check(&self.variant.exceptions, &[fault], self.nodes).is_ok()
         };
         let mut candidates = random::candidates(&self.variant.description, self.nodes);
@@ -308,10 +311,24 @@ impl FaultContext<'_> {
             return Err("no event singles out a node".to_string());
         }
 
-        if self.has_leases && fault.needs().resource() == Resource::Clock {
-            return Err("the leases of this workload need correct clocks".to_string());
+        self.check_clocks(fault)
+    }
+
+    /// Leases rightly assume a bound on the error of the steady clock, which only the description knows.
+    fn check_clocks(&self, fault: &AnyFault) -> Result<(), String> {
+        match fault.needs().skew {
+            Skew::None => Ok(()),
+            _ if self.has_leases => {
+                Err("the leases of this workload need correct clocks".to_string())
+            }
+            Skew::SteadyJump(_) => Err("a steady clock that jumps can break any lease".to_string()),
+            Skew::Rate(percent) if percent.abs_diff(100) > max_drift(&self.variant.description) => {
+                Err(format!(
+                    "`explore.max-drift` of the description does not allow a clock at {percent}%"
+                ))
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     fn check_machine(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
@@ -383,8 +400,24 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
             vec![if restarts_others { json!("$restart-others") } else { Json::Null }],
         ),
         ("replica", vec![json!(replica)]),
+        ("slow-clock", slow_clocks(description)),
     ];
     variables.into_iter().map(|(name, options)| (name.to_string(), options)).collect()
+}
+
+/// Returns the whole percent by which the steady clock of a node may drift.
+fn max_drift(description: &Description) -> u16 {
+    description.explore.max_drift.map_or(0, |drift| drift.hundredths() / 100)
+}
+
+/// Returns parameters of `clock-drift`: mostly both clocks as slow as they may be, and a slow wall clock.
+fn slow_clocks(description: &Description) -> Vec<Json> {
+    let drift = max_drift(description).min(99);
+    let both = json!({ "rate": format!("{}%", 100 - drift) });
+
+    let mut options = vec![both; if drift > 0 { 3 } else { 0 }];
+    options.push(json!({ "rate": "50%", "clock": "wall" }));
+    options
 }
 
 /// Returns the only option of a variable that one of the parts defines.

@@ -181,6 +181,11 @@ fn harms_of(needs: &Needs) -> &'static [Harm] {
         return &[Harm::Operator];
     }
 
+    // A stall includes a pause, so it joins the findings that a pause has too.
+    if needs.has(Feature::Stalls) {
+        return &[Harm::Network, Harm::Stall];
+    }
+
     match (needs.data, needs.resource()) {
         (Some(OnData::UnsyncedLost), _) => &[Harm::Restart, Harm::PowerCut],
         (Some(OnData::Damaged), _) => &[Harm::Restart, Harm::Damage],

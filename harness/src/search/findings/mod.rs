@@ -53,6 +53,11 @@ pub(super) fn is_new(log: &Log, trial: &Trial) -> bool {
     reasons.len() < limit && !reasons.contains(&log_lines::pattern(&trial.why))
 }
 
+/// Returns whether the files of a failed run prove something, however slow the machine was.
+pub(super) fn is_proven(trial: &Trial) -> bool {
+    Case::all_of(trial).iter().any(Case::is_proven)
+}
+
 /// Returns the plans that should run again, to learn whether their findings repeat. No finding is repeated
 /// twice at a time, so `running` has the names of the plans in progress.
 pub(super) fn to_repeat<'a>(log: &'a Log, running: &BTreeSet<&str>) -> Vec<&'a str> {
@@ -103,7 +108,14 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
     let is_kept = |case: &&Case<'_>| directory.run(&case.trial.name).path().exists();
     let merit = |case: &&Case<'_>| {
         let is_single = group.failures_of(&case.trial.plan) < 2;
-        (is_single && !case.is_proven(), case.severity(), case.failure.harms.len(), is_single)
+        let stalls = if log.header.kind == Kind::StallSweep { case.trial.parts.len() } else { 0 };
+        (
+            is_single && !case.is_proven(),
+            case.severity(),
+            case.failure.harms.len(),
+            stalls,
+            is_single,
+        )
     };
     let shown = group.0.iter().filter(is_kept).min_by_key(merit).unwrap_or(&group.0[0]);
     let Case { trial, failure, observation, .. } = shown;

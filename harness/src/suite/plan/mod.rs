@@ -78,6 +78,9 @@ pub struct PlannedRun {
     pub sync_before_load: bool,
     /// The system calls on a node's files that become events. No suite sets this.
     pub traced_calls: BTreeSet<FileCall>,
+    /// Whether the functions that the nodes enter under load become events, after which the load ends. No suite
+    /// sets this.
+    pub records_functions: bool,
     /// The thresholds on measures.
     pub gates: Gates,
     /// The user's checks.
@@ -115,6 +118,7 @@ impl PlannedRun {
         let awaited = self.faults.iter().flat_map(|planned| planned.start.calls());
         let calls = awaited.chain(self.traced_calls.iter().copied());
         let needed = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
+        let needed = needed.chain(self.records_functions.then_some(Instrument::Tracer));
         ClusterSpec {
             polling: self.polling(),
             instruments: needed.chain(calls.map(Instrument::Calls)).collect(),
@@ -251,6 +255,7 @@ fn plan(
         in_order: run.in_order,
         sync_before_load: run.sync_before_load,
         traced_calls: BTreeSet::new(),
+        records_functions: false,
         target,
         consistency: run.level(suite),
         workload,

@@ -33,9 +33,6 @@ pub(crate) fn kinds() -> KnownTargets {
         promote: { POST: / }
         spare: kv
         disk: disk
-        clock: clock
-        time: /time
-        running: /running
         http:
           read: { GET: "/{key}" }
           write: { PUT: "/{key}" }

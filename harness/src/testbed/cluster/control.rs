@@ -13,7 +13,6 @@ use splitbrain_workloads::operation::NodeId;
 use super::launch::append;
 use super::{Cluster, lock};
 use crate::results::secret;
-use crate::store::clock::{ClockControl, ClockReading};
 use crate::store::disk::{DiskControl, DiskReport, PowerCut};
 use crate::store::files::{FilePattern, FileRole};
 use crate::store::request::{Check, Request};
@@ -25,6 +24,7 @@ use crate::testbed::host::{ExitStatus, ProcessInfo, Program, Signal, run_line, w
 use crate::testbed::interface::{NodeChange, Testbed};
 use crate::testbed::network::Links;
 use crate::testbed::status::ClusterStatus;
+use crate::testbed::tracer::{ClocksRead, Stall, TraceCall};
 
 /// How long to wait for an exit that a fault has already set in motion.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
@@ -32,10 +32,6 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 /// How long a leader must have led before its commit index covers all that its predecessors acknowledged.
 /// It commits those entries together with its own first one, within milliseconds.
 const STABLE_LEADER: Duration = Duration::from_secs(1);
-
-/// How often a node is asked for its time. The reading is the only evidence of a clock fault, and a node
-/// that was descheduled briefly answers the next request.
-const CLOCK_ATTEMPTS: usize = 4;
 
 #[async_trait]
 impl Testbed for Cluster {
@@ -75,15 +71,15 @@ impl Testbed for Cluster {
                 self.host.files().write(node, NodeFile::DiskControl, &orders).await?;
             }
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
-            NodeChange::ClockRate(rate) => {
-                self.skew_clock(node, &|clock| clock.rate = rate).await?
+            NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
+            // A thread that is stalled alone would keep a freeze from pausing its process.
+            NodeChange::Stall(function, within) => {
+                let _guard = self.activity.read().await;
+                self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
             }
-            NodeChange::WallClockOffset(ms) => {
-                self.skew_clock(node, &|clock| clock.wall_offset_ms = ms).await?
-            }
-            NodeChange::AdvanceMonotonicClock(by) => {
-                let ms = u64::try_from(by.as_millis())?;
-                self.skew_clock(node, &|clock| clock.steady_offset_ms += ms).await?;
+            NodeChange::EndStall(late) => {
+                let _guard = self.activity.read().await;
+                self.trace::<()>(node, TraceCall::EndStall(late)).await?;
             }
         }
         Ok(())
@@ -201,26 +197,12 @@ impl Testbed for Cluster {
         self.target.ready(&self.topology, node, self.timeouts().status).await.is_ok()
     }
 
-    async fn clock(&self, node: NodeId) -> Option<ClockReading> {
-        for _ in 0..CLOCK_ATTEMPTS {
-            let asked = Instant::now();
-            if let Some(mut clock) =
-                self.target.clock(&self.topology, node, self.timeouts().status).await
-            {
-                // The error of the host's own clock is no evidence of a fault.
-                clock.wall -= self.host.clock_offset(node);
-                return Some(ClockReading::between(asked, clock));
-            }
-        }
-        None
+    async fn clocks_read(&self, node: NodeId) -> anyhow::Result<ClocksRead> {
+        self.trace(node, TraceCall::ClocksRead).await
     }
 
-    async fn wall_offset(&self, node: NodeId) -> Result<i64, String> {
-        if !self.uses_faketime() {
-            return ClockReading::wall_offset(self.clock(node).await, node);
-        }
-        let offset = self.host.preloaded_offset_ms(node).await;
-        offset.map(|ms| ms * 1000).map_err(|why| format!("the clock of {node} is unknown: {why}"))
+    async fn stall(&self, node: NodeId) -> anyhow::Result<Option<Stall>> {
+        self.trace(node, TraceCall::CurrentStall).await
     }
 
     async fn process(&self, node: NodeId) -> Option<ProcessInfo> {
@@ -291,10 +273,6 @@ impl Testbed for Cluster {
 
     fn owner(&self, process: NodeId) -> NodeId {
         self.topology.owner(process)
-    }
-
-    fn uses_faketime(&self) -> bool {
-        self.target.description().uses_faketime()
     }
 
     fn task(&self, name: &str) -> Option<Task> {
@@ -412,21 +390,6 @@ impl Cluster {
         }
         self.exits.expected().end(node);
         Ok(())
-    }
-
-    /// Changes the skew of a node's clocks, and rewrites its control file.
-    pub(super) async fn skew_clock(
-        &self,
-        node: NodeId,
-        change: &(dyn Fn(&mut ClockControl) + Sync),
-    ) -> anyhow::Result<()> {
-        let contents = {
-            let mut clocks = lock(&self.clocks);
-            let clock = clocks.entry(node).or_default();
-            change(clock);
-            self.target.clock_file_contents(clock)
-        };
-        self.host.files().write(node, NodeFile::Clock, contents.as_bytes()).await
     }
 }
 

@@ -97,10 +97,9 @@ impl Cluster {
             directory,
             events,
             exits,
-            instruments,
+            is_traced: instruments.contains(&Instrument::Tracer),
             replacements: Mutex::default(),
             power_cuts: Mutex::default(),
-            clocks: Mutex::default(),
             activity: RwLock::default(),
             first_start: Default::default(),
         })

@@ -8,12 +8,16 @@ use tokio::sync::watch;
 
 use super::expected_exits::ExpectedExits;
 use super::{Cluster, lock};
-use crate::store::{ExitsByDesign, faketime};
+use crate::store::ExitsByDesign;
 use crate::testbed::events::EventLog;
 use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::host::local::process::{Exit, Owner};
 use crate::testbed::host::log_tail::LogTail;
-use crate::testbed::host::{ExitStatus, Instrument, Replacement};
+use crate::testbed::host::{ExitStatus, Replacement};
+
+/// A note for the exit of a node whose start the tracer has changed.
+const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
+    those, please report that as a bug of splitbrain";
 
 /// The exits of one cluster's nodes.
 pub(super) struct ExitLog {
@@ -114,16 +118,7 @@ impl Cluster {
                 None => program.display().to_string(),
             },
         };
-        tail.failure(
-            format!("{node} ended by itself ({status}) {when}; it was {what}"),
-            self.preload_note(),
-        )
-    }
-
-    /// Returns a note for the failure of a node if libfaketime may be the cause, and otherwise nothing.
-    pub(super) fn preload_note(&self) -> &'static str {
-        let is_preloaded = self.instruments.contains(&Instrument::Clock)
-            && self.target.description().uses_faketime();
-        if is_preloaded { faketime::FAILURE_NOTE } else { "" }
+        let note = if self.is_traced { TRACER_NOTE } else { "" };
+        tail.failure(format!("{node} ended by itself ({status}) {when}; it was {what}"), note)
     }
 }

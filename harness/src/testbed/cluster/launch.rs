@@ -16,9 +16,9 @@ use crate::results::secret;
 use crate::store::RequestError;
 use crate::store::description::Description;
 use crate::store::request::Request;
+use crate::testbed::host::POLL_INTERVAL;
 use crate::testbed::host::files::NodeFile;
 use crate::testbed::host::log_tail::log_tail;
-use crate::testbed::host::{Instrument, POLL_INTERVAL};
 use crate::testbed::interface::Testbed as _;
 
 /// The time after which an unanswered request of `after` is first sent again. A cluster may hold a
@@ -161,7 +161,7 @@ impl Cluster {
         let answer = self.target.ready(&self.topology, node, self.timeouts().status).await;
         match answer {
             Ok(()) => format!("{node} is ready"),
-            Err(why) => format!("{node} failed {why}{}", self.preload_note()),
+            Err(why) => format!("{node} failed {why}"),
         }
     }
 
@@ -210,12 +210,6 @@ impl Cluster {
     pub(super) async fn start_node(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         for process in self.with_sidecars(node) {
-            // A preloaded library needs the clock file from the start. A restarted node keeps its skew.
-            if self.instruments.contains(&Instrument::Clock)
-                && !lock(&self.clocks).contains_key(&process)
-            {
-                self.skew_clock(process, &|_| ()).await?;
-            }
             let program = lock(&self.replacements).get(&process).cloned();
             self.host.start(process, program.as_ref()).await?;
         }

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
+use serde::de::DeserializeOwned;
 use splitbrain_reports::record::{Event, Link};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -33,9 +34,9 @@ use super::interface::Testbed as _;
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::ssh::HostName;
 use super::status::{ClusterStatus, StatusPoller};
+use super::tracer::TraceCall;
 use crate::results::directory::RunDirectory;
 use crate::results::secret;
-use crate::store::clock::ClockControl;
 use crate::store::disk::PowerCut;
 use crate::store::{Target, Topology};
 use crate::testbed::status::Polling;
@@ -65,13 +66,12 @@ pub struct Cluster {
     directory: RunDirectory,
     events: Arc<EventLog>,
     exits: Arc<ExitLog>,
-    instruments: BTreeSet<Instrument>,
+    /// Whether the nodes run under tracers.
+    is_traced: bool,
     /// The nodes that run another program than the target's own.
     replacements: Mutex<BTreeMap<NodeId, Replacement>>,
     /// The latest power cut that was ordered for each node.
     power_cuts: Mutex<BTreeMap<NodeId, PowerCut>>,
-    /// The current skew of each node's clocks.
-    clocks: Mutex<BTreeMap<NodeId, ClockControl>>,
     /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
     activity: RwLock<()>,
     /// Held during the first start of a node and its sidecars, so that a kill does not overtake it.
@@ -168,7 +168,7 @@ impl Cluster {
         run_template(&*self.host, &self.target, &self.topology, node, line, timeout).await
     }
 
-    /// Waits until a machine with nodes is gone or unusable, and returns the error to report.
+    /// Waits until a machine with nodes or a tracer is gone or unusable, and returns the error to report.
     pub async fn loses_host(&self) -> anyhow::Error {
         self.host.fails().await
     }
@@ -239,6 +239,27 @@ impl Cluster {
             }
         }
         crashes
+    }
+
+    /// Reads the names of the functions of all members, so that no stall has to wait for that.
+    pub async fn read_functions(&self) -> anyhow::Result<()> {
+        for node in NodeId::first(self.target.nodes()) {
+            self.trace::<()>(node, TraceCall::ReadFunctions).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the functions that the server of a node enters within `time`, apart from those of runtimes.
+    pub async fn record_functions(
+        &self,
+        node: NodeId,
+        time: Duration,
+    ) -> anyhow::Result<BTreeSet<String>> {
+        self.trace(node, TraceCall::RecordFunctions(time)).await
+    }
+
+    async fn trace<T: DeserializeOwned>(&self, node: NodeId, call: TraceCall) -> anyhow::Result<T> {
+        Ok(serde_json::from_value(self.host.trace(node, call).await?)?)
     }
 
     /// Returns a node followed by its sidecars.

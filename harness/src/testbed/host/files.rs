@@ -49,8 +49,6 @@ pub enum NodeFile<'a> {
     Config(&'a str),
     /// The same with a secret in it, readable only by its owner.
     PrivateConfig(&'a str),
-    /// The control file of the node's clocks.
-    Clock,
     /// The orders to the file layer.
     DiskControl,
     /// The counters of the file layer.

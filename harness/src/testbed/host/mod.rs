@@ -23,6 +23,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use crate::results::secret;
 use crate::store::{Target, Topology};
+use crate::testbed::tracer::TraceCall;
 use files::NodeFiles;
 pub use sample::ProcessSample;
 
@@ -64,10 +65,10 @@ pub trait Host: Send + Sync {
     /// Returns the executable that a node's main process runs.
     async fn program(&self, node: NodeId) -> Option<Program>;
 
-    /// Returns the offset with which a node's server last read its wall clock through libfaketime, or why
-    /// that is unknown.
-    async fn preloaded_offset_ms(&self, _node: NodeId) -> Result<i64, String> {
-        Err("its processes cannot be inspected".to_string())
+    /// Passes a call to the tracer of a node, and returns its result as JSON. The node must have
+    /// [`Instrument::Tracer`].
+    async fn trace(&self, node: NodeId, _call: TraceCall) -> anyhow::Result<serde_json::Value> {
+        anyhow::bail!("{node} cannot be traced")
     }
 
     /// Runs a command that concerns a node, and returns its exit code and output.
@@ -100,14 +101,9 @@ pub trait Host: Send + Sync {
     /// Releases the machines after [`Host::shutdown`], once no connection leads to them any more.
     async fn disconnect(&self) {}
 
-    /// Waits until a machine with nodes is gone or unusable, and returns the error to report.
+    /// Waits until a machine with nodes or a tracer is gone or unusable, and returns the error to report.
     async fn fails(&self) -> anyhow::Error {
         std::future::pending().await
-    }
-
-    /// Returns how many microseconds the wall clock of a node's machine is ahead of ours.
-    fn clock_offset(&self, _node: NodeId) -> i64 {
-        0
     }
 }
 
@@ -167,8 +163,8 @@ pub enum Signal {
 pub enum Instrument {
     /// A file layer that injects disk faults.
     Disk,
-    /// Clocks that can be skewed.
-    Clock,
+    /// A tracer, which gives it false clocks and can set breakpoints in it.
+    Tracer,
     /// A filter that stops these system calls at breakpoints.
     Calls(breakpoints::FileCall),
 }

@@ -44,6 +44,7 @@ use crate::testbed::host::{Host as _, Instrument};
 use crate::testbed::network::proxies::{
     Proxies, UnknownPeer, check_peer_identification, own_addresses,
 };
+use crate::testbed::tracer;
 
 /// The hidden subcommand.
 pub const COMMAND: &str = "__agent";
@@ -193,7 +194,7 @@ impl Agent {
             Call::Processes(node) => json(host()?.processes(node).await),
             Call::ExitStatus(node, timeout) => json(host()?.exit_status(node, timeout).await),
             Call::Program(node) => json(host()?.program(node).await),
-            Call::PreloadedOffset(node) => json(host()?.preloaded_offset_ms(node).await),
+            Call::Trace(node, call) => host()?.trace(node, call).await,
             Call::Run(node, line, limit) => {
                 let argv = host()?.target.argv(&line, node, &host()?.topology)?;
                 json(host()?.run(node, &argv, limit).await?)
@@ -342,8 +343,8 @@ impl Agent {
         }
     }
 
-    /// Copies the logs regularly, until the disk is full or another host cannot be reached. Either would
-    /// be a fault that no plan has.
+    /// Copies the logs regularly, until the disk is full, another host cannot be reached, or a tracer fails.
+    /// Each would be a fault that no plan has.
     async fn watch(self: Arc<Self>) {
         let Ok(run) = self.run() else { return };
         let copying = async {
@@ -358,6 +359,7 @@ impl Agent {
             error = copying => error,
             error = space::runs_out(run.host.files.0.path()) => full_disk(error),
             error = run.proxies.loses_host() => error,
+            error = run.host.fails() => error,
         };
         self.report(Report::Unusable(format!("{error:#}")));
     }
@@ -392,6 +394,7 @@ fn inspect(target: PortableTarget, programs: &[PathBuf]) -> anyhow::Result<Inspe
         sha256: (!is_builtin).then(|| hash(target.program())).transpose()?,
         cannot_mount: disk::cannot_mount().map(String::from),
         cannot_intercept: intercept::unavailable().map(String::from),
+        cannot_trace: tracer::unavailable().map(String::from),
     })
 }
 

@@ -19,6 +19,7 @@ use crate::testbed::host::files::{DataChange, DataDir, Listing, LogPosition, Nod
 use crate::testbed::host::local::files::LocalFiles;
 use crate::testbed::host::log_tail::LogTail;
 use crate::testbed::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::testbed::tracer::TraceCall;
 
 /// The nodes of one run on hosts that `ssh` reaches.
 pub(crate) struct SshHost {
@@ -78,8 +79,8 @@ impl Host for SshHost {
         self.call(node, Call::Program(node)).await.unwrap_or_default()
     }
 
-    async fn preloaded_offset_ms(&self, node: NodeId) -> Result<i64, String> {
-        self.call(node, Call::PreloadedOffset(node)).await.map_err(|error| format!("{error:#}"))?
+    async fn trace(&self, node: NodeId, call: TraceCall) -> anyhow::Result<serde_json::Value> {
+        self.call(node, Call::Trace(node, call)).await
     }
 
     async fn run(&self, node: NodeId, _: &[String], _: Duration) -> anyhow::Result<(u16, String)> {
@@ -104,10 +105,6 @@ impl Host for SshHost {
 
     async fn fails(&self) -> anyhow::Error {
         self.hosts.fails().await
-    }
-
-    fn clock_offset(&self, node: NodeId) -> i64 {
-        self.hosts.clock_offset(node)
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {

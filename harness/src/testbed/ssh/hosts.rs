@@ -58,8 +58,6 @@ pub(crate) struct Hosts {
     agents: Connections,
     /// The index of the host of each process.
     places: BTreeMap<NodeId, usize>,
-    /// How many microseconds the wall clock of each host is ahead of ours.
-    clock_offsets: Vec<i64>,
     pub(super) has_file_layer: bool,
     pub(super) breakpoints: Arc<Breakpoints>,
 }
@@ -129,16 +127,14 @@ impl Hosts {
             )
         })?;
 
-        let mut clock_offsets = Vec::new();
         for (index, agent) in agents.0.iter().enumerate() {
             let (round_trip, clock_offset_us) = measure_clock(agent).await?;
             let (name, nodes, round_trip) =
                 (names[index].to_string(), own(index), micros(round_trip));
             callbacks.events.emit(Event::Host { name, nodes, clock_offset_us, round_trip });
-            clock_offsets.push(clock_offset_us);
         }
         let has_file_layer = prepared.iter().all(|host| host.has_file_layer);
-        Ok(Hosts { agents, places, clock_offsets, has_file_layer, breakpoints })
+        Ok(Hosts { agents, places, has_file_layer, breakpoints })
     }
 
     /// Returns the agent of a process.
@@ -153,11 +149,6 @@ impl Hosts {
     ) -> anyhow::Result<Vec<T>> {
         let calls: Vec<_> = self.agents.0.iter().map(|agent| agent.call(call())).collect();
         join_all(calls).await.into_iter().collect()
-    }
-
-    /// Returns how many microseconds the wall clock of a node's host is ahead of ours.
-    pub(crate) fn clock_offset(&self, node: NodeId) -> i64 {
-        self.clock_offsets[self.places[&node]]
     }
 
     /// Returns the proxies of each host.

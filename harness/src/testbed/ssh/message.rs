@@ -21,6 +21,7 @@ use crate::testbed::host::local::process::Exit;
 use crate::testbed::host::{Instrument, Replacement, Signal};
 use crate::testbed::network::proxies::{OtherHost, ProxyRoute};
 use crate::testbed::network::remote::LinksCall;
+use crate::testbed::tracer::TraceCall;
 
 /// The silence after which the other side counts as gone. An agent has ended its nodes a moment later,
 /// within five seconds of a cut.
@@ -48,7 +49,7 @@ pub(super) enum Call {
     Processes(NodeId),
     ExitStatus(NodeId, Duration),
     Program(NodeId),
-    PreloadedOffset(NodeId),
+    Trace(NodeId, TraceCall),
     /// Expands a command line for a node, and runs it.
     Run(NodeId, String, Duration),
     SetCleanup(NodeId, Option<String>),
@@ -147,6 +148,8 @@ pub struct Inspection {
     pub cannot_mount: Option<String>,
     /// Why system calls cannot be intercepted there, if they cannot.
     pub cannot_intercept: Option<String>,
+    /// Why nodes cannot be traced there, if they cannot.
+    pub cannot_trace: Option<String>,
 }
 
 /// An agent's part of a run.

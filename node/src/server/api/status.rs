@@ -14,6 +14,7 @@ use super::error::ApiError;
 use super::{Call, Shared};
 use crate::replica::{Metric, Status};
 use crate::transport::LinkState;
+use crate::types::WallTime;
 
 async fn of_replica(shared: &Shared) -> Result<Status, ApiError> {
     let (reply, status) = oneshot::channel();
@@ -31,7 +32,7 @@ pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Result<Json<Val
     status["settings"] = shared.model.values().into();
     status["bugs"] = shared.model.bugs().rows().map(|row| row.name).collect();
     status["running_us"] = json!(shared.clock.now().ok().map(|now| now.as_micros() as u64));
-    status["clock"] = shared.clock.wall().to_string().into();
+    status["clock"] = WallTime::of_this_machine().to_string().into();
     Ok(Json(status))
 }
 

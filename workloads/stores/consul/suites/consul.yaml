@@ -47,3 +47,16 @@ runs:
     faults: [{ partition: { isolate: follower, scope: peers, at: 2s, for: 4s } }]
     expect: { fail-without-faults: stale-read }
     control: { set: { reads: consistent } }
+
+  # A default read relies on the leader's lease. By its slow clock that lease has not ended, although the
+  # other servers have elected a successor. A consistent read asks a quorum.
+  - name: canary-slow-clock
+    target: { set: { reads: default } }
+    workload: { register: { keys: 2, reads: 85, compare-and-sets: 0 } }
+    clients: 36
+    duration: 12s
+    faults:
+      - clock-drift: { node: leader, rate: 2%, at: 2s, for: 8s }
+      - partition: { isolate: leader, scope: peers, at: 2s, for: 8s }
+    expect: { fail: stale-read }
+    control: { set: { reads: consistent } }

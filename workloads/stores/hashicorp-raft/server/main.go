@@ -101,6 +101,7 @@ var (
 	members    = flag.String("members", "", "NAME=ADDRESS of all nodes, with commas")
 	data       = flag.String("data", "", "the data directory")
 	entries    = flag.Uint64("snapshot-entries", 8192, "the entries between two snapshots, and those kept before one")
+	fastPath   = flag.Bool("heartbeat-fast-path", true, "handle heartbeats outside the main thread, as the library does by default")
 	hasVersion = flag.Bool("version", false, "print the version of the library")
 )
 
@@ -129,6 +130,9 @@ func start(state *table, servers []raft.Server, own raft.ServerAddress) *raft.Ra
 	}
 	node, err := raft.NewRaft(config, state, store, store, snapshots, transport)
 	check(err)
+	if !*fastPath {
+		transport.SetHeartbeatHandler(nil)
+	}
 	return node
 }
 

@@ -93,7 +93,6 @@ impl LocalFiles {
             NodeFile::Stdout => self.0.node(node).join("stdout.log"),
             NodeFile::Stderr => self.0.node(node).join("stderr.log"),
             NodeFile::Config(name) | NodeFile::PrivateConfig(name) => self.0.node(node).join(name),
-            NodeFile::Clock => self.0.clock(node),
             NodeFile::DiskControl => self.0.disk(node).join("orders"),
             NodeFile::DiskReport => self.0.disk(node).join("report"),
             NodeFile::Data(dir, name) => self.data(node, dir).join(&name.0),

@@ -19,8 +19,8 @@ use super::observer::Observer;
 use super::process::{Owner, Process, ProcessError, ProcessSpec, Processes};
 use super::process_table::{ProcessStat, Root};
 use super::reaper_client::lock;
-use super::{intercept, limits, preloaded};
-use crate::store::faketime::{self, Faketime};
+use super::tracers::{self, Tracers};
+use super::{intercept, limits};
 use crate::store::{Launcher as _, Target, Topology, disk};
 use crate::testbed::events::EventLog;
 use crate::testbed::host::breakpoints::{Breakpoints, FileCall};
@@ -28,6 +28,7 @@ use crate::testbed::host::files::NodeFiles;
 use crate::testbed::host::{
     ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal,
 };
+use crate::testbed::tracer::{TraceCall, Tracer};
 
 /// A callback that runs before a node executes its program. It gets the node, its process ID, and the roots
 /// of all processes that share its links.
@@ -56,6 +57,7 @@ pub(crate) struct State {
     hashes: Hashes,
     observer: OnceLock<Observer>,
     breakpoints: Arc<Breakpoints>,
+    tracers: Tracers,
 }
 
 #[async_trait]
@@ -89,6 +91,9 @@ impl Host for LocalHost {
             .collect();
         roots.push(prepared.root().clone());
         (self.on_fork)(node, prepared.pid(), &roots);
+        if let Some(tracer) = self.tracer(node)? {
+            tracer.expect(prepared.pid()).await?;
+        }
         let process = prepared.run().await?;
         self.events.emit(Event::Process {
             node,
@@ -133,6 +138,9 @@ impl Host for LocalHost {
             return Err(TargetFailure::new(exited.to_string()).into());
         }
         result?;
+        if signal == Signal::Pause {
+            self.state.tracers.await_pause(node, &process).await?;
+        }
         self.events.emit(Event::Process { node, pid: process.pid(), change });
         Ok(())
     }
@@ -144,11 +152,12 @@ impl Host for LocalHost {
     }
 
     async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
-        ProcessStat::read(self.latest(node)?.pid())?.info()
+        self.state.tracers.info(node, ProcessStat::read(self.latest(node)?.pid())?).await
     }
 
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
-        self.latest(node).iter().flat_map(Process::family).filter_map(ProcessStat::info).collect()
+        let Some(main) = self.latest(node) else { return Vec::new() };
+        self.state.tracers.family(node, &main).await
     }
 
     async fn exit_status(&self, node: NodeId, timeout: Duration) -> Option<ExitStatus> {
@@ -164,13 +173,10 @@ impl Host for LocalHost {
         tokio::task::spawn_blocking(move || hashes.program(pid)).await.ok()?
     }
 
-    async fn preloaded_offset_ms(&self, node: NodeId) -> Result<i64, String> {
-        let mut processes = self.processes(node).await;
-        processes.sort_by_key(|process| process.started);
-        let pids: Vec<u32> = processes.iter().map(|process| process.pid).collect();
+    async fn trace(&self, node: NodeId, call: TraceCall) -> anyhow::Result<serde_json::Value> {
+        let tracer = self.tracer(node)?.with_context(|| format!("{node} is not traced"))?;
         let port = self.topology.nodes[&node].client.port();
-        let offset = tokio::task::spawn_blocking(move || preloaded::wall_offset_ms(&pids, port));
-        offset.await.map_err(|error| error.to_string())?
+        tracer.execute(call, tracers::server(self.latest(node), port)).await
     }
 
     async fn run(
@@ -207,7 +213,11 @@ impl Host for LocalHost {
             }
         }
         self.reaper.on_exit(|_| {});
-        result
+        self.state.tracers.shutdown().and(result)
+    }
+
+    async fn fails(&self) -> anyhow::Error {
+        self.state.tracers.fails().await
     }
 }
 
@@ -219,6 +229,13 @@ impl LocalHost {
 
     fn latest(&self, node: NodeId) -> Option<Process> {
         lock(&self.state.latest).get(&node).cloned()
+    }
+
+    /// Returns the tracer of a process, if it is traced. Sidecars and services are not.
+    fn tracer(&self, node: NodeId) -> anyhow::Result<Option<Arc<Tracer>>> {
+        let is_store = node.0 <= self.target.nodes() + self.target.spares();
+        let is_traced = is_store && self.instruments.contains(&Instrument::Tracer);
+        is_traced.then(|| self.state.tracers.get_or_start(node)).transpose()
     }
 
     /// Returns the system calls of a process that must be intercepted. Sidecars and services have none.
@@ -240,7 +257,7 @@ impl LocalHost {
         // All paths are absolute, because the node has another working directory.
         let LocalFiles(run) = &self.files;
         let mut argv = self.target.command(node, &self.topology, self.latest(node).is_none())?;
-        let mut env = self.target.environment(node, &self.topology);
+        let env = self.target.environment(node, &self.topology);
         let replacement = program.map(|program| match program {
             Replacement::Copy => absolute(run.copy_of_program()),
             Replacement::File(path) => absolute(path),
@@ -249,16 +266,9 @@ impl LocalHost {
             *first = path?.display().to_string();
         }
         let is_store = node.0 <= self.target.nodes() + self.target.spares();
-        if self.instruments.contains(&Instrument::Clock) && is_store {
-            let file = absolute(run.clock(node))?;
-            argv.extend(self.target.clock_control(&file).unwrap_or_default());
-            if self.target.description().uses_faketime() {
-                let faketime = Faketime::for_program(self.target.program())?;
-                run.open_node(node)?.write(faketime::COPY, &faketime.library)?;
-                // Unlike the run directory, this path has no character that separates libraries.
-                let copy = self.topology.nodes[&node].folder.join(faketime::COPY);
-                faketime.preload(&mut env, &copy, &file);
-            }
+        // Innermost, so that the server of the file layer is not traced.
+        if let Some(tracer) = self.tracer(node)? {
+            argv = tracer.wrap(argv)?;
         }
         // Inside the file layer, whose own calls must not be intercepted.
         let calls = &self.intercepted(node);

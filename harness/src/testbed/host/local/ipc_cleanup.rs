@@ -1,17 +1,12 @@
 //! Removes the shared memory that a killed process leaves behind.
 //!
-//! libfaketime creates POSIX shared memory named after the process ID, and databases create System
-//! V segments to keep two servers off the same data. Both clean up only on an orderly exit. The
-//! reaper does it instead, because it outlives a killed harness.
+//! Databases create System V segments to keep two servers off the same data, and remove them only on an
+//! orderly exit. The reaper does it instead, because it outlives a killed harness.
 //!
 //! Process IDs are reused, so objects that are older than the process are left alone.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-/// The directory of named shared memory and semaphores (shm_overview(7), sem_overview(7)).
-const SHARED: &str = "/dev/shm";
 
 /// The kernel's table of System V segments (proc(5)). `procfs` cannot read it if any user ID
 /// exceeds 16 bits.
@@ -20,18 +15,6 @@ const SEGMENTS: &str = "/proc/sysvipc/shm";
 /// The error of the objects' timestamps. The kernel's clock is coarse, and segments have whole
 /// seconds.
 const STAMP_ERROR: Duration = Duration::from_millis(1100);
-
-/// Removes libfaketime's objects for an exited process that started after `since`.
-pub(super) fn remove(pid: u32, since: SystemTime) {
-    for name in [format!("faketime_shm_{pid}"), format!("sem.faketime_sem_{pid}")] {
-        let path = Path::new(SHARED).join(name);
-        let changed = path.symlink_metadata().and_then(|metadata| metadata.modified());
-        if changed.is_ok_and(|changed| changed + STAMP_ERROR >= since) {
-            // The reaper has no way to report a failure.
-            let _ = std::fs::remove_file(path);
-        }
-    }
-}
 
 /// Removes the unattached segments of these processes. Each comes with a time before its start.
 pub(super) fn remove_segments(creators: &[(u32, SystemTime)]) {

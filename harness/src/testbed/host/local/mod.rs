@@ -21,7 +21,6 @@ pub(crate) mod netlink;
 mod observer;
 pub(crate) mod packet_socket;
 mod pidfd;
-mod preloaded;
 pub mod process;
 pub mod process_table;
 pub mod reaper;
@@ -29,6 +28,7 @@ mod reaper_client;
 mod run_queue;
 mod seccomp;
 pub(crate) mod stopping;
+mod tracers;
 mod workers;
 
 pub use address::RunAddress;

@@ -46,11 +46,21 @@ impl ProcessStat {
 
     fn from_process(process: &Process) -> Option<ProcessStat> {
         let stat = process.stat().ok()?;
+
+        // The first thread may exit before the others, and then stays as a zombie.
+        let of_other_thread = || {
+            let mut states =
+                process.tasks().ok()?.flatten().filter_map(|task| Some(task.stat().ok()?.state));
+            states.find(|state| !matches!(state, 'Z' | 'X'))
+        };
+        let has_others = stat.state == 'Z' && stat.num_threads > 1;
+        let state = has_others.then(of_other_thread).flatten().unwrap_or(stat.state);
+
         Some(ProcessStat {
             pid: stat.pid as u32,
             parent: stat.ppid as u32,
             group: stat.pgrp as u32,
-            state: stat.state,
+            state,
             started: stat.starttime,
             ticks: stat.utime + stat.stime + (stat.cutime + stat.cstime) as u64,
         })

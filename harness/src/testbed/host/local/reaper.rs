@@ -37,6 +37,7 @@ use crate::results::nofollow::{self, Access};
 use crate::testbed::channel::{Message, Request, frame};
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
+use crate::testbed::tracer;
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
@@ -66,7 +67,7 @@ pub fn main() -> Option<ExitCode> {
         return Some(namespace::enter(args.collect()));
     }
     if command != COMMAND {
-        return None;
+        return tracer::main(command.to_str()?, &Vec::from_iter(args));
     }
     let Ok(socket) = io::stdin().as_fd().try_clone_to_owned().map(UnixStream::from) else {
         return Some(ExitCode::FAILURE);
@@ -340,7 +341,6 @@ impl Supervisor {
         };
         if let Some(child) = self.children.get_mut(&pid) {
             child.exit = Some(exit);
-            ipc_cleanup::remove(pid, child.since);
             let asked = child.was_asked(exit);
             return self.report(&Report::Exited { pid, status: exit, asked });
         }
@@ -377,7 +377,6 @@ impl Supervisor {
                     Ok(status) => {
                         if let Some(pid) = status.pid() {
                             let pid = pid.as_raw() as u32;
-                            ipc_cleanup::remove(pid, self.since(pid));
                             collected.push((pid, self.since(pid)));
                         }
                     }

@@ -123,7 +123,7 @@ impl Workers {
 }
 
 /// Returns the inodes of the sockets that listen on `port`, in the network namespace of a process.
-fn listening_on(port: u16, pid: u32) -> Vec<u32> {
+pub(super) fn listening_on(port: u16, pid: u32) -> Vec<u32> {
     let all = ["tcp", "tcp6"].into_iter().flat_map(|table| listeners(pid, table));
     all.filter(|(at, _)| *at == port).map(|(_, inode)| inode).collect()
 }

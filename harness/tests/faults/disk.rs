@@ -1,5 +1,4 @@
-//! Disk and clock faults on a real node of the built-in store: each proves its effect, and has none
-//! as a no-op.
+//! Disk faults on a real node of the built-in store: each proves its effect, and has none as a no-op.
 //!
 //! The cluster has a single node, which acknowledges writes by itself.
 
@@ -7,12 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain::faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain::results::directory::SuiteDirectory;
-use splitbrain::store::clock::{ClockControl, ClockReading, NodeClock};
 use splitbrain::store::disk::DiskReport;
 use splitbrain::store::files::{FilePattern, FileRole};
 use splitbrain::store::{MemberChange, Members};
@@ -46,7 +44,6 @@ struct StoreNode {
     address: SocketAddr,
     _guard: RunAddress,
     client: reqwest::Client,
-    clock: Mutex<ClockControl>,
     /// Whether the node is started with a file layer.
     layered: bool,
     /// Whether changes are applied. Observations always work.
@@ -75,7 +72,6 @@ impl StoreNode {
                 .timeout(Duration::from_secs(1))
                 .build()
                 .unwrap(),
-            clock: Mutex::default(),
             layered,
             applies_changes,
         });
@@ -91,7 +87,6 @@ impl StoreNode {
         for (option, value) in [
             ("--data-dir", self.files.0.data(NODE).display().to_string()),
             ("--client-listen", self.address.to_string()),
-            ("--clock-control", file("clock").display().to_string()),
             ("--disk-faults", self.files.0.disk(NODE).display().to_string()),
         ] {
             if option != "--disk-faults" || self.layered {
@@ -109,12 +104,6 @@ impl StoreNode {
         };
         let process = self.processes.spawn(spec).await.unwrap();
         *self.running.lock().unwrap() = Some(process);
-    }
-
-    async fn skew(&self, change: impl FnOnce(&mut ClockControl)) {
-        change(&mut self.clock.lock().unwrap());
-        let json = serde_json::to_vec(&*self.clock.lock().unwrap()).unwrap();
-        self.files.write(NODE, NodeFile::Clock, &json).await.unwrap();
     }
 
     fn running(&self) -> Process {
@@ -201,27 +190,15 @@ impl Testbed for StoreNode {
                     limits::set_file_size(process.pid, forbid)?;
                 }
             }
-            NodeChange::ClockRate(rate) => self.skew(|clock| clock.rate = rate).await,
-            NodeChange::WallClockOffset(ms) => self.skew(|clock| clock.wall_offset_ms = ms).await,
-            NodeChange::AdvanceMonotonicClock(by) => {
-                self.skew(|clock| clock.steady_offset_ms += by.as_millis() as u64).await
-            }
             NodeChange::Terminate
             | NodeChange::PauseSome(_)
             | NodeChange::Install(_)
+            | NodeChange::Clocks(_)
+            | NodeChange::Stall(..)
+            | NodeChange::EndStall(_)
             | NodeChange::Join => unreachable!(),
         }
         Ok(())
-    }
-
-    async fn clock(&self, _node: NodeId) -> Option<ClockReading> {
-        let asked = Instant::now();
-        let answer = self.client.get(format!("http://{}/status", self.address)).send().await;
-        let status: serde_json::Value = answer.ok()?.json().await.ok()?;
-        let wall = chrono::DateTime::parse_from_rfc3339(status["clock"].as_str()?).ok()?;
-        let running = Duration::from_micros(status["running_us"].as_u64()?);
-        let node = NodeClock { running, wall: wall.timestamp_micros() };
-        Some(ClockReading::between(asked, node))
     }
 
     async fn process(&self, _node: NodeId) -> Option<ProcessInfo> {
@@ -259,7 +236,7 @@ impl Testbed for StoreNode {
         self.write("ready", String::new()).await
     }
 
-    // Disk and clock faults use none of the following.
+    // Disk faults use none of the following.
 
     fn links(&self) -> &dyn Links {
         unreachable!()
@@ -376,7 +353,7 @@ async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u
 
 /// Faults, each with its expected evidence, and with the expected reason if it is a no-op. The
 /// number of failed calls varies, because separate threads write the log and the snapshot.
-const FAULTS: [(&str, &str, &str); 15] = [
+const FAULTS: [(&str, &str, &str); 11] = [
     ("disk-loss: { node: n1, at: 1s, for: 1s }", "lost that were not synced", "still process"),
     ("disk-torn: { node: n1, at: 1s, for: 1s }", "sectors had reached the disk", "still process"),
     (
@@ -421,18 +398,10 @@ const FAULTS: [(&str, &str, &str); 15] = [
         "n1 ended with exit code 1 when it was started on the damaged data",
         "still process",
     ),
-    ("clock-drift: { node: n1, rate: 25%, at: 1s, for: 1s }", "of n1 ran at ", "of n1 ran at "),
-    ("clock-drift: { node: n1, rate: 400%, at: 1s, for: 1s }", "of n1 ran at ", "of n1 ran at "),
-    ("clock-jump: { node: n1, by: 1m, to: back, at: 1s, for: 1s }", "jumped by -", "jumped by "),
-    (
-        "clock-jump: { node: n1, by: 3s, clock: steady, at: 1s, for: 1s }",
-        "jumped by +",
-        "jumped by ",
-    ),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn disk_and_clock_faults_are_proven_and_lose_no_acknowledged_write() {
+async fn disk_faults_are_proven_and_lose_no_acknowledged_write() {
     for (fault, seen, _) in FAULTS {
         let store = StoreNode::start(true, true).await;
         let (effect, acknowledged) = run_fault(&store, fault).await;
@@ -444,7 +413,7 @@ async fn disk_and_clock_faults_are_proven_and_lose_no_acknowledged_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_op_disk_and_clock_faults_have_no_effect() {
+async fn no_op_disk_faults_have_no_effect() {
     for (fault, _, reason) in FAULTS {
         let store = StoreNode::start(false, true).await;
         let (effect, _) = run_fault(&store, fault).await;

@@ -1,0 +1,99 @@
+//! The action of all clock faults: it sets a skew, and waits until each victim's server has read a wrong clock.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use splitbrain_workloads::operation::NodeId;
+
+use crate::config::units::Time;
+use crate::faults::{Action, ActivePeriod, Evidence, FaultContext, Feature, Needs, Resource};
+use crate::testbed::NodeChange;
+use crate::testbed::tracer::{ClockKind, Skew};
+
+/// The time between two checks of a victim that has not yet read every wrong clock. Its server may be down later.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns the needs of a fault with this skew.
+pub(super) fn needs(skew: Skew) -> Needs {
+    Needs { skew, holds: Resource::Clock, ..Needs::of(&[Feature::FalseClocks]) }
+}
+
+pub(super) struct SkewAction {
+    skew: Skew,
+    /// The wrong clocks that each victim has read.
+    read: BTreeMap<NodeId, Vec<ClockKind>>,
+}
+
+impl SkewAction {
+    pub(super) fn new(skew: Skew) -> SkewAction {
+        SkewAction { skew, read: BTreeMap::new() }
+    }
+
+    async fn check(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let wrong: Vec<ClockKind> =
+            ClockKind::ALL.into_iter().filter(|one| self.skew.affects(*one)).collect();
+
+        for node in ctx.victims {
+            let read = self.read.entry(*node).or_default();
+            if *read == wrong {
+                continue;
+            }
+
+            let seen = ctx.clocks_read(*node).await?;
+            let is_read = |one: &ClockKind| {
+                read.contains(one) || seen.skew == self.skew && seen.clocks.contains(one)
+            };
+            *read = wrong.iter().copied().filter(is_read).collect();
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Action for SkewAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Clocks(self.skew)).await
+    }
+
+    async fn sustain(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
+        while period.continues_after(CHECK_INTERVAL).await {
+            self.check(ctx).await?;
+        }
+        self.check(ctx).await
+    }
+
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::Clocks(Skew::None)).await
+    }
+
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let of_victim = |node: &NodeId| {
+            let clocks = match self.read.get(node).map_or(&[][..], Vec::as_slice) {
+                [] => return Err(format!("the server of {node} never read a wrong clock")),
+                [clock] => format!("its {clock} clock"),
+                _ => "both clocks".to_string(),
+            };
+            Ok(format!("{node} read {clocks} {}", describe(self.skew)))
+        };
+        Ok(ctx.victims.iter().map(of_victim).collect::<Result<Vec<_>, _>>()?.join(", "))
+    }
+}
+
+fn describe(skew: Skew) -> String {
+    let time = |millis: u128| Time::from_millis(millis as u32);
+    match skew {
+        Skew::None => "without an error".to_string(),
+        Skew::WallOffset(millis @ 0..) => format!("{} ahead", time(millis.unsigned_abs().into())),
+        Skew::WallOffset(millis) => format!("{} behind", time(millis.unsigned_abs().into())),
+        Skew::SteadyJump(by) => format!("{} ahead", time(by.as_millis())),
+        Skew::Rate(percent) | Skew::WallRate(percent) => {
+            format!("at {percent} % of the right speed")
+        }
+        Skew::Strobe { by, .. } => format!("in a strobe of {}", time(by.as_millis())),
+    }
+}

@@ -1,0 +1,140 @@
+//! The `stall` fault: a pause that begins when a thread enters a function, and from which that thread returns late.
+//!
+//! The other threads meanwhile learn what has happened during the pause. The late one still acts on what it
+//! had checked before, which makes the window of a race between threads as long as an election.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use splitbrain_workloads::operation::NodeId;
+use splitbrain_workloads::seed::Stream;
+
+use crate::config::units::Time;
+use crate::faults::{
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
+    ResolvedFault, Resource, Selector, Skip,
+};
+use crate::testbed::NodeChange;
+use crate::testbed::tracer::{self, FunctionPattern};
+
+/// The limit of `late` and `within`. Neither wait ends with the load.
+const WAIT_MAX: Time = Time::from_secs(10);
+
+/// Stops a thread at the entry of a function, and freezes the rest of its process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Stall {
+    /// The nodes in which a thread is stalled.
+    pub node: Selector,
+    /// The name of the function, or a part of it in which `*` stands for any text.
+    pub function: FunctionPattern,
+    /// How much later than the others the thread continues, up to 10s.
+    #[serde(default = "Stall::default_late")]
+    pub late: Time,
+    /// The longest wait for a thread to enter the function, up to 10s.
+    #[serde(default = "Stall::default_within")]
+    pub within: Time,
+}
+
+impl Stall {
+    fn default_late() -> Time {
+        Time::from_millis(200)
+    }
+
+    fn default_within() -> Time {
+        Time::from_secs(2)
+    }
+}
+
+impl Fault for Stall {
+    fn examples() -> Vec<Self> {
+        Vec::new()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs {
+            blocks_clients: true,
+            holds: Resource::Scheduling,
+            ends_early: true,
+            ..Needs::of(&[Feature::Stalls])
+        }
+    }
+
+    fn describe(&self) -> String {
+        format!("{} at {}, {} late", self.node, self.function, self.late)
+    }
+
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
+        let problems = [("late", self.late), ("within", self.within)].map(|(key, time)| {
+            let what = format!("`{key}` is out of range: 1ms to {WAIT_MAX}");
+            Problem::found(&[(
+                time.is_zero() || time > WAIT_MAX,
+                &[key],
+                &what,
+                "remove it for the default",
+            )])
+        });
+        problems.concat()
+    }
+
+    fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
+        let action = StallAction { fault: self.clone(), stalls: BTreeMap::new() };
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
+    }
+}
+
+struct StallAction {
+    fault: Stall,
+    /// The latest observation of each victim in which a thread was stalled.
+    stalls: BTreeMap<NodeId, tracer::Stall>,
+}
+
+impl StallAction {
+    async fn observe(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        for node in ctx.victims {
+            self.stalls.extend(ctx.stall(*node).await?.map(|stall| (*node, stall)));
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Action for StallAction {
+    async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let Stall { function, within, .. } = &self.fault;
+        ctx.change_victims(NodeChange::Stall(function.clone(), within.duration())).await?;
+        self.observe(ctx).await
+    }
+
+    async fn sustain(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+    ) -> anyhow::Result<()> {
+        if !self.stalls.is_empty() {
+            period.end().await;
+        }
+        self.observe(ctx).await
+    }
+
+    async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change_victims(NodeChange::EndStall(self.fault.late.duration())).await
+    }
+
+    async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
+        let of_victim = |node: &NodeId| {
+            let Some(tracer::Stall { thread, function, others, stopped }) = self.stalls.get(node)
+            else {
+                let Stall { function, within, .. } = &self.fault;
+                return Err(format!("no thread of {node} entered {function} within {within}"));
+            };
+            Ok(format!(
+                "thread {thread} of {node} stopped at the entry of {function}, and {stopped} of {others} \
+                 other threads with it"
+            ))
+        };
+        Ok(ctx.victims.iter().map(of_victim).collect::<Result<Vec<_>, _>>()?.join("; "))
+    }
+}

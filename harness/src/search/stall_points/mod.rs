@@ -1,0 +1,240 @@
+//! Sweeps over stall points: learns which functions run under load, and stalls a thread at each.
+//!
+//! ```text
+//! preparation.rs          points.rs         stalls.rs
+//! record functions, ----> order them ----> many on one cluster ----> if that fails, each alone
+//! measure the failover
+//! ```
+//!
+//! Every run is an ordinary one with `stall` faults, so it is judged and replayed like any other.
+
+mod plans;
+mod points;
+mod preparation;
+mod stalls;
+
+use std::time::Duration;
+
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::RunResult;
+use splitbrain_reports::text::{
+    self, ExploreStep, Finding, StallOutcome, StallRow, StallSweepReport,
+};
+use splitbrain_workloads::seed::Seed;
+
+use self::plans::Planner;
+use self::points::{Point, Tally};
+use self::preparation::Preparation;
+use self::stalls::Stalls;
+use super::campaign::log::{Header, Kind, Log};
+use super::campaign::trial::Trial;
+use super::campaign::{Campaign, FinishedRun};
+use super::explore::outcome::stopped_by;
+use super::explore::passes_apart_from_faults;
+use super::findings;
+use super::subject::Subject;
+use crate::config::units::Time;
+use crate::results::directory;
+use crate::run::batch::selection::Part;
+use crate::suite::plan::PlannedRun;
+use crate::testbed::tracer::FunctionPattern;
+
+/// A pass allows one in this many points to be out of reach. Some functions run only at the first leader.
+const UNREACHED_ONE_IN: usize = 10;
+
+/// The extent of a sweep.
+pub struct Scope {
+    /// The functions to try; all if empty.
+    pub functions: Vec<FunctionPattern>,
+    /// How often each point is tried; `None` for as often as the budget allows.
+    pub rounds: Option<u32>,
+    /// The share of the points that this machine tries.
+    pub part: Option<Part>,
+    /// The time after which the sweep ends.
+    pub budget: Duration,
+    /// Whether the first finding ends the sweep, once its function is known.
+    pub until_failure: bool,
+}
+
+/// A sweep that is ready to run.
+pub struct StallSweep<'a> {
+    subject: &'a Subject,
+    planner: Planner<'a>,
+    scope: Scope,
+    progress: &'a dyn Fn(&ExploreStep<'_>),
+}
+
+impl<'a> StallSweep<'a> {
+    /// Prepares a sweep. `progress` gets each finished run.
+    ///
+    /// # Errors
+    ///
+    /// If the store does not support stalls, or promises nothing under them.
+    pub fn new(
+        subject: &'a Subject,
+        scope: Scope,
+        progress: &'a dyn Fn(&ExploreStep<'_>),
+    ) -> anyhow::Result<Self> {
+        Ok(StallSweep { subject, planner: Planner::new(subject)?, scope, progress })
+    }
+
+    /// Returns a plan with the target and the needs of all runs.
+    pub fn example(&self) -> &PlannedRun {
+        &self.planner.example
+    }
+
+    /// Returns the header of its log.
+    pub fn header(&self, seed: Seed) -> Header {
+        let fingerprint = self.subject.fingerprint(&format!("{:?}", self.scope.functions));
+        Header::new(Kind::StallSweep, self.planner.variant.describe(), fingerprint, seed)
+            .with_part(self.scope.part)
+    }
+
+    /// Records the functions, and tries them.
+    pub fn run(&self, mut campaign: Campaign<'_>) -> anyhow::Result<StallSweepReport> {
+        save_unfinished(&campaign)?;
+        campaign.run(&mut Preparation::new(self)?, self.scope.budget)?;
+
+        let failover = preparation::failover(&campaign.log);
+        let length = plans::length_of_stall(failover);
+        let recorded = preparation::recorded(&campaign)?;
+        let points = points::of(
+            &recorded,
+            &self.planner.victims,
+            &self.scope,
+            Seed(campaign.log.header.seed),
+        );
+
+        let mut stalls = Stalls { sweep: self, points: &points, length };
+        campaign.run(&mut stalls, self.scope.budget)?;
+        self.conclude(&campaign, &points, self.notes(&campaign.log, failover, length))
+    }
+
+    /// Gives a run of the sweep its result and its failure.
+    fn judge(&self, log: &Log, run: &mut FinishedRun) {
+        if passes_apart_from_faults(&run.record) {
+            run.trial.result = RunResult::Pass;
+        }
+        findings::diagnose(run, log, &self.subject.known);
+
+        run.record.result = run.trial.result;
+        run.record.why.clone_from(&run.trial.why);
+    }
+
+    /// Shows a finished run, and saves a summary that does not pass if this process is killed.
+    fn announce(&self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<()> {
+        (self.progress)(&ExploreStep {
+            name: &trial.name,
+            parts: &points::summary(&trial.parts),
+            result: trial.result,
+            is_known: trial.failure.is_none() && !trial.known.is_empty(),
+            is_complete: trial.is_complete,
+            why: &trial.why,
+            seconds: trial.seconds,
+        });
+        save_unfinished(campaign)
+    }
+
+    fn notes(&self, log: &Log, failover: Option<Time>, length: Time) -> Vec<String> {
+        let mut notes = vec![match failover {
+            Some(failover) => {
+                format!("A failover took up to {failover}, so each stall lasts {length}.")
+            }
+            None => format!("No failover was seen, so each stall lasts {length}."),
+        }];
+        notes.extend(self.planner.left_out.iter().cloned());
+        notes
+            .extend(self.scope.part.map(|part| format!("This is only part {part} of the points.")));
+
+        let with_known = log.trials.iter().filter(|trial| !trial.known.is_empty()).count();
+        notes.extend((with_known > 0).then(|| format!("Known bugs showed in {with_known} runs.")));
+        notes
+    }
+
+    /// Writes the summary, the list of points and the pages of the findings.
+    fn conclude(
+        &self,
+        campaign: &Campaign<'_>,
+        points: &[Point],
+        notes: Vec<String>,
+    ) -> anyhow::Result<StallSweepReport> {
+        let Campaign { batch, log, .. } = campaign;
+        let tally = Tally::of(log);
+        let row = |point: &Point| StallRow {
+            victim: point.victim.name(),
+            function: point.function.clone(),
+            outcome: tally.of_point(point).outcome(),
+        };
+        let rows: Vec<StallRow> = points.iter().map(row).collect();
+
+        let findings = findings::of(log, &batch.directory);
+        let (result, reason) = result(log, &rows, &findings, batch.pool.signals.is_interrupted());
+        let exit = batch.pool.signals.exit_code(ExitCode::of(result));
+
+        let mut summary = batch.summarize(campaign.records.clone(), 0);
+        summary.result = result;
+        summary.exit_code = exit as u8;
+        summary.exit_reason.clone_from(&reason);
+        batch.write(&summary)?;
+        findings::write_pages(&findings, &summary.runs, &batch.directory);
+
+        let list = batch.directory.path().join(text::STALL_POINTS_FILE);
+        directory::write(&list, text::stall_points(&rows))?;
+        Ok(StallSweepReport {
+            target: log.header.subject.clone(),
+            points: rows,
+            stalls: tally.stalls(),
+            runs: log.trials.len(),
+            notes,
+            findings,
+            seconds: campaign.seconds(),
+            directory: summary.directory,
+            exit: (exit, reason),
+        })
+    }
+}
+
+fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<()> {
+    campaign.batch.save(campaign.records.clone(), campaign.records.len() + 1).map(drop)
+}
+
+fn result(
+    log: &Log,
+    rows: &[StallRow],
+    findings: &[Finding],
+    is_interrupted: bool,
+) -> (RunResult, String) {
+    let counted: Vec<String> =
+        findings.iter().filter(|one| one.counts()).map(Finding::title).collect();
+    if !counted.is_empty() {
+        return (RunResult::Fail, format!("found {}", counted.join("; ")));
+    }
+
+    let harness_bug = log.trials.iter().find(|trial| trial.result == RunResult::HarnessBug);
+    if let Some(trial) = harness_bug.or(preparation::failed_recording(log)).or(stopped_by(log)) {
+        return (trial.result, format!("{}: {}", trial.name, trial.why));
+    }
+
+    let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count();
+    let doubts = [
+        (is_interrupted, "the sweep was interrupted"),
+        (!findings.is_empty(), "a time limit was missed, and no repetition confirmed that"),
+        (rows.is_empty(), "none of the selected functions runs under load"),
+        (
+            count(StallOutcome::NotTried) > 0,
+            "no run failed, but the budget ended first; --resume continues",
+        ),
+        (
+            count(StallOutcome::Undecided) > 0,
+            "no run failed, but those of some points decided nothing",
+        ),
+        (
+            count(StallOutcome::NotReached) * UNREACHED_ONE_IN > rows.len(),
+            "many points were not reached",
+        ),
+    ];
+    match doubts.into_iter().find(|(applies, _)| *applies) {
+        Some((_, doubt)) => (RunResult::Undecided, doubt.to_string()),
+        None => (RunResult::Pass, "the store survived every stall that was tried".to_string()),
+    }
+}

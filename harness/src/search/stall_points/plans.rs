@@ -1,0 +1,230 @@
+//! The plans of a sweep over stall points.
+
+use serde_json::{Value as Json, json};
+use splitbrain_workloads::workload::WorkloadSpec;
+
+use super::points::{Point, Victim};
+use crate::config::from_json;
+use crate::config::units::{Rate, Time};
+use crate::config::usage::usage;
+use crate::faults::schedule::Schedule;
+use crate::search::subject::{Subject, Variant};
+use crate::search::{exception, from_yaml};
+use crate::suite::fault::FaultSpec;
+use crate::suite::plan::PlannedRun;
+use crate::suite::stop::Stop;
+use crate::suite::{self, limits};
+
+/// The load of each workload.
+const CLIENTS: u16 = 12;
+const RATE: Rate = Rate::PerSecond(60);
+
+/// The timeout of the clients. It is short, so that they leave a stalled leader for its successor.
+const TIMEOUT: Time = Time::from_millis(500);
+
+/// The longest recording. It ends as soon as it has the functions.
+const RECORDING_MAX: Time = Time::from_secs(120);
+
+/// The longest wait for another leader.
+const FAILOVER_MAX: Time = Time::from_secs(20);
+
+/// The time that a new leader has to acknowledge writes, before the old one returns.
+const AFTER_FAILOVER: Time = Time::from_millis(400);
+
+/// The length of a stall in a store that shows no failover.
+const WITHOUT_FAILOVER: Time = Time::from_secs(1);
+
+/// The acknowledged writes before each fault, which show that the store serves again.
+const WRITES_BETWEEN: u32 = 8;
+
+/// The time that a run allows for each stall besides its length: to reach the function, and to recover.
+const TIME_AROUND: Time = Time::from_secs(5);
+
+/// Returns how long the other threads are frozen.
+pub(super) fn length_of_stall(failover: Option<Time>) -> Time {
+    failover.map_or(WITHOUT_FAILOVER, |failover| failover.plus(AFTER_FAILOVER))
+}
+
+/// Builds the plans for one promise of a store: the first that is about a cluster, or else the first.
+pub(super) struct Planner<'a> {
+    subject: &'a Subject,
+    pub variant: &'a Variant,
+    /// The roles that are stalled; at least one.
+    pub victims: Vec<Victim>,
+    /// A sentence on each role that is not.
+    pub left_out: Vec<String>,
+    /// Some plan with a stall.
+    pub example: PlannedRun,
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn new(subject: &'a Subject) -> anyhow::Result<Self> {
+        let of_cluster = subject.variants.iter().find(|variant| variant.base.target.nodes > 1);
+        let variant = of_cluster.unwrap_or(&subject.variants[0]);
+        let mut planner = Planner {
+            subject,
+            variant,
+            victims: Vec::new(),
+            left_out: Vec::new(),
+            example: variant.base.clone(),
+        };
+
+        for victim in roles(variant) {
+            match check_allowed(variant, victim) {
+                Ok(()) => planner.victims.push(victim),
+                Err(why) => {
+                    planner.left_out.push(format!("`{}` is not stalled: {why}.", victim.name()))
+                }
+            }
+        }
+        let Some(&victim) = planner.victims.first() else {
+            return Err(usage(format!("--stall-points: {}", planner.left_out.join(" "))));
+        };
+
+        let point = Point { victim, function: "main".to_string() };
+        planner.example = planner.stalls("example", &[point], WITHOUT_FAILOVER)?;
+        Ok(planner)
+    }
+
+    /// Returns whether a stall of the leader can cause a failover.
+    pub(super) fn has_failover(&self) -> bool {
+        self.victims.contains(&Victim::Leader) && self.example.target.nodes > 1
+    }
+
+    /// Returns the run that records the functions.
+    pub(super) fn recording(&self, name: &str) -> anyhow::Result<PlannedRun> {
+        let plan = self.plan(name, RECORDING_MAX, Vec::new())?;
+        Ok(PlannedRun { records_functions: true, stop: Stop::AtEnd, ..plan })
+    }
+
+    /// Returns a run that pauses the leader until another node leads.
+    pub(super) fn failover(&self, name: &str) -> anyhow::Result<PlannedRun> {
+        let until = json!({ "other_leader": true });
+        let pause = json!({ "node": "leader", "at": "1s", "until": until, "at_most": FAILOVER_MAX, "drawn": true });
+        self.plan(name, FAILOVER_MAX.plus(TIME_AROUND), vec![json!({ "pause": pause })])
+    }
+
+    /// Returns a run that stalls at each of the points in turn.
+    pub(super) fn stalls(
+        &self,
+        name: &str,
+        points: &[Point],
+        length: Time,
+    ) -> anyhow::Result<PlannedRun> {
+        let stall =
+            |point: &Point| json!({ "node": point.victim.name(), "function": point.function });
+        self.in_turn(name, "stall", points.iter().map(stall).collect(), length)
+    }
+
+    /// Returns the same run with plain pauses in place of the stalls.
+    pub(super) fn pauses(
+        &self,
+        name: &str,
+        points: &[Point],
+        length: Time,
+    ) -> anyhow::Result<PlannedRun> {
+        let pause = |point: &Point| json!({ "node": point.victim.name() });
+        self.in_turn(name, "pause", points.iter().map(pause).collect(), length)
+    }
+
+    /// Begins each fault when the store serves again after the one before.
+    fn in_turn(
+        &self,
+        name: &str,
+        kind: &str,
+        faults: Vec<Json>,
+        length: Time,
+    ) -> anyhow::Result<PlannedRun> {
+        let each = length.plus(TIME_AROUND);
+        let duration =
+            faults.iter().fold(TIME_AROUND, |sum, _| sum.plus(each)).min(limits::DURATION_MAX);
+        let label = |number: usize| format!("{kind}-{number}");
+
+        let schedule = |(index, mut fault): (usize, Json)| {
+            let previous =
+                (index > 0).then(|| json!({ "event": "fault-healed", "label": label(index) }));
+            let after = Vec::from_iter(previous);
+            fault["trigger"] =
+                json!({ "after": after, "event": "acknowledged-write", "nth": WRITES_BETWEEN });
+            fault["at"] = json!("500ms");
+            fault["at_most"] = json!(duration);
+            fault["for"] = json!(length);
+            fault["label"] = json!(label(index + 1));
+            // A function may not be reached, which is no reason to doubt the other stalls.
+            fault["drawn"] = json!(true);
+            json!({ kind: fault })
+        };
+        self.plan(name, duration, faults.into_iter().enumerate().map(schedule).collect())
+    }
+
+    /// Plans a run through its text, so that it is validated like any suite.
+    fn plan(&self, name: &str, duration: Time, faults: Vec<Json>) -> anyhow::Result<PlannedRun> {
+        let base = &self.variant.base;
+        let mut plan = PlannedRun {
+            name: name.to_string(),
+            seed: base.seed.child(name),
+            duration,
+            ..base.clone()
+        };
+        if !self.subject.given.is_suite {
+            let (workload, alongside) = self.workloads();
+            plan = PlannedRun {
+                workload,
+                alongside,
+                clients: CLIENTS,
+                rate: RATE,
+                timeout: TIMEOUT,
+                ..plan
+            };
+        }
+
+        let mut suite = plan.to_suite(name);
+        suite.runs[0].faults = from_json(&json!(faults)).map_err(usage)?;
+        from_yaml(name, &suite::write(&suite, &[]), &self.subject.kinds)
+    }
+
+    /// Returns a workload whose writes stay visible until the end, and registers, which show stale reads.
+    fn workloads(&self) -> (WorkloadSpec, Vec<WorkloadSpec>) {
+        let variant = self.variant;
+        let supported = |choices: Json| {
+            let choices: Vec<WorkloadSpec> = from_json(&choices).expect("these are workloads");
+            choices.into_iter().find(|workload| variant.check_workload(workload).is_ok())
+        };
+
+        let lasting = supported(
+            json!([{ "set": { "lists": 0, "key-reads": 40 } }, { "append": { "reads": 25 } }, "log"]),
+        );
+        let registers = supported(json!([
+            { "register": { "keys": 2, "reads": 60, "compare-and-sets": 20 } },
+            { "register": { "keys": 2, "reads": 60, "compare-and-sets": 0 } },
+        ]));
+        match lasting {
+            Some(lasting) => (lasting, Vec::from_iter(registers)),
+            None => (registers.unwrap_or_else(|| variant.base.workload.clone()), Vec::new()),
+        }
+    }
+}
+
+fn roles(variant: &Variant) -> Vec<Victim> {
+    let description = &variant.description;
+    match (description.leaders.is_one() && description.reports_leader(), variant.base.target.nodes)
+    {
+        (false, _) => vec![Victim::Random],
+        (true, 1) => vec![Victim::Leader],
+        (true, _) => vec![Victim::Leader, Victim::Follower],
+    }
+}
+
+/// Checks that the store supports a stall of this role, and makes its promise under the pause that it includes.
+fn check_allowed(variant: &Variant, victim: Victim) -> Result<(), String> {
+    let stall = FaultSpec::with("stall", &json!({ "node": victim.name(), "function": "main" }))?;
+    let pause = FaultSpec::with("pause", &json!({ "node": victim.name() }))?;
+
+    for fault in [stall, pause] {
+        if let Some(refusal) = fault.refusal(&Schedule::default(), &variant.description) {
+            return Err(refusal.reason);
+        }
+        exception::check(&variant.exceptions, &[&fault; 2], variant.base.target.nodes)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! The points of a sweep: their order, and what the log says about each.
+
+use std::collections::{BTreeSet, HashMap};
+use std::fmt;
+
+use rand::seq::SliceRandom as _;
+use splitbrain_reports::record::{Event, EventRecord, RunResult};
+use splitbrain_reports::text::StallOutcome;
+use splitbrain_reports::units;
+use splitbrain_workloads::seed::Seed;
+
+use super::Scope;
+use crate::faults::AnyFault;
+use crate::search::campaign::log::Log;
+
+/// Functions with one of these in their names are tried first. A budget is often too short for all.
+const OF_REPLICATION: [&str; 10] =
+    ["raft", "paxos", "repl", "leader", "elect", "quorum", "commit", "apply", "lease", "snapshot"];
+
+/// The first part of a trial that tries many points, before those.
+pub(super) const IN_TURN: &str = "in-turn";
+
+/// The role of the node that is stalled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Victim {
+    Leader,
+    Follower,
+    /// In a store without a known leader.
+    Random,
+}
+
+impl Victim {
+    /// Returns its selector in a suite.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Victim::Leader => "leader",
+            Victim::Follower => "follower",
+            Victim::Random => "random",
+        }
+    }
+
+    fn named(name: &str) -> Option<Victim> {
+        [Victim::Leader, Victim::Follower, Victim::Random]
+            .into_iter()
+            .find(|one| one.name() == name)
+    }
+
+    fn includes(self, is_leader: bool) -> bool {
+        self == Victim::Random || is_leader == (self == Victim::Leader)
+    }
+}
+
+/// A function at which a thread is stalled. Its text is a part of a trial.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Point {
+    pub victim: Victim,
+    pub function: String,
+}
+
+impl Point {
+    /// Returns the point of a fault, if that is a stall. A plan has replaced `random` by a node.
+    pub(super) fn of(fault: &AnyFault) -> Option<Point> {
+        let AnyFault::Stall(stall) = fault else { return None };
+        let victim = Victim::named(&stall.node.to_string()).unwrap_or(Victim::Random);
+        Some(Point { victim, function: stall.function.to_string() })
+    }
+
+    /// Returns the point that a part of a trial names, if it names one.
+    pub(super) fn parse(part: &str) -> Option<Point> {
+        let (victim, function) = part.split_once(" at ")?;
+        Some(Point { victim: Victim::named(victim)?, function: function.to_string() })
+    }
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.victim.name(), self.function)
+    }
+}
+
+/// Returns the points of a recording in the order in which they are tried.
+pub(super) fn of(
+    recorded: &[EventRecord],
+    victims: &[Victim],
+    scope: &Scope,
+    seed: Seed,
+) -> Vec<Point> {
+    let mut points = BTreeSet::new();
+    for record in recorded {
+        let Event::FunctionRan { is_leader, function, .. } = &record.event else { continue };
+        if scope.functions.is_empty()
+            || scope.functions.iter().any(|pattern| pattern.matches(function))
+        {
+            let victims = victims.iter().filter(|victim| victim.includes(*is_leader));
+            points.extend(
+                victims.map(|victim| Point { victim: *victim, function: function.clone() }),
+            );
+        }
+    }
+
+    let mut points = Vec::from_iter(points);
+    points.retain(|point| scope.part.is_none_or(|part| part.has_name(&point.to_string())));
+    points.shuffle(&mut seed.stream("stall-points"));
+    points.sort_by_cached_key(|point| {
+        let name = point.function.to_lowercase();
+        (!OF_REPLICATION.iter().any(|word| name.contains(word)), point.victim)
+    });
+    points
+}
+
+/// Shortens the parts of a trial for a line of progress.
+pub(super) fn summary(parts: &[String]) -> Vec<String> {
+    match parts {
+        [first, points @ ..] if first == IN_TURN => {
+            vec![units::counted(points.len() as u64, "point")]
+        }
+        _ => parts.to_vec(),
+    }
+}
+
+/// The runs in which the turn of one point has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Attempts {
+    /// Those in which a thread was stalled there.
+    pub stalled: u32,
+    /// Those of them that passed.
+    pub passed: u32,
+    /// Those in which no thread reached it.
+    pub missed: u32,
+    /// Whether a run with only this point has failed.
+    pub fails_alone: bool,
+}
+
+impl Attempts {
+    pub(super) fn outcome(self) -> StallOutcome {
+        match self {
+            Attempts { fails_alone: true, .. } => StallOutcome::Failed,
+            Attempts { passed: 1.., .. } => StallOutcome::Passed,
+            Attempts { stalled: 1.., .. } => StallOutcome::Undecided,
+            Attempts { missed: 1.., .. } => StallOutcome::NotReached,
+            _ => StallOutcome::NotTried,
+        }
+    }
+}
+
+/// The attempts at all points.
+pub(super) struct Tally<'a>(HashMap<&'a str, Attempts>);
+
+impl<'a> Tally<'a> {
+    pub(super) fn of(log: &'a Log) -> Tally<'a> {
+        let mut tally: HashMap<&str, Attempts> = HashMap::new();
+        for trial in &log.trials {
+            for part in trial.parts.iter().filter(|part| Point::parse(part).is_some()) {
+                let attempts = tally.entry(part).or_default();
+                attempts.stalled += 1;
+                attempts.passed += u32::from(trial.result == RunResult::Pass);
+                attempts.fails_alone |= trial.result == RunResult::Fail && !trial.has_part(IN_TURN);
+            }
+            trial.missed.iter().for_each(|part| tally.entry(part).or_default().missed += 1);
+        }
+        Tally(tally)
+    }
+
+    pub(super) fn of_point(&self, point: &Point) -> Attempts {
+        self.0.get(point.to_string().as_str()).copied().unwrap_or_default()
+    }
+
+    /// Returns the number of stalls. The repeated ones of a run with a single point count as one.
+    pub(super) fn stalls(&self) -> u32 {
+        self.0.values().map(|attempts| attempts.stalled).sum()
+    }
+}

@@ -1,0 +1,91 @@
+//! The first runs of a sweep: one records the functions, and some measure the failover.
+
+use splitbrain_reports::record::{EventRecord, RunResult};
+
+use super::StallSweep;
+use crate::config::units::Time;
+use crate::run::evaluate::read_events;
+use crate::search::campaign::log::Log;
+use crate::search::campaign::trial::Trial;
+use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
+use crate::search::explore::time_until_met;
+
+const RECORDING: &str = "recording";
+
+/// The part of a trial whose faults are plain pauses.
+pub(super) const PAUSE: &str = "pause";
+
+/// The number of failovers that are measured. Election timeouts are random, and the longest counts.
+const FAILOVERS: usize = 3;
+
+/// How often a recording is tried that does not pass.
+const ATTEMPTS: usize = 2;
+
+pub(super) struct Preparation<'a> {
+    sweep: &'a StallSweep<'a>,
+    recording: Proposal,
+    failovers: Vec<Proposal>,
+}
+
+impl<'a> Preparation<'a> {
+    pub(super) fn new(sweep: &'a StallSweep<'a>) -> anyhow::Result<Self> {
+        let planner = &sweep.planner;
+        let recording =
+            Proposal { plan: planner.recording(RECORDING)?, parts: vec!["no-faults".to_string()] };
+
+        let mut failovers = Vec::new();
+        for number in (1..=FAILOVERS).filter(|_| planner.has_failover()) {
+            let plan = planner.failover(&format!("failover-{number}"))?;
+            failovers.push(Proposal { plan, parts: vec![PAUSE.to_string()] });
+        }
+        Ok(Preparation { sweep, recording, failovers })
+    }
+}
+
+impl Strategy for Preparation<'_> {
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        let log = &campaign.log;
+        if passed_recording(log).is_none() {
+            let may_start =
+                log.runs_of(RECORDING).count() < ATTEMPTS && !campaign.is_running(RECORDING);
+            return may_start.then(|| self.recording.clone());
+        }
+
+        let is_new = |name: &str| log.runs_of(name).next().is_none() && !campaign.is_running(name);
+        self.failovers.iter().find(|proposal| is_new(&proposal.plan.name)).cloned()
+    }
+
+    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
+        self.sweep.judge(log, run);
+
+        let micros = run.record.faults.first().and_then(time_until_met);
+        run.trial.failover = micros.map(|micros| Time::from_millis((micros / 1000) as u32));
+        Files::Keep
+    }
+
+    fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
+        self.sweep.announce(campaign, trial)?;
+        Ok(Next::Continue)
+    }
+}
+
+/// Returns the longest failover that was measured.
+pub(super) fn failover(log: &Log) -> Option<Time> {
+    log.trials.iter().filter_map(|trial| trial.failover).max()
+}
+
+/// Returns the events of the recording; none unless it has passed. After any other, a run could not tell what
+/// its stalls have caused.
+pub(super) fn recorded(campaign: &Campaign<'_>) -> anyhow::Result<Vec<EventRecord>> {
+    let Some(recording) = passed_recording(&campaign.log) else { return Ok(Vec::new()) };
+    read_events(&campaign.runs.run(&recording.name).events())
+}
+
+/// Returns the last recording, if none has passed.
+pub(super) fn failed_recording(log: &Log) -> Option<&Trial> {
+    log.runs_of(RECORDING).last().filter(|_| passed_recording(log).is_none())
+}
+
+fn passed_recording(log: &Log) -> Option<&Trial> {
+    log.runs_of(RECORDING).find(|trial| trial.result == RunResult::Pass)
+}

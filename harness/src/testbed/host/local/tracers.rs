@@ -1,0 +1,138 @@
+//! The tracers of the nodes on this machine.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail, ensure};
+use parking_lot::Mutex;
+use splitbrain_workloads::operation::NodeId;
+use tokio::time::{Instant, sleep};
+
+use super::process::{Process, TIMEOUT};
+use super::process_table::{self, ProcessStat};
+use super::workers::listening_on;
+use crate::testbed::host::ProcessInfo;
+use crate::testbed::tracer::{PRIVILEGE_HELP, Tracer};
+
+/// The state in `/proc` of a thread that is stopped for its tracer, for whatever reason.
+const TRACING_STOP: char = 't';
+
+/// The time between two checks whether a tracer has failed.
+const FAILURE_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct Tracers(Mutex<BTreeMap<NodeId, Arc<Tracer>>>);
+
+impl Tracers {
+    pub(super) fn get_or_start(&self, node: NodeId) -> anyhow::Result<Arc<Tracer>> {
+        let mut tracers = self.0.lock();
+        if let Some(tracer) = tracers.get(&node) {
+            return Ok(tracer.clone());
+        }
+
+        let tracer = Arc::new(Tracer::start(&node.to_string())?);
+        tracers.insert(node, tracer.clone());
+        Ok(tracer)
+    }
+
+    /// Like [`ProcessStat::info`], but a process that only waits for its tracer does not count as stopped.
+    pub(super) async fn info(&self, node: NodeId, process: ProcessStat) -> Option<ProcessInfo> {
+        let mut info = process.info()?;
+        let tracer = self.0.lock().get(&node).cloned();
+        if process.state == TRACING_STOP
+            && let Some(tracer) = tracer
+        {
+            info.is_stopped = tracer.is_stopped(process.pid).await;
+        }
+        Some(info)
+    }
+
+    /// Returns all live processes of a node.
+    pub(super) async fn family(&self, node: NodeId, main: &Process) -> Vec<ProcessInfo> {
+        let mut family = Vec::new();
+        for process in main.family() {
+            family.extend(self.info(node, process).await);
+        }
+        family
+    }
+
+    /// Waits until the tracer of a paused node, if it has one, has passed SIGSTOP on to all processes.
+    pub(super) async fn await_pause(&self, node: NodeId, main: &Process) -> anyhow::Result<()> {
+        if !self.0.lock().contains_key(&node) {
+            return Ok(());
+        }
+
+        let deadline = Instant::now() + TIMEOUT;
+        while !self.family(node, main).await.iter().all(|process| process.is_stopped) {
+            ensure!(Instant::now() < deadline, "the tracer of {node} did not confirm its pause");
+            sleep(Duration::from_millis(1)).await;
+            main.pause().await.ok();
+        }
+        Ok(())
+    }
+
+    /// Waits until a tracer has failed.
+    pub(super) async fn fails(&self) -> anyhow::Error {
+        loop {
+            if let Err(error) = self.check() {
+                return error;
+            }
+            sleep(FAILURE_INTERVAL).await;
+        }
+    }
+
+    /// Ends all tracers. Returns an error if one had failed, so that the run says nothing about the store.
+    pub(super) fn shutdown(&self) -> anyhow::Result<()> {
+        let checked = self.check();
+        self.0.lock().clear();
+        checked
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        let failure = self.0.lock().values().find_map(|tracer| tracer.failure());
+        failure.map_or(Ok(()), |why| Err(anyhow!(why)))
+    }
+}
+
+/// Returns the processes of a node that run the same program as the one that listens on its client port. Others
+/// say nothing about the store: a script may read a false clock although its server does not.
+///
+/// # Errors
+///
+/// If a process of the node may not be inspected.
+pub(super) async fn server(main: Option<Process>, port: u16) -> anyhow::Result<Vec<u32>> {
+    let Some(main) = main else { return Ok(Vec::new()) };
+    tokio::task::spawn_blocking(move || find_server(&main, port)).await?
+}
+
+fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
+    let mut programs = BTreeMap::new();
+    let mut forbidden = None;
+    for ProcessStat { pid, .. } in main.family() {
+        match fs::read_link(format!("/proc/{pid}/exe")) {
+            Ok(program) => drop(programs.insert(pid, program)),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => forbidden = Some(pid),
+            Err(_) => {}
+        }
+    }
+
+    let mut in_namespaces = programs.keys().map(|pid| listening_on(port, *pid));
+    let sockets = in_namespaces.find(|found| !found.is_empty()).unwrap_or_default();
+    let listens = |pid: u32| process_table::sockets(pid).any(|socket| sockets.contains(&socket));
+    let of_server: Vec<_> =
+        programs.iter().filter(|(pid, _)| listens(**pid)).map(|(_, program)| program).collect();
+
+    // A process also hides its program for a moment while it starts or exits.
+    let is_hidden = |pid: &u32| of_server.is_empty() && !listening_on(port, *pid).is_empty();
+    if let Some(pid) = forbidden.filter(is_hidden) {
+        bail!("cannot inspect process {pid}{PRIVILEGE_HELP}");
+    }
+    Ok(programs
+        .iter()
+        .filter(|(_, program)| of_server.contains(program))
+        .map(|(pid, _)| *pid)
+        .collect())
+}

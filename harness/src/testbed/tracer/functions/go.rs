@@ -1,0 +1,81 @@
+//! The function table of a Go program, which `strip` keeps because the runtime needs it.
+//!
+//! The layout is that of `pcHeader`, `functab` and `moduledata` in Go's `runtime/symtab.go`, since 1.18.
+
+use std::ffi::CStr;
+
+use anyhow::{Context as _, ensure};
+use object::{Object as _, ObjectSection as _, ObjectSegment as _};
+
+use super::{Elf, Function, runtimes};
+
+/// The first word of the table in Go 1.18, and from 1.20 on.
+const MAGIC_NUMBERS: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
+
+/// The offsets of fields in `pcHeader`.
+const COUNT: usize = 8;
+const TEXT_START: usize = 24;
+const NAMES: usize = 32;
+const FUNCTIONS: usize = 64;
+
+/// The offset of `text` in `moduledata`.
+const MODULE_TEXT: usize = 176;
+
+/// The instruction `int3`, with which the linker fills the gaps between functions.
+const PADDING: u8 = 0xcc;
+
+/// Returns the functions of a Go program, or `None` for any other file.
+pub(super) fn functions(elf: &Elf<'_>) -> Option<anyhow::Result<Vec<Function>>> {
+    section(elf, ".go.buildinfo")?;
+    Some(read(elf))
+}
+
+fn read(elf: &Elf<'_>) -> anyhow::Result<Vec<Function>> {
+    let table = section(elf, ".gopclntab").or_else(|| section(elf, ".data.rel.ro.gopclntab"));
+    let table = table.context("the function table of this Go program has no section of its own")?;
+    let is_known = u32_at(table, 0).is_some_and(|magic| MAGIC_NUMBERS.contains(&magic));
+    ensure!(is_known, "its function table has an unknown format; expected Go 1.18 or later");
+
+    // From Go 1.26 on, the header has no address.
+    let of_module = || u64_at(section(elf, ".go.module")?, MODULE_TEXT);
+    let text = u64_at(table, TEXT_START).filter(|start| *start != 0).or_else(of_module);
+    let functions = text.and_then(|text| entries(table, text));
+
+    // A breakpoint inside an instruction would crash the node, and look like a bug of the store.
+    let is_right = |functions: &Vec<Function>| {
+        let padded = functions.iter().filter(|function| follows_padding(elf, function.address));
+        2 * padded.count() > functions.len()
+    };
+    functions.filter(is_right).context("its function table does not match its code")
+}
+
+fn entries(table: &[u8], text: u64) -> Option<Vec<Function>> {
+    let names = table.get(u64_at(table, NAMES)? as usize..)?;
+    let functions = table.get(u64_at(table, FUNCTIONS)? as usize..)?;
+
+    let entry = |index: usize| {
+        let address = text + u64::from(u32_at(functions, 8 * index)?);
+        let details = u32_at(functions, 8 * index + 4)? as usize;
+        let name = names.get(u32_at(functions, details + 4)? as usize..)?;
+        let name = CStr::from_bytes_until_nul(name).ok()?.to_string_lossy().into_owned();
+        Some(Function { is_of_runtime: runtimes::is_of_go(&name), name, address })
+    };
+    (0..u64_at(table, COUNT)? as usize).map(entry).collect()
+}
+
+fn follows_padding(elf: &Elf<'_>, address: u64) -> bool {
+    let before = address.saturating_sub(1);
+    elf.segments().any(|segment| segment.data_range(before, 1) == Ok(Some(&[PADDING])))
+}
+
+fn section<'a>(elf: &Elf<'a>, name: &str) -> Option<&'a [u8]> {
+    elf.section_by_name(name)?.data().ok()
+}
+
+fn u32_at(bytes: &[u8], offset: usize) -> Option<u32> {
+    Some(u32::from_le_bytes(*bytes.get(offset..)?.first_chunk()?))
+}
+
+fn u64_at(bytes: &[u8], offset: usize) -> Option<u64> {
+    Some(u64::from_le_bytes(*bytes.get(offset..)?.first_chunk()?))
+}

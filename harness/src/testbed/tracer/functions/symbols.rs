@@ -1,0 +1,71 @@
+//! The functions in the ELF symbol tables of C, C++ and Rust programs.
+
+use std::collections::BTreeMap;
+
+use cpp_demangle::DemangleOptions;
+use object::{Object as _, ObjectSymbol as _, SymbolKind};
+
+use super::{Elf, Function, runtimes};
+
+/// Returns the functions of a file. A stripped one has only those that it exports.
+pub(super) fn functions(elf: &Elf<'_>) -> Vec<Function> {
+    let mut by_address = BTreeMap::new();
+    for symbol in elf.symbols().chain(elf.dynamic_symbols()) {
+        let is_function =
+            symbol.kind() == SymbolKind::Text && symbol.is_definition() && symbol.size() > 0;
+
+        // The compiler gives the rare branches of a function a symbol of their own.
+        if is_function
+            && let Ok(name) = symbol.name()
+            && !name.contains(".cold")
+        {
+            by_address.entry(symbol.address()).or_insert(name);
+        }
+    }
+
+    by_address.into_iter().map(|(address, symbol)| demangled(symbol, address)).collect()
+}
+
+fn demangled(symbol: &str, address: u64) -> Function {
+    let (name, is_of_runtime): (String, fn(&str) -> bool) = if let Some(name) = of_rust(symbol) {
+        (name, runtimes::is_of_rust)
+    } else if let Some(name) = of_cpp(symbol) {
+        (name, runtimes::is_of_cpp)
+    } else {
+        (symbol.to_string(), runtimes::is_of_c)
+    };
+    Function { is_of_runtime: is_of_runtime(&name), name, address }
+}
+
+/// Leaves out the hash, which differs between builds. A C++ name is refused, because it ends with parameters.
+fn of_rust(symbol: &str) -> Option<String> {
+    rustc_demangle::try_demangle(symbol).ok().map(|demangled| format!("{demangled:#}"))
+}
+
+fn of_cpp(symbol: &str) -> Option<String> {
+    // The library would also take a C name such as `i` for the name of a type.
+    let parsed = cpp_demangle::Symbol::new(symbol).ok().filter(|_| symbol.starts_with("_Z"))?;
+    parsed.demangle_with_options(&DemangleOptions::new().no_params().no_return_type()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_demangled_and_those_of_runtimes_are_marked() {
+        for (symbol, name, is_of_runtime) in [
+            ("_ZN2kv3Log6append17h0123456789abcdefE", "kv::Log::append", false),
+            ("_ZN4core3fmt5write17h0123456789abcdefE", "core::fmt::write", true),
+            ("_ZN2kv3Log6appendEPKcm", "kv::Log::append", false),
+            ("_ZNSt6thread4joinEv", "std::thread::join", true),
+            ("appendEntries", "appendEntries", false),
+            ("__libc_csu_init", "__libc_csu_init", true),
+        ] {
+            assert_eq!(
+                demangled(symbol, 1),
+                Function { name: name.into(), address: 1, is_of_runtime }
+            );
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The loop of the tracer. It has one thread, because only the thread that has attached may use ptrace(2).
+
+use std::io::{self, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::net::UnixStream;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::SigSet;
+use nix::sys::signal::Signal::SIGCHLD;
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use serde_json::{Value as Json, to_value};
+
+use super::kernel::{self, Tid};
+use super::processes;
+use super::tracees::Tracees;
+use super::wrapper::READY;
+use crate::testbed::channel::{Message, Request, frame};
+use crate::testbed::tracer::PRIVILEGE_HELP;
+use crate::testbed::tracer::message::{Call, Failed};
+
+/// The most stops that are handled before the harness gets its turn. Busy threads stop again at once.
+const STOPS_AT_ONCE: usize = 64;
+
+/// How long the tracer outlives the harness at most.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Runs the tracer until the harness closes the socket at standard input.
+pub(in crate::testbed::tracer) fn serve() -> anyhow::Result<()> {
+    let harness = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let mut tracer = EventLoop { harness, tracees: Tracees::new()?, expected: None };
+
+    let Err(error) = tracer.run() else { return Ok(()) };
+    let is_denied = error.downcast_ref::<io::Error>().map(io::Error::kind)
+        == Some(io::ErrorKind::PermissionDenied);
+    let help = if is_denied { PRIVILEGE_HELP } else { "" };
+    tracer.send(Message::Report(Failed(format!("{error:#}{help}"))))?;
+    Err(error)
+}
+
+struct EventLoop {
+    harness: UnixStream,
+    tracees: Tracees,
+    /// The process whose wrapper may ask to be traced.
+    expected: Option<Tid>,
+}
+
+impl EventLoop {
+    fn run(&mut self) -> anyhow::Result<()> {
+        let signals = SigSet::from_iter([SIGCHLD, READY]);
+        signals.thread_block()?;
+        let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK)?;
+
+        let mut has_more_stops = false;
+        loop {
+            let mut ready = [self.harness.as_fd(), signals.as_fd()]
+                .map(|one| PollFd::new(one, PollFlags::POLLIN));
+            let timeout = if has_more_stops { PollTimeout::ZERO } else { PollTimeout::NONE };
+            match poll(&mut ready, timeout) {
+                Err(Errno::EINTR) => continue,
+                result => result?,
+            };
+            let has_call = ready[0].any() != Some(false);
+
+            if let Some(signal) = signals.read_signal()?
+                && signal.ssi_signo == READY as u32
+                && let Some(pid) = self.expected.take_if(|expected| *expected == signal.ssi_pid)
+            {
+                attach(pid)?;
+            }
+            has_more_stops = self.handle_stops()?;
+
+            if has_call {
+                let Ok((Request { number, call }, _)) = frame::receive(&mut self.harness) else {
+                    return self.await_exits();
+                };
+                let answer = self.answer(call).map_err(Into::into);
+                self.send(Message::Answer(number, answer))?;
+            }
+        }
+    }
+
+    /// Keeps the node alive after the harness is gone, until the reaper has healed the faults and killed it.
+    fn await_exits(&mut self) -> anyhow::Result<()> {
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        while !self.tracees.is_empty() && Instant::now() < deadline {
+            self.handle_stops()?;
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(())
+    }
+
+    /// Returns whether more threads may have stopped.
+    fn handle_stops(&mut self) -> anyhow::Result<bool> {
+        for _ in 0..STOPS_AT_ONCE {
+            let Some((thread, status)) = kernel::next_status()? else { return Ok(false) };
+            self.tracees.handle(thread, status)?;
+        }
+        Ok(true)
+    }
+
+    fn answer(&mut self, call: Call) -> anyhow::Result<Json> {
+        let tracees = &mut self.tracees;
+        match call {
+            Call::IsStopped(pid) => return Ok(to_value(tracees.is_stopped(pid))?),
+            Call::ClocksRead(pid) => return Ok(to_value(tracees.clocks_read(pid))?),
+            Call::ClearBreakpoints => return Ok(to_value(tracees.clear_breakpoints())?),
+            Call::StalledThread => return Ok(to_value(tracees.stalled_thread())?),
+
+            Call::Expect(pid) => self.expected = Some(pid),
+            Call::Skew(skew) => tracees.set_skew(skew),
+            Call::SetBreakpoints { pid, addresses, on_hit } => {
+                tracees.set_breakpoints(pid, &addresses, on_hit)?
+            }
+            Call::ResumeOthers => tracees.resume_others(),
+            Call::ResumeStalled => tracees.resume_stalled(),
+        }
+        Ok(Json::Null)
+    }
+
+    fn send(&mut self, message: Message<Failed>) -> io::Result<()> {
+        self.harness.write_all(&frame::encode(&message, &[])?)
+    }
+}
+
+fn attach(pid: Tid) -> anyhow::Result<()> {
+    // A fault may have killed it in the meantime. The kernel then refuses as it does for lack of permission.
+    match kernel::seize(pid) {
+        Err(error) if processes::program(pid).is_some() => {
+            Err(error).with_context(|| format!("cannot attach to process {pid}"))
+        }
+        _ => Ok(()),
+    }
+}

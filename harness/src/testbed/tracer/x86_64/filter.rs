@@ -1,0 +1,127 @@
+//! The seccomp filter that stops a thread for its tracer when a system call depends on a clock.
+
+use std::mem::offset_of;
+
+use nix::libc::{self, c_long, seccomp_data, sock_filter};
+
+/// `AUDIT_ARCH_X86_64` of linux/audit.h. The calls of a 32-bit program have other numbers.
+const ARCHITECTURE: u32 = 0xc000_003e;
+
+const SIGN: u32 = 1 << 31;
+
+/// The bits of a futex operation that are not flags.
+pub(super) const FUTEX_COMMAND: u32 = 0x7f;
+
+/// The condition under which a call stops. A stop takes microseconds, so waits without a timeout must pass.
+enum Condition {
+    Always,
+    /// The argument at this position is a pointer other than null.
+    NotNull(usize),
+    /// The argument at this position is a positive `int`.
+    Positive(usize),
+    /// The call is `FUTEX_WAIT` or `FUTEX_WAIT_BITSET` with a timeout.
+    FutexWait,
+    /// The first argument is no clock of CPU time.
+    NoCpuClock,
+}
+
+const CALLS: [(c_long, Condition); 18] = [
+    (libc::SYS_futex, Condition::FutexWait),
+    (libc::SYS_epoll_wait, Condition::Positive(3)),
+    (libc::SYS_epoll_pwait, Condition::Positive(3)),
+    (libc::SYS_epoll_pwait2, Condition::NotNull(3)),
+    (libc::SYS_poll, Condition::Positive(2)),
+    (libc::SYS_ppoll, Condition::NotNull(2)),
+    (libc::SYS_select, Condition::NotNull(4)),
+    (libc::SYS_pselect6, Condition::NotNull(4)),
+    (libc::SYS_nanosleep, Condition::Always),
+    (libc::SYS_clock_nanosleep, Condition::NoCpuClock),
+    (libc::SYS_rt_sigtimedwait, Condition::NotNull(2)),
+    (libc::SYS_semtimedop, Condition::NotNull(3)),
+    (libc::SYS_io_getevents, Condition::NotNull(4)),
+    (libc::SYS_timerfd_settime, Condition::Always),
+    (libc::SYS_timer_settime, Condition::Always),
+    (libc::SYS_clock_gettime, Condition::NoCpuClock),
+    (libc::SYS_gettimeofday, Condition::Always),
+    (libc::SYS_time, Condition::Always),
+];
+
+/// Returns the filter as a classic BPF program.
+pub(super) fn program() -> Vec<sock_filter> {
+    let mut program = vec![
+        load(offset_of!(seccomp_data, arch)),
+        skip_if(libc::BPF_JEQ, ARCHITECTURE, 1, 0),
+        answer(libc::SECCOMP_RET_ALLOW),
+        load(offset_of!(seccomp_data, nr)),
+    ];
+
+    for (call, condition) in &CALLS {
+        let tests = allow_unless(condition);
+        program.push(skip_if(libc::BPF_JEQ, *call as u32, 0, tests.len() as u8 + 1));
+        program.extend(tests);
+        program.push(answer(libc::SECCOMP_RET_TRACE));
+    }
+
+    program.push(answer(libc::SECCOMP_RET_ALLOW));
+    program
+}
+
+/// Returns instructions that let the call pass if the condition is false, and otherwise run to their end.
+fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
+    let allow_if = |test, value| vec![skip_if(test, value, 0, 1), answer(libc::SECCOMP_RET_ALLOW)];
+    let low_half = |argument: usize| offset_of!(seccomp_data, args) + 8 * argument;
+
+    match *condition {
+        Condition::Always => Vec::new(),
+        Condition::NotNull(argument) => {
+            let both_halves = vec![
+                load(low_half(argument)),
+                instruction(libc::BPF_MISC | libc::BPF_TAX, 0),
+                load(low_half(argument) + 4),
+                instruction(libc::BPF_ALU | libc::BPF_OR | libc::BPF_X, 0),
+            ];
+            [both_halves, allow_if(libc::BPF_JEQ, 0)].concat()
+        }
+        Condition::Positive(argument) => [
+            vec![load(low_half(argument))],
+            allow_if(libc::BPF_JEQ, 0),
+            allow_if(libc::BPF_JSET, SIGN),
+        ]
+        .concat(),
+        Condition::FutexWait => {
+            let other_commands = vec![
+                load(low_half(1)),
+                instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, FUTEX_COMMAND),
+                skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT as u32, 2, 0),
+                skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT_BITSET as u32, 1, 0),
+                answer(libc::SECCOMP_RET_ALLOW),
+            ];
+            [other_commands, allow_unless(&Condition::NotNull(3))].concat()
+        }
+        // The clocks of other processes and threads have negative IDs.
+        Condition::NoCpuClock => [
+            vec![load(low_half(0))],
+            allow_if(libc::BPF_JEQ, libc::CLOCK_PROCESS_CPUTIME_ID as u32),
+            allow_if(libc::BPF_JEQ, libc::CLOCK_THREAD_CPUTIME_ID as u32),
+            allow_if(libc::BPF_JSET, SIGN),
+        ]
+        .concat(),
+    }
+}
+
+fn instruction(code: u32, k: u32) -> sock_filter {
+    sock_filter { code: code as u16, jt: 0, jf: 0, k }
+}
+
+fn load(offset: usize) -> sock_filter {
+    instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32)
+}
+
+/// Skips one number of instructions if the loaded word passes the test, and another if it does not.
+fn skip_if(test: u32, value: u32, jt: u8, jf: u8) -> sock_filter {
+    sock_filter { jt, jf, ..instruction(libc::BPF_JMP | test | libc::BPF_K, value) }
+}
+
+fn answer(action: u32) -> sock_filter {
+    instruction(libc::BPF_RET | libc::BPF_K, action)
+}

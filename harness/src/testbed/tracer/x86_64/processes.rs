@@ -1,0 +1,66 @@
+//! What the tracer needs to know about the processes of its threads.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::io;
+use std::path::PathBuf;
+
+use nix::libc::c_int;
+
+use super::kernel::Tid;
+use super::memory::Memory;
+
+/// The memory of each process, which is opened when it is first needed.
+#[derive(Default)]
+pub(super) struct Memories(HashMap<Tid, Memory>);
+
+impl Memories {
+    pub(super) fn of(&mut self, process: Tid) -> io::Result<&Memory> {
+        Ok(match self.0.entry(process) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Memory::open(process)?),
+        })
+    }
+
+    pub(super) fn opened(&self) -> impl Iterator<Item = &Memory> {
+        self.0.values()
+    }
+
+    /// Forgets a process that has exited, or has loaded another program.
+    pub(super) fn forget(&mut self, process: Tid) {
+        self.0.remove(&process);
+    }
+}
+
+/// Returns the process of a thread.
+pub(super) fn of_thread(thread: Tid) -> io::Result<Tid> {
+    status_field(thread, "Tgid")?.parse().map_err(io::Error::other)
+}
+
+/// Returns the program of a process; `None` if it is exiting.
+pub(super) fn program(process: Tid) -> Option<PathBuf> {
+    std::fs::read_link(format!("/proc/{process}/exe")).ok()
+}
+
+/// Returns whether a thread has a handler for a signal.
+pub(super) fn has_handler(thread: Tid, signal: c_int) -> bool {
+    let caught =
+        status_field(thread, "SigCgt").ok().and_then(|mask| u64::from_str_radix(&mask, 16).ok());
+    caught.is_some_and(|caught| caught >> (signal - 1) & 1 == 1)
+}
+
+/// Returns whether this process is being traced.
+pub(super) fn is_traced() -> io::Result<bool> {
+    Ok(status_field(std::process::id(), "TracerPid")? != "0")
+}
+
+/// Reads one line of `/proc/PID/status`. `procfs` would parse all of them, while the thread waits.
+fn status_field(thread: Tid, name: &str) -> io::Result<String> {
+    let status = std::fs::read(format!("/proc/{thread}/status"))?;
+    let status = String::from_utf8_lossy(&status);
+
+    let value = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    value
+        .map(|value| value.trim().to_string())
+        .ok_or_else(|| io::Error::other(format!("no {name}")))
+}

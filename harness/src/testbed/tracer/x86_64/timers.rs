@@ -1,0 +1,101 @@
+//! Translates timers.
+//!
+//! A timerfd (timerfd_create(2)) follows the false clocks: the tracer sets it again whenever they change. It
+//! cannot do that for timers that send signals, so those keep the right speed. A slow one would outlast its fault.
+
+use std::collections::HashSet;
+use std::io;
+use std::os::fd::{AsFd as _, OwnedFd, RawFd};
+
+use nix::libc;
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+
+use super::clocks::{Clocks, FalseClock, Nanos, SECOND, real_now};
+use super::kernel::{self, Tid};
+use super::memory::Memory;
+use super::registers::Registers;
+use super::time_format::TimeFormat::Timespec;
+use super::vdso;
+use crate::testbed::tracer::ClockKind;
+
+/// The call does not name the clock of a timer. But no machine has been up for this long, and the wall clock
+/// has been past it since 2001.
+const WALL_TIME_MIN: Nanos = 1_000_000_000 * SECOND;
+
+/// The offset of `it_value` in `itimerspec`, after `it_interval`.
+const VALUE_OFFSET: u64 = 16;
+
+/// The timerfds that were set, each with the process that has set it.
+#[derive(Default)]
+pub(super) struct Timers(HashSet<(Tid, RawFd)>);
+
+impl Timers {
+    /// Returns the registers with which a thread sets a timer in real time, unless its call can stay as it is.
+    pub(super) fn translate(
+        &mut self,
+        process: Tid,
+        call: &Registers,
+        memory: &Memory,
+        clocks: &Clocks,
+    ) -> io::Result<Option<Registers>> {
+        let mut arguments = call.arguments();
+        let [timer, flags, setting, ..] = arguments;
+        let steady = clocks.get(ClockKind::Steady);
+        let real_span = |span| {
+            if call.call() == libc::SYS_timerfd_settime { steady.real_span(span) } else { span }
+        };
+        match call.call() {
+            libc::SYS_timerfd_settime => _ = self.0.insert((process, timer as RawFd)),
+            libc::SYS_timer_settime => {}
+            _ => return Ok(None),
+        }
+
+        // A value of 0 disarms the timer.
+        let interval = Timespec.read(memory, setting);
+        let value = Timespec.read(memory, setting.saturating_add(VALUE_OFFSET));
+        let (Some(interval), Some(value @ 1..)) = (interval, value) else { return Ok(None) };
+        let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
+        if !is_absolute && real_span(value) == value {
+            return Ok(None);
+        }
+
+        let clock = if value >= WALL_TIME_MIN { ClockKind::Wall } else { ClockKind::Steady };
+        let span = if is_absolute { value - clocks.now(clock) } else { value };
+        let real =
+            [real_span(interval), real_span(span).max(1)].map(|time| Timespec.to_words(time));
+
+        arguments[1] = 0;
+        arguments[2] = vdso::timeout_address(call);
+        vdso::change_call(call, arguments, real.as_flattened(), memory).map(Some)
+    }
+
+    /// Sets all timerfds again, after the steady clock has changed from `old` to `new`.
+    pub(super) fn follow(&mut self, old: &FalseClock, new: &FalseClock) {
+        let now = real_now(ClockKind::Steady);
+        if old.at(now + SECOND).abs_diff(new.at(now + SECOND)) > (SECOND / 1000) as u128 {
+            self.0.retain(|(process, timer)| set_again(*process, *timer, old, new).is_some());
+        }
+    }
+}
+
+/// Returns `None` if the process or the timer is gone.
+fn set_again(process: Tid, timer: RawFd, old: &FalseClock, new: &FalseClock) -> Option<()> {
+    let timer = duplicate(process, timer)?;
+    let [interval, left] = kernel::timer(timer.as_fd()).ok()?.map(|time| Timespec.to_nanos(time));
+    let now = real_now(ClockKind::Steady);
+
+    let (Some(interval), Some(left @ 1..)) = (interval, left) else { return Some(()) };
+    let interval = new.real_span(old.at(now + interval) - old.at(now));
+    let left = new.reaches(old.at(now + left), now) - now;
+    kernel::set_timer(timer.as_fd(), [interval, left.max(1)].map(|time| Timespec.to_words(time)))
+        .ok()
+}
+
+/// Returns a descriptor of this process for the timerfd of another, unless that number means something else by now.
+fn duplicate(process: Tid, timer: RawFd) -> Option<OwnedFd> {
+    let target = std::fs::read_link(format!("/proc/{process}/fd/{timer}")).ok()?;
+    let process = pidfd_open(Pid::from_raw(process as i32)?, PidfdFlags::empty()).ok()?;
+
+    let is_timer = target.as_os_str() == "anon_inode:[timerfd]";
+    is_timer.then(|| pidfd_getfd(process, timer, PidfdGetfdFlags::empty()).ok())?
+}

@@ -1,0 +1,82 @@
+//! A store for the tests of the tracer: a C program that only listens, and a driver that has the data.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::Path;
+use std::process::Command;
+
+use splitbrain::testbed::tracer;
+use tempfile::TempDir;
+
+/// Returns whether this machine can trace nodes, and reports it if not.
+pub(crate) fn can_trace() -> bool {
+    let Some(why) = tracer::unavailable() else { return true };
+    // The test runner would capture `eprintln!`.
+    let mut stderr = std::io::stderr();
+    writeln!(stderr, "SKIPPED: clock faults and stalls; {why}").unwrap();
+    false
+}
+
+/// A directory with the compiled `server`, and `suite.yaml`.
+pub(crate) struct Server(TempDir);
+
+impl Server {
+    /// Compiles a file of this directory with these options.
+    pub(crate) fn compile(source: &str, options: &[&str]) -> Server {
+        let directory = tempfile::tempdir().unwrap();
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
+
+        let mut compiler = Command::new("cc");
+        compiler.arg(source).args(["-pthread", "-oserver"]).args(options).current_dir(&directory);
+        assert!(compiler.status().unwrap().success());
+        Server(directory)
+    }
+
+    /// Writes a suite with one run. Its node runs `script`, in which `$1` and `$2` are its host and its port.
+    pub(crate) fn with(self, script: &str, faults: &str) -> Server {
+        let path = self.path().display();
+        fs::write(self.path().join("start.sh"), format!("cd {path}\n{script}\n")).unwrap();
+
+        let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/memory_driver.py");
+        let suite = format!(
+            "suite: traced
+target:
+  nodes: 1
+  run: sh {path}/start.sh {{client.host}} {{client.port}}
+  driver: python3 {driver} 0 /nowhere
+  can: [atomic-list]
+runs: [{{ name: only, workload: set, duration: 60s, stop: after-faults, rate: 50, faults: [{faults}] }}]"
+        );
+        fs::write(self.path().join("suite.yaml"), suite).unwrap();
+        self
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    /// Runs the suite, and asserts its exit code and a part of its output or its events.
+    #[track_caller]
+    pub(crate) fn run(&self, code: i32, expected: &str) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let output = command
+            .args(["run", "suite.yaml", "--quiet"])
+            .current_dir(self.path())
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+            + &self.read("events.jsonl");
+
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(text.contains(expected), "no {expected:?} in\n{text}");
+    }
+
+    /// Returns what the server has printed in the latest run.
+    pub(crate) fn log(&self) -> String {
+        self.read("nodes/n1/stdout.log")
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path().join("runs/latest/only").join(file)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,142 @@
+//! The text of `splitbrain explore --stall-points`: how many points were tried, and at which the store failed.
+
+use splitbrain_workloads::history::Micros;
+
+use super::finding::{self, Finding};
+use super::{Style, next, page, table, theme};
+use crate::judge::ExitCode;
+use crate::units;
+
+/// The name of the list of all points, in the directory of a sweep.
+pub const STALL_POINTS_FILE: &str = "points.txt";
+
+/// The results of a sweep over stall points.
+#[derive(Clone, Debug)]
+pub struct StallSweepReport {
+    /// The target with its settings.
+    pub target: String,
+    /// The points, in the order in which they were tried.
+    pub points: Vec<StallRow>,
+    /// The number of stalls that took effect.
+    pub stalls: u32,
+    /// The number of runs.
+    pub runs: usize,
+    /// Sentences on how the sweep was made, and on what it did not cover.
+    pub notes: Vec<String>,
+    /// The failed runs, grouped by their causes.
+    pub findings: Vec<Finding>,
+    /// The time that it took.
+    pub seconds: f64,
+    /// The directory with a subdirectory for each run that is kept.
+    pub directory: String,
+    /// The exit code, and its reason.
+    pub exit: (ExitCode, String),
+}
+
+/// A function at which a node with some role is stalled.
+#[derive(Clone, Debug)]
+pub struct StallRow {
+    /// The selector of the node.
+    pub victim: &'static str,
+    /// The name of the function.
+    pub function: String,
+    /// What its stalls have shown.
+    pub outcome: StallOutcome,
+}
+
+/// What the stalls at one point have shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StallOutcome {
+    /// A run with it has passed, and none with it alone has failed.
+    Passed,
+    /// A run with it alone has failed.
+    Failed,
+    /// No run with it has passed.
+    Undecided,
+    /// No thread entered the function in time.
+    NotReached,
+    /// The sweep ended first.
+    NotTried,
+}
+
+impl StallOutcome {
+    const ALL: [StallOutcome; 5] = [
+        StallOutcome::Passed,
+        StallOutcome::Failed,
+        StallOutcome::Undecided,
+        StallOutcome::NotReached,
+        StallOutcome::NotTried,
+    ];
+
+    fn word(self) -> &'static str {
+        match self {
+            StallOutcome::Passed => "passed",
+            StallOutcome::Failed => "failed",
+            StallOutcome::Undecided => "undecided",
+            StallOutcome::NotReached => "not-reached",
+            StallOutcome::NotTried => "not-tried",
+        }
+    }
+}
+
+/// Renders [`STALL_POINTS_FILE`]: a line for each point, with its outcome.
+pub fn stall_points(points: &[StallRow]) -> String {
+    let line = |row: &StallRow| {
+        format!("{:<11}  {:<8}  {}\n", row.outcome.word(), row.victim, row.function)
+    };
+    points.iter().map(line).collect()
+}
+
+/// Renders the report of a sweep.
+pub fn stall_sweep(report: &StallSweepReport, style: &Style) -> String {
+    let mut lines = table::wrapped("STALL POINTS  ", &report.target);
+    if !report.points.is_empty() {
+        lines.push(String::new());
+        lines.extend(counts(&report.points));
+        lines.push(String::new());
+        lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  ", note)));
+        lines.extend(page::command(
+            "  all points  ",
+            &format!("{}/{STALL_POINTS_FILE}", report.directory),
+        ));
+    }
+
+    let failed = report.points.iter().filter(|row| row.outcome == StallOutcome::Failed);
+    for (index, row) in failed.enumerate() {
+        let label = if index == 0 { "fails at" } else { "" };
+        lines.extend(page::command(
+            &format!("  {label:12}"),
+            &format!("{} ({})", row.function, row.victim),
+        ));
+    }
+    lines.extend(report.findings.iter().flat_map(finding::lines));
+
+    let stalls = units::counted(report.stalls.into(), "stall");
+    let runs = units::counted(report.runs as u64, "run");
+    let took = units::duration(Micros((report.seconds * 1e6) as u64));
+    lines.extend([String::new(), format!("{stalls} in {runs} and {took}")]);
+    lines.extend(next::exit(report.exit.0 as u8, &report.exit.1));
+    theme::finish(&lines, style)
+}
+
+/// Returns a table with the number of functions that had each outcome, by the role of the node.
+fn counts(points: &[StallRow]) -> Vec<String> {
+    let mut victims: Vec<&str> = Vec::new();
+    for row in points {
+        victims.extend((!victims.contains(&row.victim)).then_some(row.victim));
+    }
+
+    let row = |victim: &&str| {
+        let own = points.iter().filter(|row| row.victim == *victim);
+        let with = |outcome| own.clone().filter(|row| row.outcome == outcome).count().to_string();
+        [victim.to_string(), own.clone().count().to_string()]
+            .into_iter()
+            .chain(StallOutcome::ALL.map(with))
+            .collect()
+    };
+    let header: Vec<&str> = ["node", "functions"]
+        .into_iter()
+        .chain(StallOutcome::ALL.map(StallOutcome::word))
+        .collect();
+    table::folded(&header, &Vec::from_iter(victims.iter().map(row)))
+}

@@ -1,0 +1,48 @@
+#!/usr/bin/env bash
+# Measures what the tracer costs: a reading of a false clock, a wait with a timeout, and one stall of a sweep.
+# Takes a minute and a half, and needs `scripts/install-targets.sh hashicorp-raft`. Exit 1 above a limit.
+#
+#   scripts/bench/tracer.sh [PROGRAM]
+#
+# Run it on an idle machine.
+set -eu
+root=$(realpath "$(dirname "$0")/../..")
+if [ $# -eq 0 ]; then
+  cargo build --quiet --release --manifest-path "$root/Cargo.toml"
+  set -- "${CARGO_TARGET_DIR:-$root/target}/release/splitbrain"
+fi
+program=$(realpath "$1")
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+cd "$scratch"
+cc -O2 -o tracer "$root/scripts/bench/tracer.c"
+
+# Under a wrong rate every wait is translated, which is the slowest case.
+cat >suite.yaml <<END
+suite: bench
+target:
+  nodes: 1
+  run: $scratch/tracer 2 {client.host} {client.port}
+  driver: python3 $root/harness/tests/memory_driver.py 0 /nowhere
+  can: [atomic-list]
+runs:
+  - { name: drift, workload: set, rate: 10, duration: 10s, faults: [{ clock-drift: { node: n1, rate: 200%, at: 0s, for: 9s } }] }
+END
+"$program" run suite.yaml --quiet >/dev/null
+traced=$(cat runs/latest/drift/nodes/n1/stdout.log)
+native=$(./tracer 1)
+
+# One cluster at a time. A stall includes its share of the start and of the final audit.
+"$program" explore hashicorp-raft --set heartbeat-fast-path=false --stall-points --jobs 1 --budget 70s --quiet >/dev/null || true
+stall=$(python3 -c '
+import json
+runs = [json.loads(line) for line in open("runs/latest/campaign.jsonl")][1:]
+runs = [run for run in runs if run["name"].startswith("stalls-")]
+print(sum(run["took"] for run in runs) / sum(len(run["parts"]) for run in runs) / 1e6)')
+
+echo "$native $traced $stall" | awk '{
+  printf "clock reading: %.0f ns, false %.0f ns: %.2f times (limit 2)\n", $1, $3, $3 / $1
+  printf "timed wait:    %.1f us more (limit 30)\n", ($4 - $2) / 1000
+  printf "stall:         %.1f s (limit 3)\n", $5
+  exit !($3 <= 2 * $1 && $4 - $2 <= 30000 && $5 <= 3)
+}'
