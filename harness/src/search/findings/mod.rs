@@ -108,14 +108,11 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
     let is_kept = |case: &&Case<'_>| directory.run(&case.trial.name).path().exists();
     let merit = |case: &&Case<'_>| {
         let is_single = group.failures_of(&case.trial.plan) < 2;
-        let stalls = if log.header.kind == Kind::StallSweep { case.trial.parts.len() } else { 0 };
-        (
-            is_single && !case.is_proven(),
-            case.severity(),
-            case.failure.harms.len(),
-            stalls,
-            is_single,
-        )
+        let is_unconfirmed = is_single && !case.is_proven();
+
+        // A run with one stall point names the cause, even if one with many has worse symptoms.
+        let points = if log.header.kind == Kind::StallSweep { case.trial.parts.len() } else { 0 };
+        (is_unconfirmed, points, case.severity(), case.failure.harms.len(), is_single)
     };
     let shown = group.0.iter().filter(is_kept).min_by_key(merit).unwrap_or(&group.0[0]);
     let Case { trial, failure, observation, .. } = shown;

@@ -12,3 +12,8 @@ runs:
   - name: leadership-transferred
     workload: register
     faults: [{ promote: { node: follower, at: 2s, for: 3s } }]
+  # With the fast path, this stall can show issue 695; see hashicorp-raft-race.yaml.
+  - name: leader-stalled
+    target: { set: { heartbeat-fast-path: "false" } }
+    workload: register
+    faults: [{ stall: { node: leader, function: "raft.(*Raft).dispatchLogs", at: 2s, for: 2s } }]
