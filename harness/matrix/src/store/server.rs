@@ -232,6 +232,8 @@ impl Server {
         let replica = |group: usize| json!({ "group": group_name(group), "leader": format!("n{}", group + 1), "position": version[group] });
         json!({
             "replicas": Vec::from_iter((0..self.args.settings.model.groups()).map(replica)),
+            // A fault of the wall clock has an effect only in a node that reads it.
+            "time": Utc::now().to_rfc3339(),
             "tasks": self.tasks.load(Ordering::Relaxed),
         })
     }
