@@ -75,9 +75,17 @@ fn check_all(runs: Vec<(&PlannedRun, &Target, &TargetRecord)>) -> anyhow::Result
                     && target.description().disk.is_none();
                 let intercepts = !planned.start.calls().is_empty();
                 let traces = planned.fault.needs().is_traced();
-                let why = cannot_mount.as_ref().filter(|_| mounts);
-                let why = why.or(cannot_trace.as_ref().filter(|_| traces));
-                if let Some(why) = why.or(cannot_intercept.as_ref().filter(|_| intercepts)) {
+
+                let obstacle = if mounts && cannot_mount.is_some() {
+                    cannot_mount.as_ref()
+                } else if traces && cannot_trace.is_some() {
+                    cannot_trace.as_ref()
+                } else if intercepts {
+                    cannot_intercept.as_ref()
+                } else {
+                    None
+                };
+                if let Some(why) = obstacle {
                     bail!(
                         "{}: cannot inject {} on host {host}: {why}\n  = help: log in as root there, or \
                          leave this run out with --only",

@@ -83,7 +83,10 @@ pub(super) fn recorded(campaign: &Campaign<'_>) -> anyhow::Result<Vec<EventRecor
 
 /// Returns the last recording, if none has passed.
 pub(super) fn failed_recording(log: &Log) -> Option<&Trial> {
-    log.runs_of(RECORDING).last().filter(|_| passed_recording(log).is_none())
+    if passed_recording(log).is_some() {
+        return None;
+    }
+    log.runs_of(RECORDING).last()
 }
 
 fn passed_recording(log: &Log) -> Option<&Trial> {

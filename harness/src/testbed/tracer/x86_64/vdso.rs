@@ -204,7 +204,10 @@ pub(super) fn is_report(call: &Registers) -> bool {
 /// Returns the clock of such a report, unless the clocks have changed again since the reading.
 pub(super) fn reported_clock(call: &Registers, clocks: &Clocks) -> Option<ClockKind> {
     let [id, _, sequence, ..] = call.arguments();
-    clocks::kind_of(id).filter(|_| sequence as i64 == clocks.sequence)
+    if sequence as i64 != clocks.sequence {
+        return None;
+    }
+    clocks::kind_of(id)
 }
 
 /// Returns the address at which [`change_call`] puts the new timeout of a call.
