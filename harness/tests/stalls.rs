@@ -76,6 +76,17 @@ fn a_sweep_passes_only_if_it_has_tried_a_function() {
 }
 
 #[test]
+fn a_part_without_points_passes_if_another_part_has_them() {
+    if can_trace() {
+        let server = server("");
+        let sweep = "explore suite.yaml --stall-points --rounds 1 --functions prepare --seed 1";
+
+        ends(server.path(), &format!("{sweep} --part 1/2"), PASS, &[]);
+        ends(server.path(), &format!("{sweep} --part 2/2"), PASS, &[]);
+    }
+}
+
+#[test]
 fn a_store_in_python_is_refused() {
     if can_trace() {
         let directory = tempfile::tempdir().unwrap();

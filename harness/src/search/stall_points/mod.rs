@@ -98,16 +98,24 @@ impl<'a> StallSweep<'a> {
         let failover = preparation::failover(&campaign.log);
         let length = plans::length_of_stall(failover);
         let recorded = preparation::recorded(&campaign)?;
-        let points = points::of(
+        let mut points = points::of(
             &recorded,
             &self.planner.victims,
             &self.scope,
             Seed(campaign.log.header.seed),
         );
 
+        // A part can be empty although others are not, and then has nothing to doubt.
+        let is_any_selected = !points.is_empty();
+        if let Some(part) = self.scope.part {
+            points.retain(|point| part.has_name(&point.to_string()));
+        }
+
         let mut stalls = Stalls { sweep: self, points: &points, length };
         campaign.run(&mut stalls, self.scope.budget)?;
-        self.conclude(&campaign, &points, self.notes(&campaign.log, failover, length))
+
+        let notes = self.notes(&campaign.log, failover, length);
+        self.conclude(&campaign, &points, is_any_selected, notes)
     }
 
     /// Gives a run of the sweep its result and its failure.
@@ -156,6 +164,7 @@ impl<'a> StallSweep<'a> {
         &self,
         campaign: &Campaign<'_>,
         points: &[Point],
+        is_any_selected: bool,
         notes: Vec<String>,
     ) -> anyhow::Result<StallSweepReport> {
         let Campaign { batch, log, .. } = campaign;
@@ -168,7 +177,8 @@ impl<'a> StallSweep<'a> {
         let rows: Vec<StallRow> = points.iter().map(row).collect();
 
         let findings = findings::of(log, &batch.directory);
-        let (result, reason) = result(log, &rows, &findings, batch.pool.signals.is_interrupted());
+        let is_interrupted = batch.pool.signals.is_interrupted();
+        let (result, reason) = result(log, &rows, &findings, is_any_selected, is_interrupted);
         let exit = batch.pool.signals.exit_code(ExitCode::of(result));
 
         let mut summary = batch.summarize(campaign.records.clone(), 0);
@@ -202,6 +212,7 @@ fn result(
     log: &Log,
     rows: &[StallRow],
     findings: &[Finding],
+    is_any_selected: bool,
     is_interrupted: bool,
 ) -> (RunResult, String) {
     let counted: Vec<String> =
@@ -219,7 +230,7 @@ fn result(
     let doubts = [
         (is_interrupted, "the sweep was interrupted"),
         (!findings.is_empty(), "a time limit was missed, and no repetition confirmed that"),
-        (rows.is_empty(), "none of the selected functions runs under load"),
+        (!is_any_selected, "none of the selected functions runs under load"),
         (
             count(StallOutcome::NotTried) > 0,
             "no run failed, but the budget ended first; --resume continues",
@@ -235,6 +246,7 @@ fn result(
     ];
     match doubts.into_iter().find(|(applies, _)| *applies) {
         Some((_, doubt)) => (RunResult::Undecided, doubt.to_string()),
+        None if rows.is_empty() => (RunResult::Pass, "other parts have all points".to_string()),
         None => (RunResult::Pass, "the store survived every stall that was tried".to_string()),
     }
 }

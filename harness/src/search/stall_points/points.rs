@@ -78,7 +78,7 @@ impl fmt::Display for Point {
     }
 }
 
-/// Returns the points of a recording in the order in which they are tried.
+/// Returns the selected points of a recording, for all parts, in the order in which they are tried.
 pub(super) fn of(
     recorded: &[EventRecord],
     victims: &[Victim],
@@ -99,7 +99,6 @@ pub(super) fn of(
     }
 
     let mut points = Vec::from_iter(points);
-    points.retain(|point| scope.part.is_none_or(|part| part.has_name(&point.to_string())));
     points.shuffle(&mut seed.stream("stall-points"));
     points.sort_by_cached_key(|point| {
         let name = point.function.to_lowercase();
