@@ -7,8 +7,11 @@ use std::path::{Path, PathBuf};
 /// The maximum length of a source file. A longer one should be split.
 const LINES_MAX: usize = 800;
 
-const MEMBERS: [&str; 6] =
-    ["harness", "harness/matrix", "node", "node/disk", "reports", "workloads"];
+/// The crate that other projects use as a library.
+pub(crate) const CHECKER: &str = "workloads/consistency-checker";
+
+const MEMBERS: [&str; 7] =
+    ["harness", "harness/matrix", "node", "node/disk", "reports", "workloads", CHECKER];
 
 pub(crate) struct Source {
     /// Relative to the workspace's root, with slashes.
@@ -66,12 +69,13 @@ fn offenders(sources: &[Source], bad: impl Fn(&Source) -> bool) -> Vec<&str> {
 fn dependencies_run_one_way() {
     let ours = |member| -> Vec<String> {
         let mut ours = dependencies(member);
-        ours.retain(|name| name.starts_with("splitbrain"));
+        ours.retain(|name| name.starts_with("splitbrain") || name == "consistency-checker");
         ours
     };
     assert_eq!(ours("node"), ["splitbrain-disk"]);
     assert_eq!(ours("node/disk"), Vec::<String>::new());
-    assert_eq!(ours("workloads"), Vec::<String>::new());
+    assert_eq!(ours(CHECKER), Vec::<String>::new());
+    assert_eq!(ours("workloads"), ["consistency-checker"]);
     assert_eq!(ours("reports"), ["splitbrain-workloads"]);
     assert_eq!(
         ours("harness"),
@@ -81,7 +85,7 @@ fn dependencies_run_one_way() {
 
 #[test]
 fn workloads_and_reports_are_pure() {
-    for member in ["workloads", "reports"] {
+    for member in [CHECKER, "workloads", "reports"] {
         for name in dependencies(member) {
             let world = ["tokio", "nix", "reqwest", "libc", "axum"];
             assert!(!world.contains(&name.as_str()), "{member} depends on {name}");
@@ -108,7 +112,8 @@ fn only_the_command_links_the_node() {
 #[test]
 fn only_the_command_prints() {
     // The node's library prints its own description; its log is a log.
-    let sources = sources(&["harness/src", "reports/src", "workloads/src"]);
+    let sources =
+        sources(&["harness/src", "reports/src", "workloads/src", &format!("{CHECKER}/src")]);
     let bad = offenders(&sources, |source| {
         let may = source.path.starts_with("harness/src/cli")
             || source.path == "harness/src/main.rs"
@@ -143,7 +148,7 @@ fn one_file_knows_the_yaml_library() {
 
 #[test]
 fn a_checker_sees_the_history_alone() {
-    let sources = sources(&["workloads/src/checker"]);
+    let sources = sources(&[&format!("{CHECKER}/src/checker")]);
     let bad = offenders(&sources, |source| {
         let code = source.text.lines().filter(|line| !line.trim_start().starts_with("//"));
         let code = code.collect::<Vec<_>>().join("\n").to_lowercase().replace("default", "");

@@ -2,30 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::architecture::sources;
+use crate::architecture::{CHECKER, sources};
 
 /// The top-level modules of each crate, highest layer first. Modules of one layer are independent.
-const LAYERS: [(&str, &[&str]); 4] = [
+const LAYERS: [(&str, &[&str]); 5] = [
     (
         "harness",
         &["cli", "search", "run", "suite", "faults", "testbed", "store", "results", "config"],
     ),
     ("reports", &["export", "text", "judge", "measure", "record", "units"]),
-    (
-        "workloads",
-        &[
-            "judge",
-            "workload",
-            "import",
-            "checker",
-            "model",
-            "verdict",
-            "history",
-            "operation",
-            "seed",
-            "names",
-        ],
-    ),
+    ("workloads", &["judge", "workload", "import", "seed"]),
+    (CHECKER, &["api", "checker", "model", "verdict", "history", "operation", "names"]),
     (
         "node",
         &[

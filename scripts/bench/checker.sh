@@ -15,6 +15,7 @@
 #   files     EDN histories, valid and with one altered read, through the whole program: CPU time and
 #             peak memory, compared with the Porcupine port for registers
 #   levels    read committed, read atomic and causal on 1 M steps: scripts/bench/levels.sh
+#   orders    register transactions of stores that are not strictly serializable: scripts/bench/orders.sh
 #   eventual  the levels eventual and regular on 1 M operations: scripts/bench/eventual.sh
 #   corpus    the folder's porcupine/jepsen-etcd within 5 ms, its knossos within 100 ms
 #
@@ -115,6 +116,7 @@ cas 100000 1 66 4096 --budget 60s
 ROWS
 
 scripts/bench/levels.sh "$splitbrain" || missed=1
+scripts/bench/orders.sh "$splitbrain" || missed=1
 scripts/bench/eventual.sh "$splitbrain" || missed=1
 
 histories=${1:-${SPLITBRAIN_HISTORIES:-}}

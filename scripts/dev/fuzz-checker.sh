@@ -31,16 +31,17 @@ record=${FUZZ_RECORD:-target/proofs/fuzz-checker.txt}
 batch=${BATCH:-20000}
 mkdir -p "$(dirname "$record")"
 touch "$record"
-tests=$(cargo test --release --quiet -p splitbrain-workloads --lib --no-run --message-format json |
-  sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
-name=checker::tests::fuzz::a_batch_of_random_histories_is_judged_as_every_order_judges_it
 for model in "${models[@]}"; do
+  package=consistency-checker
+  [ "$model" != parsers ] || package=splitbrain-workloads
+  tests=$(cargo test --release --quiet -p $package --lib --no-run --message-format json |
+    sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
   end=$((SECONDS + seconds))
   while [ $SECONDS -lt $end ]; do
     last=$(awk -v m="$model" '$1 == m && $2 > last { last = $2 } END { print last + 0 }' "$record")
     seed=$((last + 1))
     while [ $((seed % parts)) -ne $((part % parts)) ]; do seed=$((seed + 1)); done
-    out=$(SPLITBRAIN_FUZZ="$model $seed $batch" SPLITBRAIN_FUZZ_RECORD=$record "$tests" --ignored --exact --nocapture "$name" 2>&1) || {
+    out=$(SPLITBRAIN_FUZZ="$model $seed $batch" SPLITBRAIN_FUZZ_RECORD=$record "$tests" --ignored --nocapture fuzz::a_batch_of_random 2>&1) || {
       echo "$out"
       exit 1
     }

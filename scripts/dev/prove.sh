@@ -84,19 +84,19 @@ model() { # NODES prompt|slow KIND=COUNT...
 }
 fuzz() { # MODEL SEED COUNT
   local tests record=target/proofs/fuzz-$1-$2.txt
-  tests=$(judge_tests)
+  if [ "$1" = parsers ]; then tests=$(tests_of splitbrain-workloads); else tests=$(tests_of consistency-checker); fi
   : >"$record"
-  SPLITBRAIN_FUZZ="$1 $2 $3" SPLITBRAIN_FUZZ_RECORD=$record "$tests" --ignored --exact --nocapture \
-    checker::tests::fuzz::a_batch_of_random_histories_is_judged_as_every_order_judges_it >&2
+  SPLITBRAIN_FUZZ="$1 $2 $3" SPLITBRAIN_FUZZ_RECORD=$record "$tests" --ignored --nocapture \
+    fuzz::a_batch_of_random >&2
   awk '$1 == "parsers" { printf "%d damaged files, seed %d, %d refused, each with a line, no panic\n", $3, $2, $4; next }
     { printf "%d histories of %s, seed %d, %d impossible, no disagreement\n", $3, $1, $2, $4 }' "$record"
 }
 garbage() {
-  "$(judge_tests)" --ignored --exact --nocapture \
+  "$(tests_of splitbrain-workloads)" --ignored --exact --nocapture \
     import::tests::garbage::gigabytes_without_client_events_are_read_in_little_memory 2>&1 | grep -a 'were read'
 }
-judge_tests() { # The test binary of the judge, built once.
-  cargo test --release -q -p splitbrain-workloads --lib --no-run --message-format json |
+tests_of() { # PACKAGE. Prints the binary of its unit tests.
+  cargo test --release -q -p "$1" --lib --no-run --message-format json |
     sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
 }
 node_tests() { cargo test -q -p splitbrain-node --lib "$1" | grep -a 'test result'; }
@@ -123,7 +123,7 @@ while IFS=$'\t' read -r name command; do
   fi
   [ -z "$proven" ] || continue
   began=$SECONDS log=target/proofs/$name.log result=proven
-  export -f simulate model node_tests by_chance fuzz garbage judge_tests
+  export -f simulate model node_tests by_chance fuzz garbage tests_of
   timeout 600 bash -c "set -euo pipefail; $command" >"$log" 2>&1 </dev/null || result=failed
   [ "$result" = proven ] || failed=1
   figure=$(tail -n 1 "$log" | tr '\t' ' ' | sed 's/^ *//')

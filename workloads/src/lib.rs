@@ -1,7 +1,7 @@
-//! Operations, histories and their checkers, and the workloads that generate them.
+//! The workloads that generate histories, the readers of other tools' histories, and their judge.
 //!
-//! The crate has no processes, sockets, clock or async code, so other tools that record histories can depend on
-//! it. Each module imports only those below it:
+//! The crate has no processes, sockets, clock or async code. The modules from [`checker`] to [`operation`] are
+//! those of the crate `consistency-checker`. Each module imports only those below it:
 //!
 //! | module | contents |
 //! |---|---|
@@ -42,17 +42,17 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-#[macro_use]
-mod names;
-
-pub mod checker;
-pub mod history;
 pub mod import;
 pub mod judge;
 #[cfg(test)]
 mod long_tests;
-pub mod model;
-pub mod operation;
 pub mod seed;
-pub mod verdict;
+#[cfg(test)]
+#[path = "../consistency-checker/src/checker/testing/mod.rs"]
+#[expect(dead_code, unused_imports, reason = "these tests use only a part")]
+mod testing;
+#[cfg(test)]
+mod tests;
 pub mod workload;
+
+pub use consistency_checker::{checker, history, model, operation, verdict};

@@ -570,7 +570,7 @@ pub(crate) fn read_skew_checked(style: &Style) -> String {
     transaction(2, 2, vec![read("l0", &[16, 17]), read("l1", &[])], 1_316_000, 1_329_000);
     transaction(0, 3, vec![read("l0", &[16, 17]), read("l1", &[18])], 1_402_000, 1_406_000);
     let history = builder.history();
-    let judgements = [list::check(&history), transactions::check(&history)];
+    let judgements = [list::check(&history), transactions::check(&history, Default::default())];
     let levels = consistency::summarize_levels(&history, &judgements);
     let recheck = second_opinion(&history, &judgements);
     let history_report = HistoryReport {

@@ -97,11 +97,7 @@ fn head(report: &HistoryReport<'_>) -> Vec<String> {
     lines.push(String::new());
     lines.extend(table::wrapped(&format!("{word}  "), &sentence));
     if let Some(levels) = report.levels {
-        lines.extend(table::wrapped("      ", &format!("levels of consistency: {levels}")));
-        if let Some(weaker) = levels.weaker().filter(|_| word == "FAIL") {
-            let ask = format!("if the store promises less, check that: --consistency {weaker}");
-            lines.extend(table::wrapped("      ", &ask));
-        }
+        lines.extend(level_lines(levels, word == "FAIL"));
     }
     lines.push(String::new());
     let mut clients: BTreeSet<ClientId> = history.operations.iter().map(|op| op.client).collect();
@@ -144,4 +140,14 @@ fn head(report: &HistoryReport<'_>) -> Vec<String> {
 fn written(report: &HistoryReport<'_>) -> Vec<String> {
     let line = |(name, what): &(&str, String)| table::wrapped(&format!("  {name:10}  "), what);
     report.written.iter().flat_map(line).collect()
+}
+
+/// Renders the levels that a history keeps and breaks, and after a violation suggests one that it keeps.
+pub(super) fn level_lines(levels: &LevelSummary, has_failed: bool) -> Vec<String> {
+    let mut lines = table::wrapped("      ", &format!("levels of consistency: {levels}"));
+    if has_failed && let Some(weaker) = levels.weaker() {
+        let ask = format!("if the store promises less, check that: --consistency {weaker}");
+        lines.extend(table::wrapped("      ", &ask));
+    }
+    lines
 }

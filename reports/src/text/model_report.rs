@@ -1,9 +1,11 @@
 //! The report of `splitbrain check FILE` for a history that only a sequential model can judge. The
 //! operations of a counterexample are listed with their line numbers in the file.
 
+use splitbrain_workloads::checker::consistency::LevelSummary;
 use splitbrain_workloads::judge::{ExplainedCall, Explanation};
 use splitbrain_workloads::verdict::Verdict;
 
+use super::history_report::level_lines;
 use super::{Style, next, table, theme};
 use crate::units;
 
@@ -22,6 +24,8 @@ pub struct ModelReport<'a> {
     pub verdict: Verdict,
     /// The verdict in a sentence.
     pub sentence: &'a str,
+    /// The levels that the history keeps and breaks, if they are known.
+    pub levels: Option<&'a LevelSummary>,
     /// Why no order exists, if none does.
     pub explanation: Option<&'a Explanation>,
     /// The files that the command wrote: a label of at most ten letters, and a description.
@@ -42,6 +46,9 @@ pub fn model_report(report: &ModelReport<'_>, style: &Style) -> String {
     let mut lines = table::wrapped("", &format!("history {}", report.file));
     lines.push(String::new());
     lines.extend(table::wrapped(&format!("{word}  "), report.sentence));
+    if let Some(levels) = report.levels {
+        lines.extend(level_lines(levels, report.verdict == Verdict::Fail));
+    }
     lines.push(String::new());
     let operations = units::count(report.operations as u64);
     lines.push(format!("  model       {}", report.model));

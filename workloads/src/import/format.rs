@@ -3,7 +3,7 @@
 use super::{jepsen_log, plume};
 use crate::history::HistoryError;
 
-named_enum! {
+consistency_checker::named_enum! {
     /// A format of history files: the values of `--format`.
     pub enum Format {
         /// Splitbrain's own JSON lines; see [`crate::history::jsonl`].

@@ -194,12 +194,12 @@ fn number(number: u64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::linearizable::decide_registers;
-    use crate::checker::search::{Budget, Decision};
-    use crate::checker::testing::{self, Model};
+    use crate::checker::linearizable::check_registers;
+    use crate::checker::search::Budget;
     use crate::import::ParsedHistory;
     use crate::import::{Format, ReadOptions, open};
     use crate::seed::Seed;
+    use crate::testing::{self, Model};
 
     fn exported(history: &History) -> Result<(String, ExportSummary), String> {
         let mut bytes = Vec::new();
@@ -286,11 +286,11 @@ mod tests {
             if summary.weakened > 0 {
                 continue;
             }
-            let before = decide_registers(&history, Budget::default());
+            let before = check_registers(&history, Budget::default());
             let after = crate::judge::assess(&read(&text, summary)).verdict;
             // A history without any response is undecided after the import.
             let [before, after] = [
-                !matches!(before, Decision::Impossible(_)),
+                before.verdict != crate::verdict::Verdict::Fail,
                 after != crate::verdict::Verdict::Fail,
             ];
             assert_eq!(before, after, "{text}{}", testing::file(&history));

@@ -48,7 +48,7 @@ pub enum Remark {
     NoTimes,
 }
 
-named_enum! {
+consistency_checker::named_enum! {
     /// The data types that an imported history can be about: the values of `--model`.
     pub enum ModelName {
         /// Registers with reads, writes and compare-and-sets.
@@ -150,6 +150,8 @@ pub struct Calls<M: Model> {
     pub calls: Vec<CallOf<M>>,
     /// The indices of the calls that the file marks as final.
     pub finals: Vec<usize>,
+    /// Why those calls do not show the final state of every node, if one of them got no answer.
+    pub final_doubt: Option<String>,
     /// The number of operations in the file, including those omitted from `calls`.
     pub operations: usize,
     /// Why a linearization of `calls` would not prove the whole history correct.

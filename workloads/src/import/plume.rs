@@ -47,11 +47,27 @@ struct Line {
 
 fn parse(text: &[u8]) -> Option<Line> {
     let [kind @ (b'r' | b'w'), b'(', inside @ .., b')'] = text else { return None };
-    let mut fields = std::str::from_utf8(inside).ok()?.split(',');
-    let mut number = || fields.next()?.trim_ascii().parse::<i64>().ok();
+    let mut fields = inside.split(|byte| *byte == b',');
+    let mut number = || integer(fields.next()?.trim_ascii());
     let (key, value, session, transaction) = (number()?, number()?, number()?, number()?);
     let line = Line { is_write: *kind == b'w', key, value, session, transaction };
     fields.next().is_none().then_some(line)
+}
+
+/// Parses a decimal number. Going through `str` would take a tenth of the time of a whole check.
+fn integer(text: &[u8]) -> Option<i64> {
+    let (sign, digits) = match text {
+        [b'-', digits @ ..] => (-1, digits),
+        [b'+', digits @ ..] | digits => (1, digits),
+    };
+    if digits.is_empty() {
+        return None;
+    }
+
+    digits.iter().try_fold(0_i64, |number, digit| {
+        let digit = char::from(*digit).to_digit(10)?;
+        number.checked_mul(10)?.checked_add(sign * i64::from(digit))
+    })
 }
 
 /// One transaction, or one aborted write.

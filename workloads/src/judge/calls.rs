@@ -1,10 +1,13 @@
 //! Judges the calls of a sequential model by searching for a linearization.
 
-use super::{Assessment, ExplainedCall, Explanation, final_sums, phantoms};
+use super::final_sums::{self, Objection};
+use super::{Assessment, ExplainedCall, Options, final_elements, phantoms};
+use crate::checker::consistency::LevelSummary;
 use crate::checker::counter::additions::{self, Contradiction};
 use crate::checker::linearizable::ObservationCheck;
-use crate::checker::search::{self, Budget, DeadEnd, Decision};
-use crate::history::level::{EVENTUAL, Level, READ_UNCOMMITTED};
+use crate::checker::search::{self, Budget, DeadEnd, Decision, UndecidedReason};
+use crate::history::OperationId;
+use crate::history::level::Level;
 use crate::import::events::line;
 use crate::import::{Calls, ModelName};
 use crate::model::counter::Counter;
@@ -12,9 +15,9 @@ use crate::model::key_value::KeyValue;
 use crate::model::mutex::Mutex;
 use crate::model::queue::{self, Queue};
 use crate::model::set::Set;
-use crate::model::{CallOf, Model};
+use crate::model::{CallOf, Model, ONLY_KEY};
 use crate::operation::Key;
-use crate::verdict::Verdict;
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// The model-specific parts of judging. The defaults use the generic search.
 pub(super) trait Searchable: Model + Sized {
@@ -23,17 +26,22 @@ pub(super) trait Searchable: Model + Sized {
         None
     }
 
-    /// Judges the level `eventual` of a history without phantoms, if the model and the file allow it.
-    fn converges(_history: &Calls<Self>) -> Option<Assessment> {
+    /// Finds what the final reads must not show at any level, such as a lost write.
+    fn wrong_final_state(_history: &Calls<Self>) -> Option<(AnomalyKind, Contradiction)> {
         None
     }
 
-    fn decide(history: &Calls<Self>) -> Decision {
-        search::decide(&history.model, &history.calls, Budget::default())
+    /// Judges the level `eventual` of a history without phantoms, if the model has a checker for it.
+    fn converges(_history: &Calls<Self>) -> Option<Judgement> {
+        None
     }
 
-    fn explain(history: &Calls<Self>, dead_end: &DeadEnd) -> Explanation {
-        explain_by_search(history, dead_end)
+    fn decide(history: &Calls<Self>, budget: Budget<'_>) -> Decision {
+        search::decide(&history.model, &history.calls, budget)
+    }
+
+    fn explain(history: &Calls<Self>, dead_end: &DeadEnd, budget: Budget<'_>) -> Contradiction {
+        explain_by_search(history, dead_end, budget)
     }
 }
 
@@ -49,6 +57,10 @@ impl Searchable for Set {
     fn phantom(history: &Calls<Self>) -> Option<usize> {
         phantoms::in_set(history)
     }
+
+    fn wrong_final_state(history: &Calls<Self>) -> Option<(AnomalyKind, Contradiction)> {
+        final_elements::find_loss(history)
+    }
 }
 
 impl Searchable for Counter {
@@ -56,34 +68,33 @@ impl Searchable for Counter {
         phantoms::in_counter(history)
     }
 
-    fn converges(history: &Calls<Self>) -> Option<Assessment> {
-        Some(match final_sums::check(history)? {
+    fn wrong_final_state(history: &Calls<Self>) -> Option<(AnomalyKind, Contradiction)> {
+        final_sums::find_loss(history)
+    }
+
+    fn converges(history: &Calls<Self>) -> Option<Judgement> {
+        Some(match final_sums::check(history) {
             Ok(()) => {
-                let sentence =
+                let summary =
                     "eventual: the final reads agree, and include every acknowledged addition";
-                Assessment::concluded(Verdict::Pass, sentence.to_string(), None)
+                passed(Level::EVENTUAL.name(), summary)
             }
-            Err(Contradiction { calls, refused, sentences }) => {
-                let explanation =
-                    Explanation { calls: render(history, &calls, refused, u64::MAX), sentences };
-                let sentence =
+            Err(Objection::Undecided(why)) => Judgement::unknown(Level::EVENTUAL.name(), why),
+            Err(Objection::Violation(kind, proof)) => {
+                let summary =
                     "not eventual: the counter does not converge to the sum of its additions";
-                Assessment::concluded(Verdict::Fail, sentence.to_string(), Some(explanation))
+                failed(history, Level::EVENTUAL.name(), summary, kind, proof)
             }
         })
     }
 
-    fn decide(history: &Calls<Self>) -> Decision {
-        additions::decide(&history.model, &history.calls, Budget::default())
+    fn decide(history: &Calls<Self>, budget: Budget<'_>) -> Decision {
+        additions::decide(&history.model, &history.calls, budget)
     }
 
-    fn explain(history: &Calls<Self>, dead_end: &DeadEnd) -> Explanation {
-        match additions::explain(&history.model, &history.calls, dead_end) {
-            Some(Contradiction { calls, refused, sentences }) => {
-                Explanation { calls: render(history, &calls, refused, u64::MAX), sentences }
-            }
-            None => explain_by_search(history, dead_end),
-        }
+    fn explain(history: &Calls<Self>, dead_end: &DeadEnd, budget: Budget<'_>) -> Contradiction {
+        additions::explain(&history.model, &history.calls, dead_end)
+            .unwrap_or_else(|| explain_by_search(history, dead_end, budget))
     }
 }
 
@@ -92,68 +103,137 @@ impl Searchable for Queue {
         phantoms::in_queue(history)
     }
 
-    fn explain(history: &Calls<Self>, dead_end: &DeadEnd) -> Explanation {
-        let mut explanation = explain_by_search(history, dead_end);
+    fn explain(history: &Calls<Self>, dead_end: &DeadEnd, budget: Budget<'_>) -> Contradiction {
+        let mut explanation = explain_by_search(history, dead_end, budget);
         explanation.sentences.extend(lost_element(&history.calls, dead_end.refused));
         explanation
     }
 }
 
-/// Searches for a linearization. If one exists, every level holds. If none exists, only linearizability is
-/// refuted; a weaker level is refuted only by a phantom.
+/// Judges the calls at `level`, or else for linearizability. The ID of an operation is the index of its call.
 pub(super) fn judge<M: Searchable>(
     history: &Calls<M>,
     model: ModelName,
     level: Option<Level>,
+    options: Options<'_>,
 ) -> Assessment {
-    let weaker = level.filter(|level| !level.is_strongest());
+    let judgement = match level.filter(|level| !level.is_strongest()) {
+        Some(level) => judge_weaker(history, model, level, options.budget),
+        None => judge_linearizable(history, options.budget),
+    };
+
+    let mut levels = None;
+    if let Some(anomaly) = judgement.anomalies.first()
+        && options.summarize_levels
+        && judge_convergence(history).is_some_and(|eventual| eventual.verdict == Verdict::Pass)
+    {
+        levels = Some(LevelSummary::below_linearizable(Some(Level::EVENTUAL), anomaly.kind));
+    }
+    Assessment::new(vec![judgement], levels)
+}
+
+/// Judges a weaker level. A phantom refutes it, and a linearization proves it.
+fn judge_weaker<M: Searchable>(
+    history: &Calls<M>,
+    model: ModelName,
+    level: Level,
+    budget: Budget<'_>,
+) -> Judgement {
     // Read uncommitted may see failed updates, which `calls` omits. A truncated file may lack the update.
-    if let Some(level) = weaker.filter(|level| *level != READ_UNCOMMITTED.level())
+    if level != Level::READ_UNCOMMITTED
         && history.no_pass_reason.is_none()
         && let Some(index) = M::phantom(history)
     {
-        let calls = render(history, &[index], index, u64::MAX);
-        let proof = format!(
-            "No updates that may have happened explain {}, in any order.",
-            quote(history, index)
-        );
-        let sentence = format!("not {level}: an answer shows what no update can have produced");
-        let explanation = Explanation { calls, sentences: vec![proof] };
-        return Assessment::concluded(Verdict::Fail, sentence, Some(explanation));
+        let call = quote(history, index);
+        let sentence = format!("No updates that may have happened explain {call}, in any order.");
+        let proof = Contradiction { calls: vec![index], refused: index, sentences: vec![sentence] };
+        let summary = format!("not {level}: an answer shows what no update can have produced");
+        return failed(history, level.name(), &summary, AnomalyKind::Phantom, proof);
     }
-    if level.is_some_and(|level| *level.spec == EVENTUAL)
-        && history.no_pass_reason.is_none()
-        && let Some(assessment) = M::converges(history)
+
+    let convergence =
+        if level.name() == Level::EVENTUAL.name() { judge_convergence(history) } else { None };
+    let has_final_reads = !history.finals.is_empty() || history.final_doubt.is_some();
+    if let Some(judgement) = convergence
+        && (has_final_reads || judgement.verdict == Verdict::Fail)
     {
-        return assessment;
+        return judgement;
     }
-    match (M::decide(history), weaker) {
-        (Decision::Possible, _) => match no_pass_reason(history) {
-            Some(reason) => Assessment::undecided(reason),
-            None => {
-                let sentence = "an order of all operations explains every answer";
-                Assessment::concluded(Verdict::Pass, sentence.to_string(), None)
-            }
+
+    if history.no_pass_reason.is_none()
+        && let Some((kind, proof)) = M::wrong_final_state(history)
+    {
+        let summary = format!("not {level}: the final reads do not show an acknowledged update");
+        return failed(history, level.name(), &summary, kind, proof);
+    }
+
+    let judgement = judge_linearizable(history, budget);
+    if judgement.verdict != Verdict::Fail {
+        return judgement;
+    }
+    let why = format!(
+        "no order of the operations explains every answer, so the history is not linearizable; whether it \
+         keeps {level} is not known for the model {}",
+        model.name()
+    );
+    Judgement::unknown(level.name(), why)
+}
+
+/// Judges the level `eventual`, if the model has a checker for it and the file is complete.
+fn judge_convergence<M: Searchable>(history: &Calls<M>) -> Option<Judgement> {
+    if history.no_pass_reason.is_some() { None } else { M::converges(history) }
+}
+
+fn judge_linearizable<M: Searchable>(history: &Calls<M>, budget: Budget<'_>) -> Judgement {
+    let name = Level::LINEARIZABLE.name();
+    match M::decide(history, budget) {
+        Decision::Possible => match no_pass_reason(history) {
+            Some(reason) => Judgement::unknown(name, reason),
+            None => passed(name, "an order of all operations explains every answer"),
         },
-        (Decision::Impossible(_), Some(level)) => Assessment::undecided(format!(
-            "no order of the operations explains every answer, so the history is not linearizable; \
-             whether it keeps {level} is not known for the model {}",
-            model.name()
-        )),
-        (Decision::Impossible(dead_end), None) => Assessment::concluded(
-            Verdict::Fail,
-            "not linearizable: no order of the operations explains every answer".to_string(),
-            Some(M::explain(history, &dead_end)),
-        ),
-        // An empty range means that information was missing, not that the budget ran out.
-        (Decision::Undecided(reason), _) if reason.from == reason.to => {
-            Assessment::undecided(reason.why)
+        Decision::Impossible(dead_end) => {
+            let summary = "not linearizable: no order of the operations explains every answer";
+            let proof = M::explain(history, &dead_end, budget);
+            failed(history, name, summary, AnomalyKind::NonLinearizable, proof)
         }
-        (Decision::Undecided(reason), _) => Assessment::undecided(format!(
-            "the search gave up between the lines {} and {}: {}",
-            reason.from, reason.to, reason.why
-        )),
+        // An empty range means that information was missing, not that the budget ran out.
+        Decision::Undecided(reason) if reason.from == reason.to => {
+            Judgement::unknown(name, reason.why)
+        }
+        Decision::Undecided(UndecidedReason { from, to, why }) => Judgement::unknown(
+            name,
+            format!("the search gave up between the lines {from} and {to}: {why}"),
+        ),
     }
+}
+
+fn passed(checker: &str, summary: &str) -> Judgement {
+    Judgement { verdict: Verdict::Pass, ..Judgement::unknown(checker, summary) }
+}
+
+fn failed<M: Model>(
+    history: &Calls<M>,
+    checker: &str,
+    summary: &str,
+    kind: AnomalyKind,
+    proof: Contradiction,
+) -> Judgement {
+    let id = |index: usize| OperationId(index as u32);
+    let key = history.model.partition(&history.calls[proof.refused].input);
+    let anomaly = Anomaly {
+        kind,
+        key: key.cloned().unwrap_or_else(|| Key::new(ONLY_KEY)),
+        culprit: id(proof.refused),
+        operations: proof.calls.into_iter().map(id).collect(),
+        swaps: Vec::new(),
+        explanation: proof.sentences,
+    };
+
+    let mut judgement =
+        Judgement { verdict: Verdict::Fail, ..Judgement::unknown(checker, summary) };
+    judgement.count(kind, anomaly.culprit);
+    judgement.anomalies.push(anomaly);
+    judgement
 }
 
 /// Returns why a linearization proves nothing: the file is incomplete, or no response observed the state.
@@ -203,26 +283,29 @@ fn quote<M: Model>(history: &Calls<M>, index: usize) -> String {
     format!("{}'s \"{}\"", history.calls[index].client, show(history, index))
 }
 
-/// Renders the calls at `indices`. A call that completed after `until` is shown as still open.
-fn render<M: Model>(
+/// Renders a call of a counterexample.
+pub(super) fn render<M: Model>(
     history: &Calls<M>,
-    indices: &[usize],
-    refused: usize,
-    until: u64,
-) -> Vec<ExplainedCall> {
-    let rendered = indices.iter().map(|&index| ExplainedCall {
-        client: history.calls[index].client.to_string(),
+    index: usize,
+    is_refused: bool,
+) -> ExplainedCall {
+    let call = &history.calls[index];
+    ExplainedCall {
+        client: call.client.to_string(),
         text: show(history, index),
-        began: line(history.calls[index].began),
-        ended: history.calls[index].ended.filter(|ended| *ended <= until).map(line),
-        is_refused: index == refused,
-    });
-    rendered.collect()
+        began: line(call.began),
+        ended: call.ended.map(line),
+        is_refused,
+    }
 }
 
 /// Shrinks the history to a minimal counterexample, and lists the states that the search reached in it.
-fn explain_by_search<M: Model>(history: &Calls<M>, dead_end: &DeadEnd) -> Explanation {
-    let counterexample = search::minimize(&history.model, &history.calls, dead_end);
+fn explain_by_search<M: Model>(
+    history: &Calls<M>,
+    dead_end: &DeadEnd,
+    budget: Budget<'_>,
+) -> Contradiction {
+    let counterexample = search::minimize(&history.model, &history.calls, dead_end, budget);
     let dead_end = &counterexample.dead_end;
     let refused = &history.calls[dead_end.refused];
     let mut sentences = vec![format!(
@@ -245,8 +328,5 @@ fn explain_by_search<M: Model>(history: &Calls<M>, dead_end: &DeadEnd) -> Explan
             "Perhaps not all of these operations are needed; finding out would take too long.";
         sentences.push(note.to_string());
     }
-    Explanation {
-        calls: render(history, &counterexample.calls, dead_end.refused, counterexample.until),
-        sentences,
-    }
+    Contradiction { refused: dead_end.refused, calls: counterexample.calls, sentences }
 }

@@ -4,8 +4,9 @@
 //! Otherwise the result is undecided and names the flag that resolves the ambiguity.
 
 use super::{Assessment, Options, Subject, judge};
+use crate::checker::search::Budget;
 use crate::history::HistoryError;
-use crate::history::level::{self, Bound, Level};
+use crate::history::level::Level;
 use crate::import::options::Choice;
 use crate::import::{
     Ambiguity, EventOrder, Format, ModelName, ParsedFile, ParsedHistory, ReadOptions, Remark,
@@ -34,14 +35,15 @@ pub fn file(
     file: ParsedFile,
     options: &ReadOptions,
     level: Option<Level>,
+    budget: Budget<'_>,
     reread: &mut dyn FnMut(&ReadOptions) -> Result<ParsedFile, HistoryError>,
 ) -> Result<JudgedFile, HistoryError> {
-    let mut reported = judge_interpretation(file, options, level)?;
+    let mut reported = judge_interpretation(file, options, level, budget)?;
     let verdict = reported.assessment.verdict;
     // Asking for a session-based level implies that processes are sessions.
-    let sessions_are_implied = level.is_some_and(depends_only_on_sessions);
+    let sessions_are_implied = level.is_some_and(|level| level.needs_sessions());
     let passed_in_real_time =
-        verdict == Verdict::Pass && level.is_none_or(|level| level.spec.needs_real_time());
+        verdict == Verdict::Pass && level.is_none_or(|level| level.needs_real_time());
     let alternatives = |judged: &JudgedFile| {
         let relevant = judged.file.ambiguities.iter().filter(|ambiguity| {
             (verdict != Verdict::Pass || !ambiguity.only_weakens)
@@ -58,7 +60,8 @@ pub fn file(
             continue;
         }
         tried.push(options.clone());
-        let other = reread(options).and_then(|file| judge_interpretation(file, options, level));
+        let other =
+            reread(options).and_then(|file| judge_interpretation(file, options, level, budget));
         let mut other = match other {
             Ok(other) => other,
             Err(error @ HistoryError::Io(_)) => return Err(error),
@@ -69,7 +72,7 @@ pub fn file(
         let agrees = other.assessment.verdict == verdict;
         // Event order cannot change whether such a level holds, only whether the search finishes.
         if verdict == Verdict::Unknown
-            && level.is_some_and(|level| level::SERIALIZABLE.implies(level.spec))
+            && level.is_some_and(|level| Level::SERIALIZABLE.implies(level))
             && matches!(ambiguity.flag, EventOrder::FLAG | Sessions::FLAG)
         {
             if !agrees && other.file.ambiguities.is_empty() {
@@ -86,18 +89,6 @@ pub fn file(
         }
     }
     Ok(reported)
-}
-
-/// Returns whether a level depends on session order but not on real time.
-fn depends_only_on_sessions(level: Level) -> bool {
-    let guarantees = [
-        &level::READ_YOUR_WRITES,
-        &level::MONOTONIC_READS,
-        &level::MONOTONIC_WRITES,
-        &level::WRITES_FOLLOW_READS,
-    ];
-    guarantees.iter().any(|guarantee| level.spec.implies(guarantee))
-        && !level.spec.needs_real_time()
 }
 
 /// Builds the undecided result for two interpretations with different verdicts. `first` is the verdict and
@@ -129,6 +120,7 @@ fn judge_interpretation(
     mut file: ParsedFile,
     options: &ReadOptions,
     level: Option<Level>,
+    budget: Budget<'_>,
 ) -> Result<JudgedFile, HistoryError> {
     let mut level = level;
     if let Some(level) = &mut level {
@@ -157,9 +149,9 @@ fn judge_interpretation(
         ParsedHistory::Operations(history) if is_run => Subject::Run(history),
         history => Subject::Imported(history, level),
     };
-    let assessment = judge(subject, Options { summarize_levels: level.is_none() });
+    let assessment = judge(subject, Options { summarize_levels: level.is_none(), budget });
     if assessment.verdict == Verdict::Pass {
-        let reason = level.and_then(|level| suspicious_time_unit(&file, level));
+        let reason = level.and_then(|level| suspicious_time_unit(&file, level, budget));
         file.remarks.extend(reason.map(Remark::NoPass));
     }
     let caveat = file.remarks.iter().find_map(|remark| match (remark, assessment.verdict) {
@@ -174,11 +166,10 @@ fn judge_interpretation(
 
 /// Returns why a pass of bounded staleness may rest on a wrong time unit. `:time` is read as nanoseconds. If
 /// the file uses a larger unit, the whole history seems shorter than the bound, and every stale read passes.
-fn suspicious_time_unit(file: &ParsedFile, level: Level) -> Option<String> {
+fn suspicious_time_unit(file: &ParsedFile, level: Level, budget: Budget<'_>) -> Option<String> {
     /// No round trip to a store is faster.
     const FASTEST_MICROS: u64 = 20;
-    let (Some(Bound::Age(age)), ParsedHistory::Operations(history)) = (level.bound, &file.history)
-    else {
+    let (Some(age), ParsedHistory::Operations(history)) = (level.max_age(), &file.history) else {
         return None;
     };
     let operations = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
@@ -189,8 +180,8 @@ fn suspicious_time_unit(file: &ParsedFile, level: Level) -> Option<String> {
     let too_fast = times.iter().filter(|(began, ended)| *ended < began + FASTEST_MICROS).count();
     let is_suspicious = file.format != Format::Jsonl && span <= age.0 && 2 * too_fast > times.len();
     // A linearizable history satisfies the bound in any unit.
-    let subject = Subject::Imported(&file.history, Some(level::LINEARIZABLE.level()));
-    (is_suspicious && judge(subject, Options::default()).verdict != Verdict::Pass).then(|| {
+    let subject = Subject::Imported(&file.history, Some(Level::LINEARIZABLE));
+    (is_suspicious && judge(subject, Options { budget, ..Options::default() }).verdict != Verdict::Pass).then(|| {
         format!(
             "the history is not linearizable, and :time does not look like nanoseconds: all operations \
              would have taken {span} microseconds. Convert the times to check {level}"
@@ -200,7 +191,9 @@ fn suspicious_time_unit(file: &ParsedFile, level: Level) -> Option<String> {
 
 fn expect_level_applies(file: &ParsedFile, level: Level) -> Result<(), HistoryError> {
     let model = file.history.model();
-    let has_no_levels = matches!(model, ModelName::Log | ModelName::Jobs | ModelName::Watch)
+    let is_of_consumers = [Level::READ_COMMITTED, Level::READ_UNCOMMITTED].contains(&level);
+    let has_no_levels = matches!(model, ModelName::Jobs | ModelName::Watch)
+        || model == ModelName::Log && (!is_of_consumers || file.format == Format::Jsonl)
         || model == ModelName::UniqueIds && file.format != Format::Jsonl;
     let what = if has_no_levels {
         format!(

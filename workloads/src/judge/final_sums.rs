@@ -1,71 +1,191 @@
-//! The level `eventual` for imported counters: the last final reads of all clients agree, and return the
-//! acknowledged additions plus some part of the unanswered ones.
+//! The level `eventual` for imported counters. Every read returns the sum of some additions that had been
+//! sent. The last final reads of all clients agree, and return the acknowledged additions plus a subset of
+//! the unanswered ones.
 
 use std::collections::BTreeMap;
 
 use crate::checker::counter::additions::Contradiction;
+use crate::checker::counter::subset_sums::SubsetSums;
 use crate::import::Calls;
 use crate::model::counter::{Action, Counter, Output};
 use crate::operation::{ClientId, Key};
+use crate::verdict::AnomalyKind;
 
-/// The additions and final reads of one counter.
-#[derive(Default)]
-struct Sums {
-    low: i128,
-    high: i128,
-    /// When the last addition was acknowledged.
-    settled: Option<u64>,
-    /// The index and the result of each client's last final read.
-    reads: BTreeMap<ClientId, (usize, i64)>,
+/// Why a history does not pass.
+pub(super) enum Objection {
+    Violation(AnomalyKind, Contradiction),
+    Undecided(String),
 }
 
-/// Returns `None` if there is no violation, but some counter has no final read after its additions.
-pub(super) fn check(history: &Calls<Counter>) -> Option<Result<(), Contradiction>> {
-    let mut counters: BTreeMap<&Key, Sums> = BTreeMap::new();
+/// The calls of one counter.
+#[derive(Default)]
+struct CounterCalls {
+    /// The index and the amount of each addition, in order of invocation.
+    additions: Vec<(usize, i64)>,
+    /// The index of each answered read, and its sum less the initial value.
+    reads: Vec<(usize, i128)>,
+}
+
+/// Judges all counters. A violation takes precedence over a doubt.
+pub(super) fn check(history: &Calls<Counter>) -> Result<(), Objection> {
+    let mut doubt = history.final_doubt.clone();
+    let is_acknowledged = |output| output == Some(Output::Done);
+    if !history.calls.iter().any(|call| is_acknowledged(call.output)) {
+        doubt = Some("no addition was acknowledged, so nothing can be checked".to_string());
+    }
+
+    for counter in counters(history).values() {
+        for result in [counter.check_reads(history), counter.check_final_reads(history)] {
+            match result {
+                Ok(()) => {}
+                Err(Objection::Undecided(why)) => doubt = doubt.or(Some(why)),
+                violation @ Err(Objection::Violation(..)) => return violation,
+            }
+        }
+    }
+    doubt.map_or(Ok(()), |why| Err(Objection::Undecided(why)))
+}
+
+/// Finds a last final read of a client that no subset of the additions explains, although it includes
+/// those that were acknowledged before the read began.
+pub(super) fn find_loss(history: &Calls<Counter>) -> Option<(AnomalyKind, Contradiction)> {
+    counters(history).values().find_map(|counter| {
+        counter.last_final_reads(history).into_values().find_map(|(read, added)| {
+            match counter.check_final_sum(history, read, added) {
+                Err(Objection::Violation(kind, proof)) => Some((kind, proof)),
+                Ok(()) | Err(Objection::Undecided(_)) => None,
+            }
+        })
+    })
+}
+
+fn counters(history: &Calls<Counter>) -> BTreeMap<&Key, CounterCalls> {
+    let mut counters: BTreeMap<&Key, CounterCalls> = BTreeMap::new();
     for (index, call) in history.calls.iter().enumerate() {
-        let sums = counters.entry(&call.input.key).or_default();
         match (call.input.action, call.output) {
-            (Action::Add(amount), Some(_)) => {
-                sums.low += i128::from(amount);
-                sums.high += i128::from(amount);
-                sums.settled = sums.settled.max(call.ended);
+            (Action::Add(amount), _) => {
+                counters.entry(&call.input.key).or_default().additions.push((index, amount));
             }
-            (Action::Add(amount), None) => {
-                sums.low += i128::from(amount.min(0));
-                sums.high += i128::from(amount.max(0));
-            }
-            (Action::Read, Some(Output::Sum(sum)))
-                if history.finals.binary_search(&index).is_ok() =>
-            {
-                sums.reads.insert(call.client, (index, sum));
+            (Action::Read, Some(Output::Sum(sum))) => {
+                let added = i128::from(sum) - i128::from(history.model.initial);
+                counters.entry(&call.input.key).or_default().reads.push((index, added));
             }
             (Action::Read, _) => {}
         }
     }
-    let mut is_decided = counters.values().any(|sums| sums.settled.is_some());
-    for Sums { low, high, settled, reads } in counters.into_values() {
-        let is_late = reads.values().all(|(index, _)| Some(history.calls[*index].began) > settled);
-        let Some(&(refused, sum)) = reads.values().next().filter(|_| is_late) else {
-            is_decided = false;
-            continue;
-        };
-        let [low, high] = [low, high].map(|bound| bound + i128::from(history.model.initial));
-        let (calls, sentence) = match reads.values().find(|(_, other)| *other != sum) {
-            Some(&(index, other)) => {
-                let calls = vec![refused.min(index), refused.max(index)];
-                (calls, format!("This is a divergence: the final reads return {sum} and {other}."))
+    counters
+}
+
+impl CounterCalls {
+    /// Checks that each read returns the sum of some additions that were sent before it ended.
+    fn check_reads(&self, history: &Calls<Counter>) -> Result<(), Objection> {
+        let mut reads = self.reads.clone();
+        reads.sort_by_key(|(read, _)| history.calls[*read].ended);
+        let mut additions = self.additions.iter().peekable();
+        let mut sums = SubsetSums::new(self.additions.iter().map(|(_, amount)| *amount));
+        let mut result = Ok(());
+
+        for (read, added) in reads {
+            let ended = history.calls[read].ended.unwrap_or(u64::MAX);
+            while let Some((_, amount)) =
+                additions.next_if(|(add, _)| history.calls[*add].began <= ended)
+            {
+                sums.include(*amount);
             }
-            None if (low..=high).contains(&i128::from(sum)) => continue,
-            None => {
-                let expected =
-                    if low == high { low.to_string() } else { format!("{low} to {high}") };
-                (
-                    vec![refused],
-                    format!("The final reads return {sum}, but the additions give {expected}."),
-                )
+
+            match sums.contains(added) {
+                Some(true) => {}
+                Some(false) => {
+                    let sentence = format!(
+                        "No additions that had been sent by then give the sum {}.",
+                        added + i128::from(history.model.initial)
+                    );
+                    return Err(violation(AnomalyKind::Phantom, read, Vec::new(), sentence));
+                }
+                None => result = Err(too_many_sums()),
             }
-        };
-        return Some(Err(Contradiction { calls, refused, sentences: vec![sentence] }));
+        }
+        result
     }
-    is_decided.then_some(Ok(()))
+
+    fn last_final_reads(&self, history: &Calls<Counter>) -> BTreeMap<ClientId, (usize, i128)> {
+        let mut last = BTreeMap::new();
+        for (read, added) in self.reads.iter().copied() {
+            if history.finals.binary_search(&read).is_ok() {
+                last.insert(history.calls[read].client, (read, added));
+            }
+        }
+        last
+    }
+
+    fn check_final_reads(&self, history: &Calls<Counter>) -> Result<(), Objection> {
+        let last = self.last_final_reads(history);
+        let settled = self.additions.iter().filter_map(|(add, _)| history.calls[*add].ended).max();
+        let are_late = last.values().all(|(read, _)| Some(history.calls[*read].began) > settled);
+        if last.is_empty() || !are_late {
+            let why = "a counter has no final reads that all began after its last addition";
+            return Err(Objection::Undecided(why.to_string()));
+        }
+
+        let (read, added) = *last.values().next().expect("there is a final read");
+        let initial = i128::from(history.model.initial);
+        if let Some((other, differing)) = last.values().find(|(_, other)| *other != added) {
+            let sentence = format!(
+                "This is a divergence: the final reads return {} and {}.",
+                initial + added,
+                initial + differing
+            );
+            return Err(violation(AnomalyKind::Divergence, read, vec![*other], sentence));
+        }
+        self.check_final_sum(history, read, added)
+    }
+
+    fn check_final_sum(
+        &self,
+        history: &Calls<Counter>,
+        read: usize,
+        added: i128,
+    ) -> Result<(), Objection> {
+        let mut acknowledged = 0;
+        let mut unanswered = Vec::new();
+        for (add, amount) in self.additions.iter().copied() {
+            if history.calls[add].ended.is_some_and(|ended| ended < history.calls[read].began) {
+                acknowledged += i128::from(amount);
+            } else {
+                unanswered.push(amount);
+            }
+        }
+
+        let sums = SubsetSums::of(&unanswered);
+        if sums.contains(added - acknowledged).ok_or_else(too_many_sums)? {
+            return Ok(());
+        }
+
+        let initial = i128::from(history.model.initial);
+        let sum = initial + added;
+        let certain = initial + acknowledged;
+        let (least, greatest) = sums.bounds();
+        let expected = if least == greatest {
+            format!("the additions give {certain}")
+        } else {
+            format!(
+                "the acknowledged additions give {certain}, and no subset of the unanswered ones makes up \
+                 the difference; with them it is {} to {}",
+                certain + least,
+                certain + greatest
+            )
+        };
+        let sentence = format!("The final reads return {sum}, but {expected}.");
+        Err(violation(AnomalyKind::LostWrite, read, Vec::new(), sentence))
+    }
+}
+
+fn too_many_sums() -> Objection {
+    Objection::Undecided("the additions have too many possible sums to list them".to_string())
+}
+
+fn violation(kind: AnomalyKind, read: usize, mut calls: Vec<usize>, sentence: String) -> Objection {
+    calls.push(read);
+    calls.sort_unstable();
+    Objection::Violation(kind, Contradiction { calls, refused: read, sentences: vec![sentence] })
 }

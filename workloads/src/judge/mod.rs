@@ -4,23 +4,28 @@
 //! all call it. [`file()`] calls it once for each way in which an ambiguous file can be read.
 
 mod calls;
-mod counterexample;
 mod file;
+mod final_elements;
 mod final_sums;
 mod phantoms;
 pub mod witness;
 
-pub use counterexample::{level_judged, minimal};
+pub use crate::checker::recheck::counterexample::{level_judged, minimal};
 pub use file::{JudgedFile, file};
 
 use crate::checker::consistency::{self, LevelSummary};
 use crate::checker::observation::Observation;
+use crate::checker::registry::{self, Role};
+use crate::checker::search::Budget;
 use crate::checker::streams::{jobs, log, watches};
-use crate::checker::{self, registry, rw_register, transactions, truncated};
-use crate::history::level::{self, Level};
+use crate::checker::{self, imported};
+use crate::history::level::Level;
 use crate::history::{History, Kind, OperationId};
 use crate::import::{ModelName, ParsedHistory};
-use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+use crate::verdict::{Anomaly, Judgement, Verdict};
+
+/// The name of the judgement that replaces all others if a history cannot be judged as it is.
+const CAVEAT: &str = "history";
 
 /// A history to judge. Its origin determines which checkers apply.
 #[derive(Clone, Copy, Debug)]
@@ -38,11 +43,13 @@ impl<'h> From<&'h History> for Subject<'h> {
     }
 }
 
-/// Optional work of [`judge`].
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
+/// How much work [`judge`] does.
+#[derive(Clone, Copy, Default)]
+pub struct Options<'b> {
     /// Also compute [`Assessment::levels`]. After a violation this can take longer than the verdict did.
     pub summarize_levels: bool,
+    /// The limits of its searches.
+    pub budget: Budget<'b>,
 }
 
 /// The result of judging a history.
@@ -50,22 +57,10 @@ pub struct Options {
 pub struct Assessment {
     /// The verdict over all checkers; `Unknown` if no checker applies.
     pub verdict: Verdict,
-    /// The result of each checker. Empty if the verdict comes from the generic search or from a caveat about
-    /// the file.
+    /// The result of each checker.
     pub judgements: Vec<Judgement>,
     /// The consistency levels that the history satisfies and violates, if requested and applicable.
     pub levels: Option<LevelSummary>,
-    /// The result in prose. Present unless `judgements` refer to the operations of a [`History`].
-    pub conclusion: Option<Conclusion>,
-}
-
-/// A verdict in prose, for a history as a whole.
-#[derive(Clone, Debug)]
-pub struct Conclusion {
-    /// The verdict in one sentence.
-    pub sentence: String,
-    /// The counterexample of a violation.
-    pub explanation: Option<Explanation>,
 }
 
 /// A counterexample, rendered for a report.
@@ -93,32 +88,30 @@ pub struct ExplainedCall {
 }
 
 impl Assessment {
-    fn from_judgements(judgements: Vec<Judgement>, levels: Option<LevelSummary>) -> Self {
+    fn new(judgements: Vec<Judgement>, levels: Option<LevelSummary>) -> Self {
         let verdicts = judgements.iter().map(|judgement| judgement.verdict);
         let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
-        Assessment { verdict, judgements, levels, conclusion: None }
+        Assessment { verdict, judgements, levels }
     }
 
-    fn concluded(verdict: Verdict, sentence: String, explanation: Option<Explanation>) -> Self {
-        let conclusion = Some(Conclusion { sentence, explanation });
-        Assessment { verdict, judgements: Vec::new(), levels: None, conclusion }
+    fn undecided(why: String) -> Self {
+        Assessment::new(vec![Judgement::unknown(CAVEAT, why)], None)
     }
 
-    fn undecided(sentence: String) -> Self {
-        Assessment::concluded(Verdict::Unknown, sentence, None)
+    /// Returns whether no checker's result stands, because of a defect of the file or a crash.
+    pub fn is_withheld(&self) -> bool {
+        self.judgements.iter().any(|judgement| judgement.checker == CAVEAT)
+    }
+
+    /// Returns the first judgement that has the overall verdict.
+    pub fn decisive(&self) -> Option<&Judgement> {
+        self.judgements.iter().find(|judgement| judgement.verdict == self.verdict)
     }
 
     /// Returns the reason for the verdict: the first counterexample, or else the deciding summary.
     pub fn reason(&self) -> String {
-        let decisive = self.judgements.iter().find(|judgement| judgement.verdict == self.verdict);
-        match (&self.conclusion, decisive) {
-            (Some(Conclusion { explanation: Some(proof), .. }), _) => proof.sentences.join(" "),
-            (Some(conclusion), _) => conclusion.sentence.clone(),
-            (None, Some(judgement)) => {
-                judgement.anomalies.first().map_or_else(|| judgement.summary.clone(), describe)
-            }
-            (None, None) => String::new(),
-        }
+        let Some(judgement) = self.decisive() else { return String::new() };
+        judgement.anomalies.first().map_or_else(|| judgement.summary.clone(), describe)
     }
 }
 
@@ -127,7 +120,7 @@ fn describe(anomaly: &Anomaly) -> String {
 }
 
 /// Judges a history. An empty or truncated history never passes, and a checker that panics yields `Unknown`.
-pub fn judge<'h>(subject: impl Into<Subject<'h>>, options: Options) -> Assessment {
+pub fn judge<'h>(subject: impl Into<Subject<'h>>, options: Options<'_>) -> Assessment {
     let subject = subject.into();
     checker::without_panic(|| dispatch(subject, options)).unwrap_or_else(Assessment::undecided)
 }
@@ -138,94 +131,73 @@ pub fn final_state_fails(mut history: History) -> bool {
     history.complete = true;
 
     let checkers = registry::for_promise(&history.header.kind, history.header.consistency).iter();
-    checkers.filter(|checker| checker::needs_final_reads(checker.name)).any(|checker| {
-        checker::without_panic(|| (checker.check)(&history).verdict) == Ok(Verdict::Fail)
+    checkers.filter(|checker| checker.role == Role::FinalState).any(|checker| {
+        let verdict = || (checker.check)(&history, Budget::default()).verdict;
+        checker::without_panic(verdict) == Ok(Verdict::Fail)
     })
 }
 
-fn dispatch(subject: Subject<'_>, options: Options) -> Assessment {
+fn dispatch(subject: Subject<'_>, options: Options<'_>) -> Assessment {
+    let Options { summarize_levels, budget } = options;
     let (parsed, level) = match subject {
         Subject::Imported(parsed, level) => (parsed, level),
         Subject::Run(history) => {
-            let judgements = checker::run_all(history);
-            let summarize = || consistency::summarize_levels(history, &judgements);
-            let levels = options.summarize_levels.then(summarize).flatten();
-            return Assessment::from_judgements(judgements, levels);
+            let judgements = checker::run_all(history, budget);
+            let summarize = || consistency::summarize_run(history, &judgements, budget);
+            let levels = summarize_levels.then(summarize).flatten();
+            return Assessment::new(judgements, levels);
         }
     };
+
     let model = parsed.model();
-    match parsed {
-        ParsedHistory::Operations(history) => match level {
-            Some(level) if level.is_convergent() => {
-                Assessment::from_judgements(checker::run_convergent(history, level), None)
-            }
-            Some(level) => Assessment::from_judgements(at_level(history, level), None),
-            None => imported(history, model, options),
-        },
-        ParsedHistory::KeyValue(calls) => calls::judge(calls, model, level),
-        ParsedHistory::Mutex(calls) => calls::judge(calls, model, level),
-        ParsedHistory::Set(calls) => calls::judge(calls, model, level),
-        ParsedHistory::Counter(calls) => calls::judge(calls, model, level),
-        ParsedHistory::UnorderedQueue(calls) => calls::judge(calls, model, level),
-        ParsedHistory::Log(history) => with_conclusion(parsed, log::check(history)),
-        ParsedHistory::Jobs(operations) => with_conclusion(parsed, jobs::check(operations)),
-        ParsedHistory::Watch(operations) => with_conclusion(parsed, watches::check(operations)),
+    let only = |judgement| Assessment::new(vec![judgement], None);
+    match (parsed, level) {
+        (ParsedHistory::Operations(history), Some(level)) => {
+            Assessment::new(imported::judge_level(history, level, budget), None)
+        }
+        (ParsedHistory::Operations(history), None) => {
+            // `--model register` also applies to the histories of other workloads on registers.
+            let is_register = model == ModelName::Register;
+            let kind = if is_register { &Kind::Register } else { &history.header.kind };
+            let (judgements, levels) = imported::judge(history, kind, summarize_levels, budget);
+            Assessment::new(judgements, levels)
+        }
+        (ParsedHistory::KeyValue(calls), _) => calls::judge(calls, model, level, options),
+        (ParsedHistory::Mutex(calls), _) => calls::judge(calls, model, level, options),
+        (ParsedHistory::Set(calls), _) => calls::judge(calls, model, level, options),
+        (ParsedHistory::Counter(calls), _) => calls::judge(calls, model, level, options),
+        (ParsedHistory::UnorderedQueue(calls), _) => calls::judge(calls, model, level, options),
+        (ParsedHistory::Log(history), _) => judge_log(history, level, summarize_levels),
+        (ParsedHistory::Jobs(operations), _) => only(jobs::check(operations)),
+        (ParsedHistory::Watch(operations), _) => only(watches::check(operations)),
     }
 }
 
-/// Judges an imported history at a level. However old reads may be, the final read of a set must be complete.
-fn at_level(history: &History, level: Level) -> Vec<Judgement> {
-    let mut judgements = vec![consistency::judge(history, level)];
-    if history.header.kind == Kind::Set
-        && judgements[0].verdict != Verdict::Fail
-        && history.operations.iter().any(|read| read.is_final)
+/// Judges a log whose consumers read only committed messages, unless the level is `read-uncommitted`.
+fn judge_log(history: &log::History, level: Option<Level>, summarize_levels: bool) -> Assessment {
+    let uncommitted = || log::check(&log::History { reads_uncommitted: true, ..history.clone() });
+    if level == Some(Level::READ_UNCOMMITTED) {
+        return Assessment::new(vec![uncommitted()], None);
+    }
+
+    let judgement = log::check(history);
+    let mut levels = None;
+    if let Some(anomaly) = judgement.anomalies.first()
+        && summarize_levels
+        && uncommitted().verdict == Verdict::Pass
     {
-        let finally = checker::run_convergent(history, level::EVENTUAL.level()).into_iter();
-        judgements.extend(finally.filter(|one| one.found.contains_key(&AnomalyKind::LostWrite)));
+        levels = Some(LevelSummary {
+            proven: vec![Level::READ_UNCOMMITTED.name()],
+            broken: vec![Level::READ_COMMITTED.name()],
+            why: anomaly.kind.meaning().to_string(),
+            ..LevelSummary::default()
+        });
     }
-    judgements
+    Assessment::new(vec![judgement], levels)
 }
 
-/// Runs those checkers of a model that do not depend on final reads.
-fn imported(history: &History, model: ModelName, options: Options) -> Assessment {
-    if let Some(prefix) = truncated::as_whole(history) {
-        let judgements = imported(&prefix, model, Options::default()).judgements;
-        let judgements = judgements.into_iter().map(truncated::of_beginning).collect();
-        return Assessment::from_judgements(judgements, None);
-    }
-    // `--model register` also applies to the histories of other workloads on registers.
-    let kind = if model == ModelName::Register { &Kind::Register } else { &history.header.kind };
-    // Analyzing transactions is expensive, so the checkers and the level summary share one analysis.
-    let (mut judgements, analysis) = match kind {
-        Kind::Append => transactions::check_lists(history),
-        Kind::RwRegister => {
-            let (judgement, analysis) = rw_register::check_and_keep(history);
-            (vec![judgement], analysis)
-        }
-        _ => {
-            let checkers = registry::for_kind(kind).iter();
-            let checkers = checkers.filter(|checker| !checker::needs_final_reads(checker.name));
-            (checkers.map(|checker| (checker.check)(history)).collect(), None)
-        }
-    };
-    if *kind == Kind::Register && history.operations.iter().any(|operation| operation.is_final) {
-        // The final reads may not cover every key, so only a violation counts.
-        let lost = (registry::LOST_REGISTER_WRITES.check)(history);
-        judgements.extend((lost.verdict == Verdict::Fail).then_some(lost));
-    }
-    let summarize = || consistency::summarize_with(history, &judgements, analysis);
-    let levels = options.summarize_levels.then(summarize).flatten();
-    Assessment::from_judgements(judgements, levels)
-}
-
-/// Wraps the judgement of a log, job or watch history, and explains its first anomaly.
-fn with_conclusion(history: &ParsedHistory, judgement: Judgement) -> Assessment {
-    let explanation = judgement.anomalies.first().and_then(|anomaly| explain(history, anomaly));
-    let conclusion = Some(Conclusion { sentence: judgement.summary.clone(), explanation });
-    Assessment { conclusion, ..Assessment::from_judgements(vec![judgement], None) }
-}
-
-/// Renders an anomaly that [`judge`] found in a log, job or watch history. Returns `None` for other models.
+/// Renders an anomaly that [`judge`] found. Returns `None` for a history of Splitbrain's own operations, whose
+/// report shows more.
 pub fn explain(history: &ParsedHistory, anomaly: &Anomaly) -> Option<Explanation> {
     fn call<T>(operation: &Observation<T>, text: String, is_refused: bool) -> ExplainedCall {
         let Observation { client, began, ended, .. } = *operation;
@@ -240,16 +212,32 @@ pub fn explain(history: &ParsedHistory, anomaly: &Anomaly) -> Option<Explanation
             }
             ParsedHistory::Jobs(all) => call(&all[index], all[index].to_string(), is_refused),
             ParsedHistory::Watch(all) => call(&all[index], all[index].to_string(), is_refused),
-            _ => return None,
+            ParsedHistory::KeyValue(calls) => calls::render(calls, index, is_refused),
+            ParsedHistory::Mutex(calls) => calls::render(calls, index, is_refused),
+            ParsedHistory::Set(calls) => calls::render(calls, index, is_refused),
+            ParsedHistory::Counter(calls) => calls::render(calls, index, is_refused),
+            ParsedHistory::UnorderedQueue(calls) => calls::render(calls, index, is_refused),
+            ParsedHistory::Operations(_) => return None,
         })
     };
     let calls = anomaly.operations.iter().map(render).collect::<Option<_>>()?;
-    Some(Explanation { calls, sentences: vec![describe(anomaly)] })
+
+    // The sentences of the other checkers name the anomaly themselves.
+    let sentences = match history {
+        ParsedHistory::Log(_) | ParsedHistory::Jobs(_) | ParsedHistory::Watch(_) => {
+            vec![describe(anomaly)]
+        }
+        _ => anomaly.explanation.clone(),
+    };
+    Some(Explanation { calls, sentences })
 }
 
 /// Judges a parsed history by its model, with a level summary.
 #[cfg(test)]
 pub(crate) fn assess(history: &ParsedHistory) -> Assessment {
     // Not through `judge`, which would hide a panic from the test.
-    dispatch(Subject::Imported(history, None), Options { summarize_levels: true })
+    dispatch(
+        Subject::Imported(history, None),
+        Options { summarize_levels: true, ..Options::default() },
+    )
 }

@@ -7,22 +7,25 @@ use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::checker::counter::subset_sums::SubsetSums;
 use crate::import::Calls;
 use crate::model::{counter, key_value, queue, set};
 
-/// Finds a read outside the range from all decrements to all increments.
+/// Finds a read of a sum that no subset of the additions gives.
 pub(super) fn in_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -> Option<usize> {
-    let mut ranges = FxHashMap::<_, (i128, i128)>::default();
+    let mut amounts = FxHashMap::<_, Vec<i64>>::default();
     for call in calls {
-        let (low, high) = ranges.entry(&call.input.key).or_default();
+        let amounts = amounts.entry(&call.input.key).or_default();
         if let counter::Action::Add(amount) = call.input.action {
-            *(if amount < 0 { low } else { high }) += i128::from(amount);
+            amounts.push(amount);
         }
     }
+
+    let sums: FxHashMap<_, _> =
+        amounts.iter().map(|(key, all)| (*key, SubsetSums::of(all))).collect();
     calls.iter().position(|call| {
-        let (low, high) = ranges[&call.input.key];
-        matches!(call.output, Some(counter::Output::Sum(sum))
-            if !(low..=high).contains(&(i128::from(sum) - i128::from(model.initial))))
+        let Some(counter::Output::Sum(sum)) = call.output else { return false };
+        sums[&call.input.key].contains(i128::from(sum) - i128::from(model.initial)) == Some(false)
     })
 }
 

@@ -80,7 +80,7 @@ struct Header<'a> {
 
 impl Witness {
     /// Finds and verifies a linearization. A failing or truncated history has none.
-    pub fn of(parsed: &ParsedHistory, budget: Budget) -> Result<Witness, NoWitness> {
+    pub fn of(parsed: &ParsedHistory, budget: Budget<'_>) -> Result<Witness, NoWitness> {
         let (orders, placed) = match parsed {
             ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
@@ -146,7 +146,7 @@ fn without_order(parsed: &ParsedHistory) -> NoWitness {
     ))
 }
 
-fn of_history(history: &History, budget: Budget) -> Result<(usize, Vec<Entry>), NoWitness> {
+fn of_history(history: &History, budget: Budget<'_>) -> Result<(usize, Vec<Entry>), NoWitness> {
     if !history.complete {
         return Err(NoWitness::NoOrder("the history is cut off".to_string()));
     }
@@ -181,7 +181,7 @@ fn of_history(history: &History, budget: Budget) -> Result<(usize, Vec<Entry>), 
 fn of_calls<M: Model>(
     model: &M,
     calls: &[CallOf<M>],
-    budget: Budget,
+    budget: Budget<'_>,
 ) -> Result<(usize, Vec<Entry>), NoWitness> {
     let orders = search::witness(model, calls, budget).map_err(|decision| {
         NoWitness::NoOrder(match *decision {
@@ -222,8 +222,8 @@ fn of_calls<M: Model>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::testing::history;
     use crate::import::{ReadOptions, open};
+    use crate::testing::history;
 
     fn written(parsed: &ParsedHistory) -> String {
         let witness = Witness::of(parsed, Budget::default()).unwrap();

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Generator, Workload};
 use crate::history::level::Level;
-use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Step, Value};
 use crate::seed::{Seed, Stream};
+use consistency_checker::counted;
 
 /// Parameters of the `append` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Workload};
-use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
+use consistency_checker::counted;
 
 /// Parameters of the `bounded-reads` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::keys::Keys;
 use super::{Generator, Workload};
 use crate::history::level::Level;
-use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome};
 use crate::seed::{Seed, Stream};
+use consistency_checker::counted;
 
 /// Parameters of the `counter` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

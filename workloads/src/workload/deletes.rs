@@ -9,9 +9,9 @@ use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Workload};
 use crate::history::level::Level;
-use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Op, OpKind, Outcome, Value};
 use crate::seed::{Seed, Stream};
+use consistency_checker::counted;
 
 /// Parameters of the `deletes` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -107,7 +107,8 @@ impl Generator for DeletesGenerator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::testing;
+    use crate::checker::search::Budget;
+    use crate::testing;
     use crate::verdict::Verdict;
 
     #[test]
@@ -115,7 +116,7 @@ mod tests {
         let deleted = "c1 n1 10-20 write r0=1\nc1 n1 30-40 delete r0";
         let judged = |read: &str| {
             let history = testing::history("deletes", &format!("{deleted}\n{read}"));
-            crate::checker::run_all(&history)[0].verdict
+            crate::checker::run_all(&history, Budget::default())[0].verdict
         };
         assert_eq!(judged("c2 n2 50-60 read r0=absent"), Verdict::Pass);
         assert_eq!(judged("c2 n2 50-60 read r0=1"), Verdict::Fail);

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
 use crate::history::level::Level;
-use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Value};
 use crate::seed::Seed;
+use consistency_checker::counted;
 
 /// The size at which a set without a limit is followed by another one, with the prefix `s1/` and so on.
 /// Stores limit the length of an answer.

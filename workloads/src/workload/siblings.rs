@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
-use crate::history::level::{EVENTUAL, Level};
-use crate::names::counted;
+use crate::history::level::Level;
 use crate::operation::{
     Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Siblings, Value,
 };
 use crate::seed::{Seed, Stream};
+use consistency_checker::counted;
 
 /// Parameters of the `siblings` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -80,7 +80,7 @@ impl Workload for SiblingsSpec {
     }
 
     fn supports(&self, level: Level) -> bool {
-        *level.spec == EVENTUAL
+        level.name() == Level::EVENTUAL.name()
     }
 }
 

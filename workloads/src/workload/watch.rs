@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
-use crate::names::counted;
 use crate::operation::{Capability, ClientId, Consistency, Key, Op, OpKind, Outcome, Reply, Value};
 use crate::seed::{Seed, Stream};
+use consistency_checker::counted;
 
 /// Parameters of the `watch` workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -136,7 +136,8 @@ impl Case {
             }
         }
         let mut read = |options: &ReadOptions| import::read(&mut file.as_ref(), options);
-        judge::file(read(&options)?, &options, level.map(|level| level.parse().unwrap()), &mut read)
+        let level = level.map(|level| level.parse().unwrap());
+        judge::file(read(&options)?, &options, level, Default::default(), &mut read)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::judge::JudgedFile;
-use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+use splitbrain_workloads::verdict::AnomalyKind;
 
 use crate::case::CaseFile;
 
@@ -87,11 +87,11 @@ const REQUIRED: &[(&str, &str, &str)] = &[
          nonmonotonic-poll inconsistent-offsets",
     ),
     ("register", "k-atomicity", "stale-read future-read phantom aborted-read"),
-    ("key-value", "search", "non-linearizable"),
-    ("mutex", "search", "non-linearizable"),
-    ("set", "search", "non-linearizable"),
-    ("counter", "search", "non-linearizable"),
-    ("unordered-queue", "search", "non-linearizable"),
+    ("key-value", "linearizable", "non-linearizable"),
+    ("mutex", "linearizable", "non-linearizable"),
+    ("set", "linearizable", "non-linearizable"),
+    ("counter", "linearizable", "non-linearizable"),
+    ("unordered-queue", "linearizable", "non-linearizable"),
 ];
 
 /// Returns the workload or model, the checker and the kind of each anomaly in an expected output.
@@ -101,9 +101,6 @@ fn covered() -> BTreeSet<(String, String, &'static str)> {
         let judged = case.output.as_ref().and_then(|_| case.check(&case.file(), None).ok());
         let Some(JudgedFile { file, assessment }) = judged else { continue };
         let subject = case.value("workload").unwrap_or(file.history.model().name());
-        if assessment.verdict == Verdict::Fail && assessment.judgements.is_empty() {
-            covered.insert((subject.to_string(), "search".to_string(), "non-linearizable"));
-        }
         for judgement in assessment.judgements {
             let checker = judgement.checker;
             let is_level = checker.parse::<Level>().is_ok();

@@ -33,7 +33,7 @@
 
 mod case;
 mod coverage;
-#[path = "../../src/checker/testing/notation.rs"]
+#[path = "../../consistency-checker/src/checker/testing/notation.rs"]
 mod notation;
 mod output;
 

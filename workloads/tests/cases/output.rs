@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use splitbrain_workloads::checker::recheck::brute_force;
 use splitbrain_workloads::history::{History, HistoryError, OperationId};
 use splitbrain_workloads::import::{ParsedHistory, Remark};
-use splitbrain_workloads::judge::{self, Assessment, Conclusion, Explanation, JudgedFile};
+use splitbrain_workloads::judge::{self, Assessment, Explanation, JudgedFile};
 use splitbrain_workloads::verdict::{Anomaly, Judgement, Verdict};
 
 use crate::case::Case;
@@ -17,7 +17,7 @@ pub(crate) fn of(case: &Case, result: &Result<JudgedFile, HistoryError>) -> (&'s
         Ok(judged) => judged,
         Err(error) => return ("refused", format!("{error}\n")),
     };
-    let Assessment { judgements, levels, conclusion, .. } = assessment;
+    let Assessment { judgements, levels, .. } = assessment;
     let (parsed, mut verdict, mut out) = (&file.history, assessment.verdict, String::new());
     if case.value("workload").is_none() {
         let (format, model) = (file.format.name(), parsed.model().name());
@@ -25,15 +25,9 @@ pub(crate) fn of(case: &Case, result: &Result<JudgedFile, HistoryError>) -> (&'s
         let remarks = file.remarks.iter().filter(|remark| **remark != Remark::NoTimes);
         out.extend(remarks.map(|remark| format!("{remark:?}\n")));
     }
-    if let Some(Conclusion { sentence, explanation }) = conclusion {
-        writeln!(out, "{verdict}: {sentence}").unwrap();
-        // A conclusion explains only the first anomaly.
-        let others = judgements.iter().flat_map(|judgement| &judgement.anomalies).skip(1);
-        let others = others.filter_map(|anomaly| judge::explain(parsed, anomaly));
-        for explanation in explanation.iter().cloned().chain(others) {
-            write_explanation(&mut out, &explanation);
-        }
-    } else if let ParsedHistory::Operations(history) = parsed {
+    if let ParsedHistory::Operations(history) = parsed
+        && !assessment.is_withheld()
+    {
         if let Some(name) = case.value("checker") {
             let named = judgements.iter().find(|judgement| judgement.checker == name);
             verdict = named.map_or(Verdict::Unknown, |judgement| judgement.verdict);
@@ -43,8 +37,13 @@ pub(crate) fn of(case: &Case, result: &Result<JudgedFile, HistoryError>) -> (&'s
                 write_judgement(&mut out, case, history, judgement);
             }
         }
-        out.extend(levels.iter().map(|levels| format!("levels: {levels}\n")));
+    } else if let Some(Judgement { summary, anomalies, .. }) = assessment.decisive() {
+        writeln!(out, "{verdict}: {summary}").unwrap();
+        for explanation in anomalies.iter().filter_map(|anomaly| judge::explain(parsed, anomaly)) {
+            write_explanation(&mut out, &explanation);
+        }
     }
+    out.extend(levels.iter().map(|levels| format!("levels: {levels}\n")));
     let verdict = match verdict {
         Verdict::Pass => "pass",
         Verdict::Fail => "fail",

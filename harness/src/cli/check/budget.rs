@@ -1,27 +1,28 @@
 //! Enforces `--budget` on a checker's search, and shows its progress in a terminal.
 
+use std::cell::RefCell;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use splitbrain_workloads::checker::search::{Progress, observed};
+use splitbrain_workloads::checker::search::{Budget, Progress};
 
 use crate::config::units::Time;
 
 /// The time before the first update of the status line, and between updates.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Calls `judge`, and ends its searches after `budget`.
-pub(super) fn within<T>(budget: Time, judge: impl FnOnce() -> T) -> T {
+/// Calls `judge` with a budget that ends after `budget`.
+pub(super) fn within<T>(budget: Time, judge: impl FnOnce(Budget<'_>) -> T) -> T {
     let began = Instant::now();
-    let mut line =
-        StatusLine { updated: io::stderr().is_terminal().then_some(began), is_shown: false };
+    let updated = io::stderr().is_terminal().then_some(began);
+    let line = RefCell::new(StatusLine { updated, is_shown: false });
     let observer = move |progress: Option<Progress>| {
         if let Some(progress) = progress {
-            line.update(progress, began, budget);
+            line.borrow_mut().update(progress, began, budget);
         }
         began.elapsed() < budget.duration()
     };
-    observed(observer, judge)
+    judge(Budget::observed(&observer))
 }
 
 /// A status line that is overwritten in place and erased at the end.

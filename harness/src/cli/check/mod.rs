@@ -20,11 +20,12 @@ use splitbrain_reports::record::Opinion;
 use splitbrain_reports::text::{self, HistoryReport, ModelReport};
 use splitbrain_workloads::checker::consistency::LevelSummary;
 use splitbrain_workloads::checker::recheck::brute_force;
+use splitbrain_workloads::checker::search::Budget;
 use splitbrain_workloads::history::History;
 use splitbrain_workloads::history::level::{Conflicts, Level};
 use splitbrain_workloads::import::{Format, ParsedFile, ReadOptions, Remark};
 use splitbrain_workloads::import::{ModelName, ParsedHistory};
-use splitbrain_workloads::judge::{self, Assessment, Conclusion, JudgedFile};
+use splitbrain_workloads::judge::{self, Assessment, JudgedFile};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use ambiguity::AmbiguityArgs;
@@ -131,18 +132,20 @@ fn check_one(source: &Source, args: &Args) -> CommandResult {
     let judged = ManuallyDrop::new(judge_file(source, args, &mut timer)?);
     let JudgedFile { file: ParsedFile { history: parsed, format, remarks, .. }, assessment } =
         &*judged;
-    let mut written = timer.judging(|| output_files::write(parsed, args))?;
+    let mut written = timer.judging(|budget| output_files::write(parsed, args, budget))?;
     timer.report(args, parsed.operations());
     written.lines.splice(0..0, remarks.iter().filter_map(remark_row));
     let path = source.path();
-    match (&assessment.conclusion, parsed) {
-        (None, ParsedHistory::Operations(history)) => {
+    match parsed {
+        ParsedHistory::Operations(history) if !assessment.is_withheld() => {
             let foreign = (*format != Format::Jsonl).then(|| format.name());
             let Assessment { judgements, levels, .. } = assessment;
             report_operations(path, args, history, judgements, levels.as_ref(), foreign, &written)
         }
-        (None, _) => unreachable!("the other models always have a conclusion"),
-        (Some(Conclusion { sentence, explanation }), _) => {
+        _ => {
+            let decisive = assessment.decisive().expect("every model has a checker");
+            let anomaly = decisive.anomalies.first();
+            let explanation = anomaly.and_then(|anomaly| judge::explain(parsed, anomaly));
             let verdict = &assessment.verdict;
             let code = if written.witness_rejected { ExitCode::HarnessBug } else { code(*verdict) };
             let report = ModelReport {
@@ -151,7 +154,8 @@ fn check_one(source: &Source, args: &Args) -> CommandResult {
                 model: parsed.model().name(),
                 operations: parsed.operations(),
                 verdict: *verdict,
-                sentence,
+                sentence: &decisive.summary,
+                levels: assessment.levels.as_ref(),
                 explanation: explanation.as_ref(),
                 written: &written.lines,
                 exit_code: code as u8,
@@ -183,7 +187,7 @@ fn judge_file(source: &Source, args: &Args, timer: &mut Timer) -> Result<JudgedF
     let opened = timer.reading(|| source.read(&reading))?;
     let mut again = |reading: &ReadOptions| source.read_again(reading);
     let level = level(args, &opened)?;
-    let judged = timer.judging(|| judge::file(opened, &reading, level, &mut again));
+    let judged = timer.judging(|budget| judge::file(opened, &reading, level, budget, &mut again));
     judged.map_err(|error| source.refused(&error))
 }
 
@@ -309,10 +313,13 @@ fn check_several(args: &Args) -> CommandResult {
 
 /// Returns the text after the verdict in the line of a history.
 fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
-    let why = match &assessment.conclusion {
-        Some(conclusion) => conclusion.sentence.clone(),
-        None => decisive(&assessment.judgements).unwrap_or_default(),
+    let why = match &file.history {
+        ParsedHistory::Operations(_) if !assessment.is_withheld() => {
+            decisive(&assessment.judgements)
+        }
+        _ => assessment.decisive().map(|judgement| judgement.summary.clone()),
     };
+    let why = why.unwrap_or_default();
     let levels = assessment.levels.as_ref();
     let kind = format!("{}, {}", file.format.name(), file.history.model().name());
     let mut note = match (assessment.verdict, file.format) {
@@ -372,7 +379,7 @@ impl Timer {
         Timer { budget: args.budget, read, judged }
     }
 
-    fn judging<T>(&mut self, judge: impl FnOnce() -> T) -> T {
+    fn judging<T>(&mut self, judge: impl FnOnce(Budget<'_>) -> T) -> T {
         let began = Instant::now();
         let judged = budget::within(self.budget, judge);
         self.judged += began.elapsed();

@@ -27,10 +27,14 @@ pub(super) struct OutputFiles {
 }
 
 /// Writes the files that the arguments ask for.
-pub(super) fn write(parsed: &ParsedHistory, args: &Args) -> Result<OutputFiles, Failure> {
+pub(super) fn write(
+    parsed: &ParsedHistory,
+    args: &Args,
+    budget: Budget<'_>,
+) -> Result<OutputFiles, Failure> {
     let mut written = OutputFiles::default();
     if let Some(path) = &args.witness {
-        witness(parsed, path, &mut written)?;
+        witness(parsed, path, &mut written, budget)?;
     }
     if let Some([format, path]) = args.export.as_deref() {
         if format != JEPSEN_EDN {
@@ -42,8 +46,13 @@ pub(super) fn write(parsed: &ParsedHistory, args: &Args) -> Result<OutputFiles, 
     Ok(written)
 }
 
-fn witness(parsed: &ParsedHistory, path: &Path, written: &mut OutputFiles) -> Result<(), Failure> {
-    let line = match Witness::of(parsed, Budget::default()) {
+fn witness(
+    parsed: &ParsedHistory,
+    path: &Path,
+    written: &mut OutputFiles,
+    budget: Budget<'_>,
+) -> Result<(), Failure> {
+    let line = match Witness::of(parsed, budget) {
         Ok(witness) => {
             let out = BufWriter::new(create(path)?);
             witness.write(out).with_context(|| format!("cannot write {}", path.display()))?;

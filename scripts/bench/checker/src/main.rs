@@ -21,7 +21,7 @@ use serde::Deserialize;
 use splitbrain_workloads::checker::linearizable::{self, FastPath};
 use splitbrain_workloads::checker::search::{self, Budget};
 use splitbrain_workloads::history::{Micros, jsonl};
-use splitbrain_workloads::import::{self, ModelName, ParsedHistory, ReadOptions};
+use splitbrain_workloads::import::{self, ParsedHistory, ReadOptions};
 use splitbrain_workloads::judge::{Options, Subject, judge};
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Reason, Reply};
 use splitbrain_workloads::verdict::Verdict;
@@ -122,7 +122,7 @@ fn memory(parameters: Parameters, rounds: u32) -> anyhow::Result<()> {
     let mut verdict = Verdict::Unknown;
     for _ in 0..rounds {
         let began = on_core()?;
-        verdict = linearizable::check_registers(black_box(&history)).verdict;
+        verdict = linearizable::check_registers(black_box(&history), Budget::default()).verdict;
         best = best.min(on_core()? - began);
     }
     let rate = f64::from(parameters.ops) / best.as_secs_f64() / 1e6;
@@ -210,7 +210,7 @@ fn file(parameters: Parameters, path: &Path, rounds: u32) -> anyhow::Result<()> 
         let mut input = BufReader::with_capacity(1 << 16, File::open(path)?);
         let parsed = import::read(&mut input, &ReadOptions::default())?.history;
         let ParsedHistory::Operations(history) = &parsed else { bail!("no history of registers") };
-        let verdict = linearizable::check_registers(history).verdict;
+        let verdict = linearizable::check_registers(history, Budget::default()).verdict;
         judge = judge.min(began.elapsed());
         anyhow::ensure!(verdict == Verdict::Pass, "judged {verdict}");
         drop(parsed);
@@ -223,7 +223,7 @@ fn file(parameters: Parameters, path: &Path, rounds: u32) -> anyhow::Result<()> 
 fn against_porcupine(parameters: Parameters, limit: u64) -> anyhow::Result<()> {
     let history = generate::history(parameters);
     let began = Instant::now();
-    black_box(linearizable::check_registers(&history).verdict);
+    black_box(linearizable::check_registers(&history, Budget::default()).verdict);
     let ours = began.elapsed().as_secs_f64() * 1e3;
     let began = Instant::now();
     let verdict = porcupine::judge(&history, Duration::from_secs(limit));
@@ -255,13 +255,10 @@ fn file_by_porcupine(path: &Path, limit: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Decides a history without explaining a violation, which other tools do not do either.
+/// Judges a history. A violation in a map of strings is not explained, which other tools do not do either.
 fn decide(history: &ParsedHistory) {
     let budget = Budget::default();
     match history {
-        ParsedHistory::Operations(registers) if history.model() == ModelName::Register => {
-            black_box(linearizable::decide_registers(registers, budget));
-        }
         ParsedHistory::KeyValue(history) => {
             black_box(search::decide(&history.model, &history.calls, budget));
         }

@@ -9,8 +9,8 @@
 //! - An event without `:time` is placed at its line number in milliseconds, so that it is easy to
 //!   find.
 //! - A process is a number or a name. All events without `:process` belong to one process.
-//! - Fault events are skipped: those of the process `nemesis`, and any `:info` that completes
-//!   nothing and has no client function.
+//! - Fault events are skipped: those of the process `nemesis`, unless it was given a client's operation,
+//!   and any `:info` that completes nothing and has no client function.
 //! - An event without `:f` whose value is a list of steps is a transaction.
 //! - `:index`, if present, must increase, which shows that the events were not reordered.
 //!
@@ -744,7 +744,7 @@ fn is_fault_event(
 ) -> bool {
     let is_of_client = || function.is_none_or(|f| FUNCTIONS.iter().any(|name| f.is_named(name)));
     match process {
-        Process::Name(NEMESIS) => kind == "info" || !is_of_client(),
+        Process::Name(NEMESIS) => kind == "info" && !is_open || !is_of_client(),
         _ => kind == "info" && !is_open && !is_of_client(),
     }
 }

@@ -19,10 +19,11 @@
 use bumpalo::Bump;
 use rustc_hash::FxHashMap;
 
-use super::{KEY, history_of, no_answer, prefix, value_or_nil};
+use super::{history_of, no_answer, prefix, value_or_nil};
 use crate::history::{History, HistoryError, Kind};
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
+use crate::model::ONLY_KEY;
 use crate::operation::{Consistency, Key, Op, Outcome, Reply};
 
 /// Returns whether several values were written and every read returns a list. With a single write,
@@ -132,7 +133,7 @@ fn one_by_one<'f>(raw: &[RawOperation<'f>], rows: usize, arena: &'f Bump) -> Vec
 fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
     let name = |key: Option<&Edn<'_>>| match key {
         Some(key) => prefix(&super::text(key)),
-        None => prefix(KEY),
+        None => prefix(ONLY_KEY),
     };
     let (op, reply) = match raw.function {
         "write" | "add" => {

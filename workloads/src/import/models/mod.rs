@@ -38,19 +38,18 @@ use super::answers::{are_steps, is_step};
 use super::edn::{Edn, Notation};
 use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
+use crate::checker::final_state::final_reads::{FinalOutcome, UnansweredFinals};
 use crate::history::{
     Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use crate::import::{Calls, Format, ModelName, ParsedHistory, Remark};
+use crate::model::ONLY_KEY;
 use bumpalo::Bump;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::model::key_value::{self, KeyValue};
 use crate::model::{Call, CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reason, Value};
-
-/// The key of the only register in a history without keys.
-const KEY: &str = "register";
 
 /// Reads a file of events. Returns the history and the exact format, and adds remarks on its
 /// interpretation.
@@ -383,7 +382,7 @@ impl Keys {
             keywords: FxHashMap::default(),
             others: FxHashMap::default(),
             taken: FxHashSet::default(),
-            only: Key::new(KEY),
+            only: Key::new(ONLY_KEY),
         }
     }
 
@@ -449,9 +448,18 @@ fn calls<M: Model>(
 ) -> Result<Calls<M>, HistoryError> {
     let mut calls: Vec<CallOf<M>> = Vec::with_capacity(raw.len());
     let mut finals = Vec::new();
+    let mut unanswered = UnansweredFinals::default();
     for raw in raw {
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
+        let outcome = match raw.end {
+            Completion::Ok(_) => FinalOutcome::Answered,
+            Completion::Fail => FinalOutcome::Failed,
+            _ => FinalOutcome::Unknown,
+        };
+        let key = encoded.as_ref().and_then(|(input, _)| model.partition(input));
+        unanswered.record(raw.client, raw.is_final.then_some((key, outcome)));
+
         let Some((input, output)) = encoded.filter(|_| raw.end != Completion::Fail) else {
             continue;
         };
@@ -459,7 +467,9 @@ fn calls<M: Model>(
         finals.extend(raw.is_final.then_some(calls.len()));
         calls.push(Call { client, input, output, began: raw.began, ended: raw.ended });
     }
-    Ok(Calls { model, calls, finals, operations: raw.len(), no_pass_reason: None })
+
+    let final_doubt = unanswered.doubt();
+    Ok(Calls { model, calls, finals, final_doubt, operations: raw.len(), no_pass_reason: None })
 }
 
 fn key_value_call(

@@ -9,7 +9,7 @@ use bumpalo::Bump;
 
 use crate::import::edn::{Edn, Parser};
 use crate::import::{ReadOptions, open, read};
-use crate::judge::{self, Conclusion};
+use crate::judge;
 use crate::verdict::Verdict;
 
 fn directory() -> PathBuf {
@@ -53,21 +53,17 @@ fn every_public_history_gets_its_known_verdict() {
         // The registers of this file start at 0, which the file does not state.
         let initial = path.ends_with("multi-register.edn").then(|| "0".to_string());
         let options = ReadOptions { initial, ..ReadOptions::default() };
-        let judged =
-            reread(&options).and_then(|file| judge::file(file, &options, None, &mut reread));
+        let judged = reread(&options)
+            .and_then(|file| judge::file(file, &options, None, Default::default(), &mut reread));
         let assessment =
             judged.unwrap_or_else(|error| panic!("{}: {error}", path.display())).assessment;
-        let agrees = match (assessment.verdict, &assessment.conclusion) {
-            (Verdict::Pass, _) => is_possible,
-            (Verdict::Fail, Some(Conclusion { explanation, .. })) => {
-                let mut calls = explanation.iter().flat_map(|explained| &explained.calls);
-                !is_possible && calls.any(|call| call.is_refused)
+        let agrees = match assessment.verdict {
+            Verdict::Pass => is_possible,
+            Verdict::Fail => {
+                !is_possible && assessment.decisive().is_some_and(|one| !one.anomalies.is_empty())
             }
-            (Verdict::Fail, _) => !is_possible,
             // Other tools pass a history without any response.
-            (Verdict::Unknown, _) => {
-                is_possible && !String::from_utf8_lossy(&bytes).contains(":ok")
-            }
+            Verdict::Unknown => is_possible && !String::from_utf8_lossy(&bytes).contains(":ok"),
         };
         if !agrees {
             failures.push(format!("{}: {assessment:?}", path.display()));

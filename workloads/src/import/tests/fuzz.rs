@@ -1,20 +1,23 @@
 //! Feeds damaged files to every reader. No reader may panic, and each error must name a line of the
 //! file. `scripts/dev/fuzz-checker.sh 600 parsers` runs this for longer.
 
+use std::fs::OpenOptions;
+use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rand::RngExt;
 
 use super::{FOREIGN, LOG, jepsen_edn};
-use crate::checker::testing::{Model, file, random};
+use crate::checker::search::Budget;
 use crate::history::HistoryError;
-use crate::history::tests::FILE;
 use crate::import::{Format, ParsedHistory, ReadOptions, open};
 use crate::seed::{Seed, Stream};
+use crate::testing::{Model, file, random};
+use crate::tests::jsonl::FILE;
 
 /// Damages and reads one file. Returns whether it was rejected, or an error if the reader
 /// misbehaved.
-pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let mut bytes = whole(stream, case);
     for _ in 0..stream.random_range(0..5) {
         damage(stream, &mut bytes);
@@ -28,7 +31,9 @@ pub(crate) fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, Stri
         let options = ReadOptions { format, ..ReadOptions::default() };
         let (parsed, _) = open(&mut &bytes[..], &options)?;
         match &parsed {
-            ParsedHistory::Operations(history) => drop(crate::checker::run_all(history)),
+            ParsedHistory::Operations(history) => {
+                drop(crate::checker::run_all(history, Budget::default()))
+            }
             other => drop(crate::judge::assess(other)),
         }
         Ok(())
@@ -122,13 +127,31 @@ fn damage(stream: &mut Stream, bytes: &mut Vec<u8>) {
     *bytes = lines.join(&b'\n');
 }
 
+/// Reads damaged files, and returns how many were rejected.
+fn rejected(seed: u64, cases: usize) -> usize {
+    let mut stream = Seed(seed).stream("parsers");
+    let is_rejected =
+        |case: &usize| parser_case(&mut stream, *case).unwrap_or_else(|why| panic!("{why}"));
+    (0..cases).filter(is_rejected).count()
+}
+
 #[test]
 fn damaged_files_are_read_or_rejected_with_a_short_error() {
-    let mut stream = Seed(20_261_121).stream("parsers");
-    let mut refused = 0;
-    for case in 0..6000 {
-        refused +=
-            usize::from(parser_case(&mut stream, case).unwrap_or_else(|why| panic!("{why}")));
-    }
-    assert!((2000..5500).contains(&refused), "{refused} of 6000 were refused");
+    let rejected = rejected(20_261_121, 6000);
+    assert!((2000..5500).contains(&rejected), "{rejected} of 6000 were rejected");
+}
+
+/// Reads `SPLITBRAIN_FUZZ="parsers SEED CASES"`, and appends a line to the file `SPLITBRAIN_FUZZ_RECORD`.
+#[test]
+#[ignore = "runs the batch in SPLITBRAIN_FUZZ; see scripts/dev/fuzz-checker.sh"]
+fn a_batch_of_random_files_is_read_or_rejected() {
+    let batch = std::env::var("SPLITBRAIN_FUZZ").expect("SPLITBRAIN_FUZZ is set");
+    let ["parsers", seed, cases] = batch.split_whitespace().collect::<Vec<_>>()[..] else {
+        panic!("expected \"parsers\", a seed and a number");
+    };
+    let rejected = rejected(seed.parse().unwrap(), cases.parse().unwrap());
+
+    let record = std::env::var("SPLITBRAIN_FUZZ_RECORD").expect("SPLITBRAIN_FUZZ_RECORD is set");
+    let mut record = OpenOptions::new().create(true).append(true).open(record).unwrap();
+    writeln!(record, "{batch} {rejected}").unwrap();
 }

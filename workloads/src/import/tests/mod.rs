@@ -202,7 +202,8 @@ fn formats_and_models_are_detected_and_converted() {
         let options = ReadOptions { format, ..ReadOptions::default() };
         let (parsed, format) = open(&mut file.as_bytes(), &options).unwrap();
         let assessment = assess(&parsed);
-        let explained = assessment.conclusion.and_then(|conclusion| conclusion.explanation);
+        let anomaly = assessment.decisive().and_then(|judgement| judgement.anomalies.first());
+        let explained = anomaly.and_then(|anomaly| crate::judge::explain(&parsed, anomaly));
         let mut text = format!(
             "{} of a {}, {} operations: {}",
             format.name(),

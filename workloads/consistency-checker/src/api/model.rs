@@ -1,0 +1,303 @@
+//! A user's own model, and its check by the general search.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::hash::{BuildHasher as _, Hash};
+
+use rustc_hash::FxBuildHasher;
+
+use super::excerpt::Excerpt;
+use super::recorder::{Completion, RecordedCall};
+use super::report::{Counterexample, ShownCall};
+use super::{Recorder, Report, Specification};
+use crate::checker::search::{self, Budget, DeadEnd, Decision};
+use crate::model::{Call, CallOf};
+use crate::names::counted;
+use crate::operation::ClientId;
+use crate::verdict::AnomalyKind;
+
+/// A sequential specification: what a single copy of the object would do. Calls are checked for
+/// linearizability against it, as in Porcupine.
+///
+/// ```
+/// use consistency_checker::{Model, Recorder, Verdict, check};
+///
+/// /// Each call takes a ticket, and returns its number.
+/// struct Tickets;
+///
+/// impl Model for Tickets {
+///     type State = u32;
+///     type Input = ();
+///     type Output = u32;
+///
+///     fn initial(&self) -> u32 {
+///         0
+///     }
+///
+///     fn step(&self, taken: &u32, _: &(), number: Option<&u32>) -> Option<u32> {
+///         let next = taken + 1;
+///         number.is_none_or(|number| *number == next).then_some(next)
+///     }
+/// }
+///
+/// let recorder = Recorder::new();
+/// let slow = recorder.invoke(1, ());
+/// recorder.invoke(2, ()).ok(1);
+/// slow.ok(2);
+/// check(&Tickets, &recorder).assert_ok();
+///
+/// recorder.invoke(2, ()).ok(2);
+/// assert_eq!(check(&Tickets, &recorder).verdict(), Verdict::Fail);
+/// ```
+pub trait Model {
+    /// The state of the object.
+    type State: Clone + Eq + Hash + Debug;
+    /// The request of a call.
+    type Input: Clone + Eq + Hash + Debug;
+    /// The response of a call.
+    type Output: Clone + Eq + Hash + Debug;
+
+    /// Returns the state before the first call.
+    fn initial(&self) -> Self::State;
+
+    /// Returns the state after a call, or `None` if the call cannot have this output in `state`.
+    ///
+    /// `output` is `None` if the outcome is unknown. Return the state after the call has taken effect; the
+    /// checker also tries it without.
+    fn step(
+        &self,
+        state: &Self::State,
+        input: &Self::Input,
+        output: Option<&Self::Output>,
+    ) -> Option<Self::State>;
+
+    /// Returns the name of the independent part that a call uses, such as its key. Each part is checked by
+    /// itself from [`Model::initial`], which is much faster. Either all calls have a part, or none.
+    fn partition(&self, _input: &Self::Input) -> Option<String> {
+        None
+    }
+}
+
+/// Like [`Model`], for an object in which a call can lead to one of several states.
+///
+/// The check keeps all states that are still possible. If no output rules any out, their number can double with
+/// every call, and the check ends undecided.
+pub trait NondeterministicModel {
+    /// The state of the object.
+    type State: Clone + Eq + Hash + Debug;
+    /// The request of a call.
+    type Input: Clone + Eq + Hash + Debug;
+    /// The response of a call.
+    type Output: Clone + Eq + Hash + Debug;
+
+    /// Returns the states that are possible before the first call.
+    fn initial(&self) -> Vec<Self::State>;
+
+    /// Like [`Model::step`], but returns all states that are possible after the call.
+    fn step(
+        &self,
+        state: &Self::State,
+        input: &Self::Input,
+        output: Option<&Self::Output>,
+    ) -> Vec<Self::State>;
+
+    /// Like [`Model::partition`].
+    fn partition(&self, _input: &Self::Input) -> Option<String> {
+        None
+    }
+}
+
+impl<M: Model> NondeterministicModel for M {
+    type State = M::State;
+    type Input = M::Input;
+    type Output = M::Output;
+
+    fn initial(&self) -> Vec<M::State> {
+        vec![Model::initial(self)]
+    }
+
+    fn step(
+        &self,
+        state: &M::State,
+        input: &M::Input,
+        output: Option<&M::Output>,
+    ) -> Vec<M::State> {
+        Vec::from_iter(Model::step(self, state, input, output))
+    }
+
+    fn partition(&self, input: &M::Input) -> Option<String> {
+        Model::partition(self, input)
+    }
+}
+
+/// A user's model as the search needs it. Its state is the set of all possible states (M. Rabin and D. Scott,
+/// "Finite automata and their decision problems", 1959).
+pub(super) struct StateSets<'m, M: NondeterministicModel> {
+    pub(super) model: &'m M,
+    pub(super) initial: Vec<M::State>,
+    pub(super) limit: &'m SetLimit<'m>,
+}
+
+/// The number of configurations in memory. A user's states are often much larger than the built-in ones.
+const AT_ONCE: usize = 100_000;
+
+/// Charges large sets of states to the budget. The search counts each as one state.
+pub(super) struct SetLimit<'b> {
+    budget: Budget<'b>,
+    work: Cell<u64>,
+    /// Once this is set, no call is possible any more, so what a search then returns means nothing.
+    pub(super) is_exceeded: Cell<bool>,
+}
+
+impl<'b> SetLimit<'b> {
+    fn new(budget: Budget<'b>) -> Self {
+        SetLimit { budget, work: Cell::new(0), is_exceeded: Cell::new(false) }
+    }
+
+    /// Returns whether a step from this many states is allowed.
+    fn allows(&self, states: usize) -> bool {
+        if states > 1 {
+            self.work.update(|work| work + states as u64);
+            let is_spent = states > AT_ONCE || self.work.get() > self.budget.work(5);
+            self.is_exceeded
+                .update(|is_exceeded| is_exceeded || is_spent || self.budget.is_time_over());
+        }
+        !self.is_exceeded.get()
+    }
+}
+
+impl<M: NondeterministicModel> crate::model::Model for StateSets<'_, M> {
+    type State = Vec<M::State>;
+    type Input = M::Input;
+    type Output = M::Output;
+
+    fn initial(&self) -> Vec<M::State> {
+        self.initial.clone()
+    }
+
+    fn step(
+        &self,
+        states: &Self::State,
+        input: &M::Input,
+        output: Option<&M::Output>,
+    ) -> Option<Self::State> {
+        if !self.limit.allows(states.len()) {
+            return None;
+        }
+
+        let mut next: Self::State =
+            states.iter().flat_map(|state| self.model.step(state, input, output)).collect();
+
+        // Equal sets should be equal lists. After a collision they may differ, which only costs time.
+        next.sort_by_cached_key(|state| FxBuildHasher.hash_one(state));
+        next.dedup();
+        (!next.is_empty()).then_some(next)
+    }
+
+    fn show_state(&self, states: &Self::State) -> String {
+        Vec::from_iter(states.iter().map(|state| format!("{state:?}"))).join(" or ")
+    }
+}
+
+type Recorded<M> =
+    RecordedCall<<M as NondeterministicModel>::Input, <M as NondeterministicModel>::Output>;
+
+impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
+    fn judge(&self, recorder: &Recorder<M::Input, M::Output>, budget: Budget<'_>) -> Report {
+        let mut recorded = recorder.calls();
+        recorded.retain(|call| !matches!(call.completion, Completion::Fail(_)));
+        let answered = recorded.iter().filter_map(RecordedCall::ended).count() as u64;
+        if answered == 0 {
+            return Report::undecided("no call was answered, so nothing can be checked");
+        }
+
+        let mut parts: BTreeMap<Option<String>, Vec<Recorded<M>>> = BTreeMap::new();
+        for call in recorded {
+            parts.entry(self.partition(&call.input)).or_default().push(call);
+        }
+        if let Some(calls) = parts.get(&None)
+            && parts.len() > 1
+        {
+            let input = &calls[0].input;
+            return Report::undecided(format!(
+                "{input:?} has no partition, although other calls have one"
+            ));
+        }
+
+        let budget = budget.limited(AT_ONCE, budget.in_all);
+        let mut doubt = None;
+        for (part, recorded) in &parts {
+            let calls: Vec<_> = recorded.iter().map(as_call).collect();
+            let limit = SetLimit::new(budget);
+            let model = StateSets { model: self, initial: self.initial(), limit: &limit };
+
+            match search::decide(&model, &calls, budget) {
+                _ if limit.is_exceeded.get() => {
+                    doubt = Some(
+                        "the search gave up: too many states are possible at once".to_string(),
+                    );
+                }
+                Decision::Possible => {}
+                Decision::Undecided(reason) => doubt = Some(search::adapter::gave_up(&reason)),
+                Decision::Impossible(dead_end) => {
+                    let of_part = part.as_ref().map_or(String::new(), |part| format!(" on {part}"));
+                    let calls_of_part = counted(calls.len() as u64, "call");
+                    let summary =
+                        format!("not linearizable: no order explains the {calls_of_part}{of_part}");
+                    return Report::fail(
+                        summary,
+                        explain(&model, recorded, &calls, &dead_end, budget),
+                    );
+                }
+            }
+        }
+
+        let summary = format!("linearizable: one order explains {}", counted(answered, "answer"));
+        doubt.map_or_else(|| Report::pass(summary), Report::undecided)
+    }
+}
+
+fn as_call<I: Clone, O: Clone>(call: &RecordedCall<I, O>) -> Call<I, O> {
+    let output = match &call.completion {
+        Completion::Ok(_, output) => Some(output.clone()),
+        Completion::Fail(_) | Completion::Unknown => None,
+    };
+    let client = ClientId(call.client);
+    Call { client, input: call.input.clone(), output, began: call.began, ended: call.ended() }
+}
+
+fn explain<'m, M: NondeterministicModel>(
+    model: &StateSets<'m, M>,
+    recorded: &[Recorded<M>],
+    calls: &[CallOf<StateSets<'m, M>>],
+    dead_end: &DeadEnd,
+    budget: Budget<'_>,
+) -> Counterexample {
+    use crate::model::Model as _;
+
+    let excerpt = Excerpt::find(model, calls, dead_end.refused, budget);
+    let show = |index: usize| model.show_call(&calls[index].input, calls[index].output.as_ref());
+    let shown =
+        |index: &usize| ShownCall::new(&recorded[*index], show(*index), *index == excerpt.refused);
+
+    let mut sentences = Vec::new();
+    if let Some(start) = &excerpt.start {
+        let start = model.show_state(start);
+        sentences.push(format!("Earlier calls are left out; they can lead to the state {start}."));
+    }
+    sentences.push(format!(
+        "c{}'s \"{}\" is the first answer that no order of all calls explains.",
+        recorded[excerpt.refused].client,
+        show(excerpt.refused)
+    ));
+    if let Some(before) = &excerpt.before {
+        let before = model.show_state(before);
+        sentences.push(format!(
+            "In one order of all calls, the state is {before} when this call begins."
+        ));
+    }
+
+    let calls = excerpt.calls.iter().map(shown).collect();
+    Counterexample { kind: AnomalyKind::NonLinearizable, calls, sentences }
+}

@@ -1,0 +1,361 @@
+//! The built-in data types, and their check at a consistency level.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::recorder::{Completion, RecordedCall};
+use super::report::{Counterexample, ShownCall};
+use super::{Recorder, Report, Specification};
+use crate::checker::imported;
+use crate::checker::search::Budget;
+use crate::history::level::Level;
+use crate::history::{
+    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+};
+use crate::operation::{
+    ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value,
+};
+use crate::verdict::{Anomaly, Judgement, Verdict};
+
+/// A request on a built-in data type, for a check at a [`Level`]. One history has registers, or lists, or
+/// sets, or counters. Each is named by a key, and is absent, empty or 0 at first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants document their fields")]
+pub enum Request {
+    /// Reads a register. Returns [`Response::Value`].
+    Read { key: String },
+    /// Writes a register. Returns [`Response::Done`].
+    Write { key: String, value: i64 },
+    /// Writes a register if it holds `expect`. Returns the value that it held before, as [`Response::Value`].
+    CompareAndSet { key: String, expect: Option<i64>, value: i64 },
+    /// Makes a register absent. Returns [`Response::Done`].
+    Delete { key: String },
+    /// Appends to a list. Returns [`Response::Done`].
+    Append { key: String, value: i64 },
+    /// Reads a whole list. Returns [`Response::Elements`].
+    ReadList { key: String },
+    /// Adds an element to a set. Returns [`Response::Done`].
+    Insert { key: String, value: i64 },
+    /// Reads a whole set. Returns [`Response::Elements`], in any order.
+    ReadSet { key: String },
+    /// Adds 1 to a counter, which [`Request::Read`] reads. Returns [`Response::Done`].
+    Increment { key: String },
+    /// Reads and writes registers, or reads and appends to lists, in one transaction. Returns
+    /// [`Response::Transaction`].
+    Transaction(Vec<Request>),
+}
+
+impl Request {
+    /// Returns [`Request::Read`].
+    pub fn read(key: impl Into<String>) -> Request {
+        Request::Read { key: key.into() }
+    }
+
+    /// Returns [`Request::Write`].
+    pub fn write(key: impl Into<String>, value: i64) -> Request {
+        Request::Write { key: key.into(), value }
+    }
+
+    /// Returns [`Request::Append`].
+    pub fn append(key: impl Into<String>, value: i64) -> Request {
+        Request::Append { key: key.into(), value }
+    }
+
+    /// Returns [`Request::ReadList`].
+    pub fn read_list(key: impl Into<String>) -> Request {
+        Request::ReadList { key: key.into() }
+    }
+}
+
+/// The response to a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Response {
+    /// The update took effect.
+    Done,
+    /// The value of a register or a counter; `None` if it is absent.
+    Value(Option<i64>),
+    /// The elements of a list or a set.
+    Elements(Vec<i64>),
+    /// The response to each step of a transaction that committed.
+    Transaction(Vec<Response>),
+}
+
+/// The first client number for calls that leave their session, so that they stand out in a report.
+const FIRST_DETACHED: u32 = 1000;
+
+type Recorded = RecordedCall<Request, Response>;
+
+impl Specification<Request, Response> for Level {
+    fn judge(&self, recorder: &Recorder<Request, Response>, budget: Budget<'_>) -> Report {
+        let calls = recorder.calls();
+        let history = match expect_decidable(&calls, *self).and_then(|()| history(&calls, *self)) {
+            Ok(history) => history,
+            Err(why) => return Report::undecided(why),
+        };
+
+        let judgements = imported::judge_level(&history, *self, budget);
+        let verdict = judgements.iter().map(|judgement| judgement.verdict).reduce(Verdict::and);
+        let decisive = judgements.iter().find(|judgement| Some(judgement.verdict) == verdict);
+        let Judgement { verdict, summary, anomalies, .. } =
+            decisive.expect("every level has a checker");
+
+        match verdict {
+            Verdict::Pass => Report::pass(format!("{self}: {summary}")),
+            Verdict::Unknown => Report::undecided(format!("{self}: {summary}")),
+            Verdict::Fail => {
+                Report::fail(format!("not {self}: {summary}"), show(&calls, &anomalies[0]))
+            }
+        }
+    }
+}
+
+/// Fails if the level needs an order that a recorder does not have.
+fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
+    if level.needs_times() {
+        return Err(format!("{level} needs times, and a recorder has no clock"));
+    }
+    if !level.needs_sessions() {
+        return Ok(());
+    }
+
+    let mut last_of_client: BTreeMap<u32, u64> = BTreeMap::new();
+    for call in calls {
+        let Some(ended) = call.ended() else { continue };
+        if last_of_client.insert(call.client, ended) > Some(call.began) {
+            return Err(format!(
+                "{level} needs the order of each client's calls, but c{} has two open at event {}; give each \
+                 task a client number of its own",
+                call.client, call.began
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
+    let kind = kind(calls)?;
+    let translate = |call: &Recorded| match kind {
+        Kind::RwRegister => operation(&as_transaction(call)),
+        _ => operation(call),
+    };
+    let mut operations = calls.iter().map(translate).collect::<Result<Vec<_>, _>>()?;
+
+    // A call of unknown outcome may take effect after the later calls of its client, so it leaves the session.
+    if level.needs_sessions() {
+        let used: BTreeSet<u32> = calls.iter().map(|call| call.client).collect();
+        let mut unused = (FIRST_DETACHED..).filter(|number| !used.contains(number));
+        let mut continued = BTreeSet::new();
+        for operation in operations.iter_mut().rev() {
+            if !continued.insert(operation.client) && operation.ended().is_none() {
+                operation.client = ClientId(unused.next().expect("a number is unused"));
+            }
+        }
+    }
+
+    let mut header = Header::new(kind, 0);
+    header.consistency = level.is_convergent().then_some(level);
+    let operations = Operations::new(operations).map_err(|error| error.to_string())?;
+    Ok(History { header, operations, complete: true })
+}
+
+/// Returns the data type of all calls.
+fn kind(calls: &[Recorded]) -> Result<Kind, String> {
+    let is_transaction = |call: &Recorded| matches!(call.input, Request::Transaction(_));
+    let requests = calls.iter().flat_map(|call| match &call.input {
+        Request::Transaction(steps) => steps,
+        single => std::slice::from_ref(single),
+    });
+
+    let is_of_counters = requests.clone().any(|one| matches!(one, Request::Increment { .. }));
+    let registers =
+        if calls.iter().any(is_transaction) { Kind::RwRegister } else { Kind::Register };
+    let kind_of = |request: &Request| match request {
+        Request::Append { .. } | Request::ReadList { .. } => Kind::Append,
+        Request::Insert { .. } | Request::ReadSet { .. } => Kind::Set,
+        Request::Increment { .. } => Kind::CounterWithoutSums,
+        Request::Read { .. } if is_of_counters => Kind::CounterWithoutSums,
+        _ => registers.clone(),
+    };
+
+    let first = requests.clone().next().ok_or("no call was recorded, so nothing can be checked")?;
+    match requests.clone().find(|other| kind_of(other) != kind_of(first)) {
+        Some(other) => Err(format!(
+            "expected one data type, got {first:?} and {other:?}; use a recorder for each"
+        )),
+        None => Ok(kind_of(first)),
+    }
+}
+
+/// Turns a plain read, write or delete into a transaction of one step.
+fn as_transaction(call: &Recorded) -> Recorded {
+    let mut call = call.clone();
+    if step(&call.input).is_ok() {
+        call.input = Request::Transaction(vec![call.input]);
+        if let Completion::Ok(ended, response) = call.completion {
+            call.completion = Completion::Ok(ended, Response::Transaction(vec![response]));
+        }
+    }
+    call
+}
+
+fn operation(call: &Recorded) -> Result<Operation, String> {
+    let at_event = |what: String| format!("the call at event {}: {what}", call.began);
+    let op = op(&call.input).map_err(at_event)?;
+    let outcome =
+        match &call.completion {
+            Completion::Ok(_, response) => Outcome::Ok(reply(&op, response).ok_or_else(|| {
+                at_event(format!("{response:?} is no response to {:?}", call.input))
+            })?),
+            Completion::Fail(_) => Outcome::Fail(Reason::new("failed")),
+            Completion::Unknown => Outcome::Info(Reason::new("unknown")),
+        };
+
+    let stamp = |event: u64| Timestamp { seq: event, at: Micros(event * 1000) };
+    Ok(Operation {
+        id: OperationId(0),
+        client: ClientId(call.client),
+        node: None,
+        via: None,
+        op,
+        is_final: call.is_final,
+        waited: Micros(0),
+        invoked: stamp(call.began),
+        completed: call.ended().map(stamp),
+        outcome,
+    })
+}
+
+fn op(request: &Request) -> Result<Op, String> {
+    let consistency = Consistency::Linearizable;
+    // The elements of a set are keys below a prefix. With a slash in a name, one set could contain another.
+    let prefix = |set: &str| format!("{}/", set.replace('%', "%25").replace('/', "%2F"));
+
+    Ok(match request {
+        Request::Read { key } => Op::Read { key: Key::new(key), consistency },
+        Request::Write { key, value } => {
+            Op::Write { key: Key::new(key), value: Value::number(*value) }
+        }
+        Request::CompareAndSet { key, expect, value } => Op::CompareAndSet {
+            key: Key::new(key),
+            expect: expect.map(Value::number),
+            value: Value::number(*value),
+        },
+        Request::Delete { key } => Op::Delete { key: Key::new(key) },
+        Request::Append { key, value } => {
+            Op::Append { key: Key::new(key), value: Value::number(*value) }
+        }
+        Request::ReadList { key } => Op::ReadList { key: Key::new(key), consistency },
+        Request::Insert { key, value } => Op::Write {
+            key: Key::new(format!("{}{value}", prefix(key))),
+            value: Value::number(*value),
+        },
+        Request::ReadSet { key } => Op::List { prefix: Key::new(prefix(key)), consistency },
+        Request::Increment { key } => Op::Add { key: Key::new(key), by: 1 },
+        Request::Transaction(steps) => {
+            Op::transaction(steps.iter().map(step).collect::<Result<_, _>>()?)
+        }
+    })
+}
+
+fn step(request: &Request) -> Result<Step, String> {
+    Ok(match request {
+        Request::Read { key } => Step::Read(Key::new(key)),
+        Request::Write { key, value } => Step::Write(Key::new(key), Value::number(*value)),
+        Request::Delete { key } => Step::Delete(Key::new(key)),
+        Request::Append { key, value } => Step::Append(Key::new(key), Value::number(*value)),
+        Request::ReadList { key } => Step::ReadList(Key::new(key)),
+        other => return Err(format!("expected a step on a register or a list, got {other:?}")),
+    })
+}
+
+/// Returns `None` if the response does not fit the operation.
+fn reply(op: &Op, response: &Response) -> Option<Reply> {
+    let reply = match (op, response) {
+        (Op::CompareAndSet { expect, .. }, Response::Value(held)) => {
+            let observed = held.map(Value::number);
+            Reply::Compared { swapped: observed == *expect, observed }
+        }
+        (Op::Delete { .. }, Response::Done) => Reply::Deleted,
+        (Op::Append { .. }, Response::Done) => Reply::Appended,
+        (_, Response::Done) => Reply::Written,
+        (_, Response::Value(value)) => Reply::Read(value.map(Value::number)),
+        (_, Response::Elements(elements)) => Reply::Listed(values(elements)),
+        (_, Response::Transaction(responses)) => {
+            let results = responses.iter().map(step_reply).collect::<Option<_>>()?;
+            Reply::Transacted { succeeded: true, results }
+        }
+    };
+    op.is_answered_by(&reply).then_some(reply)
+}
+
+fn step_reply(response: &Response) -> Option<StepReply> {
+    match response {
+        Response::Done => Some(StepReply::Done),
+        Response::Value(value) => Some(StepReply::Read(value.map(Value::number))),
+        Response::Elements(elements) => Some(StepReply::Listed(values(elements))),
+        Response::Transaction(_) => None,
+    }
+}
+
+fn values(numbers: &[i64]) -> Vec<Value> {
+    numbers.iter().copied().map(Value::number).collect()
+}
+
+fn show(calls: &[Recorded], anomaly: &Anomaly) -> Counterexample {
+    let shown = |id: &OperationId| {
+        let call = &calls[id.0 as usize];
+        let text = match &call.completion {
+            Completion::Ok(_, response) => describe(&call.input, Some(response)),
+            Completion::Fail(_) => describe(&call.input, None) + " (failed)",
+            Completion::Unknown => describe(&call.input, None) + " (no answer)",
+        };
+        ShownCall::new(call, text, *id == anomaly.culprit)
+    };
+
+    let mut sentences = anomaly.explanation.clone();
+    sentences.push("(Times stand for the numbers of events: event 12 is at 0.012 s.)".to_string());
+    Counterexample {
+        kind: anomaly.kind,
+        calls: anomaly.operations.iter().map(shown).collect(),
+        sentences,
+    }
+}
+
+/// The number of elements above which only the last ones of a read are shown.
+const ELEMENTS_SHOWN: usize = 8;
+
+/// Describes a call: `read x -> 4`.
+fn describe(request: &Request, response: Option<&Response>) -> String {
+    let value = |value: &Option<i64>| value.map_or("absent".to_string(), |value| value.to_string());
+    let asked = match request {
+        Request::Read { key } | Request::ReadList { key } | Request::ReadSet { key } => {
+            format!("read {key}")
+        }
+        Request::Write { key, value } => format!("write {key}={value}"),
+        Request::CompareAndSet { key, expect, value: new } => {
+            format!("cas {key} {}->{new}", value(expect))
+        }
+        Request::Delete { key } => format!("delete {key}"),
+        Request::Append { key, value } => format!("append {value} to {key}"),
+        Request::Insert { key, value } => format!("add {value} to {key}"),
+        Request::Increment { key } => format!("add 1 to {key}"),
+        Request::Transaction(steps) => {
+            let responses = match response {
+                Some(Response::Transaction(responses)) => &responses[..],
+                _ => &[],
+            };
+            let steps =
+                steps.iter().enumerate().map(|(index, step)| describe(step, responses.get(index)));
+            Vec::from_iter(steps).join(", ")
+        }
+    };
+
+    match response {
+        Some(Response::Value(held)) => format!("{asked} -> {}", value(held)),
+        Some(Response::Elements(all)) if all.len() > ELEMENTS_SHOWN => {
+            let last = &all[all.len() - ELEMENTS_SHOWN..];
+            format!("{asked} -> {} elements, the last {last:?}", all.len())
+        }
+        Some(Response::Elements(all)) => format!("{asked} -> {all:?}"),
+        Some(Response::Done | Response::Transaction(_)) | None => asked,
+    }
+}

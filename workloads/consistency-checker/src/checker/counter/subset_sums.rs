@@ -1,0 +1,108 @@
+//! The sums that subsets of some additions give, as ranges of multiples of their greatest common divisor.
+//! The small amounts of real tests soon merge into a few ranges.
+
+/// The number of ranges beyond which the sums are given up. The problem is NP-complete.
+const RANGES_MAX: usize = 10_000;
+
+/// The sums of all subsets of the amounts that were included so far.
+#[derive(Clone, Debug)]
+pub struct SubsetSums {
+    divisor: i128,
+    /// The first and the last multiple of each range, sorted. `None` if there were too many.
+    ranges: Option<Vec<(i128, i128)>>,
+    /// The least and the greatest sum.
+    bounds: (i128, i128),
+}
+
+impl SubsetSums {
+    /// Begins with the empty sum. `amounts` must list all that may be included later.
+    pub fn new(amounts: impl IntoIterator<Item = i64>) -> Self {
+        let divisor = amounts.into_iter().map(i128::from).fold(0, greatest_common_divisor).max(1);
+        SubsetSums { divisor, ranges: Some(vec![(0, 0)]), bounds: (0, 0) }
+    }
+
+    /// Returns the sums of all subsets of `amounts`.
+    pub fn of(amounts: &[i64]) -> Self {
+        let mut sums = SubsetSums::new(amounts.iter().copied());
+        for amount in amounts {
+            sums.include(*amount);
+        }
+        sums
+    }
+
+    /// Makes one more amount available.
+    pub fn include(&mut self, amount: i64) {
+        let amount = i128::from(amount);
+        assert_eq!(amount % self.divisor, 0, "every amount was announced");
+        self.bounds = (self.bounds.0 + amount.min(0), self.bounds.1 + amount.max(0));
+
+        let Some(ranges) = &mut self.ranges else { return };
+        let shift = amount / self.divisor;
+        for index in 0..ranges.len() {
+            ranges.push((ranges[index].0 + shift, ranges[index].1 + shift));
+        }
+
+        ranges.sort();
+        ranges.dedup_by(|next, kept| {
+            let is_adjacent = next.0 <= kept.1 + 1;
+            if is_adjacent {
+                kept.1 = kept.1.max(next.1);
+            }
+            is_adjacent
+        });
+
+        if ranges.len() > RANGES_MAX {
+            self.ranges = None;
+        }
+    }
+
+    /// Returns the least and the greatest sum.
+    pub fn bounds(&self) -> (i128, i128) {
+        self.bounds
+    }
+
+    /// Returns whether some subset has this sum; `None` if that is not known.
+    pub fn contains(&self, sum: i128) -> Option<bool> {
+        let (least, greatest) = self.bounds;
+        if sum < least || sum > greatest || sum % self.divisor != 0 {
+            return Some(false);
+        }
+        if [least, 0, greatest].contains(&sum) {
+            return Some(true);
+        }
+
+        let ranges = self.ranges.as_ref()?;
+        let multiple = sum / self.divisor;
+        let next = ranges.partition_point(|(_, last)| *last < multiple);
+        Some(ranges[next].0 <= multiple)
+    }
+}
+
+fn greatest_common_divisor(one: i128, other: i128) -> i128 {
+    if other == 0 { one.abs() } else { greatest_common_divisor(other, one % other) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sums_are_those_of_all_subsets() {
+        for amounts in [[5, 3, 3, 20], [-4, 6, 0, 10], [1, 2, 4, 9], [7, 7, 7, -7]] {
+            let sum = |subset: usize| -> i64 {
+                (0..4).filter(|index| subset >> index & 1 == 1).map(|index| amounts[index]).sum()
+            };
+            let sums = SubsetSums::of(&amounts);
+            for wanted in -40..40 {
+                let expected = (0..16).any(|subset| sum(subset) == wanted);
+                assert_eq!(sums.contains(wanted.into()), Some(expected), "{wanted} of {amounts:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn among_too_many_sums_only_the_extremes_are_known() {
+        let sums = SubsetSums::of(&Vec::from_iter((0..20).map(|power| 3_i64.pow(power))));
+        assert_eq!([-1, 0, 2].map(|sum| sums.contains(sum)), [Some(false), Some(true), None]);
+    }
+}

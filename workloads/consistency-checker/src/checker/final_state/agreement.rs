@@ -1,0 +1,198 @@
+//! Checks that all nodes hold the same data after the faults are healed.
+//!
+//! Compares the final local reads of each key or prefix. A key that is absent on every node counts
+//! as agreed; [`super::lost_write`] checks whether it should exist. A node that is not a replica
+//! of a key is not compared for that key.
+
+use rustc_hash::FxHashSet;
+
+use super::final_reads::{FinalOutcome, FinalReads, Replicas, UnansweredFinals};
+use crate::checker::support::elements::multiset_difference;
+use crate::checker::support::explanation;
+use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::unjudged;
+use crate::history::level::EVENTUAL;
+use crate::history::{History, Operation, OperationId};
+use crate::names::counted;
+use crate::operation::{Key, Op, Outcome, Reply, Value};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+
+/// The name of this checker in judgements.
+pub const NAME: &str = "agreement";
+
+/// Returns whether this checker applies. It does not if the history has final reads but no local
+/// ones, because not every store can read from a single node. `eventual` always needs it.
+pub(crate) fn is_asked(history: &History) -> bool {
+    let mut finals = history.operations.iter().filter(|operation| operation.is_final).peekable();
+    // The local reads may be in the missing part of a truncated history.
+    history.header.consistency.is_some_and(|level| *level.spec == EVENTUAL)
+        || !history.complete
+        || finals.peek().is_none()
+        || finals.any(|read| read.op.is_local())
+}
+
+/// Compares the nodes' data. If a node was read several times, its last answer counts.
+///
+/// The verdict is `unknown` without local reads, if a node did not answer for some key, or if some
+/// key has no replica.
+pub fn check(history: &History) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+    let FinalReads { keys, nodes } = FinalReads::of(history);
+    if keys.is_empty() {
+        let why = match history.header.nodes {
+            0 => "no read is marked as final, so the final state is not known",
+            _ => {
+                "no node was asked for its own data: the history has no final local reads (not every \
+                  target offers them)"
+            }
+        };
+        return Judgement::unknown(NAME, why);
+    }
+    let mut findings = Findings::new();
+    for Replicas { reads, .. } in keys.values() {
+        // On a tie, the lowest node wins.
+        let count = |one: &&&Operation| reads.iter().filter(|other| agree(one, other)).count();
+        let Some(majority) = reads.iter().rev().max_by_key(count) else { continue };
+        // Each node that differs from the majority is one divergence.
+        for other in reads.iter().filter(|other| !agree(majority, other)) {
+            let distance = u64::from(majority.id.0.abs_diff(other.id.0));
+            findings.add(AnomalyKind::Divergence, other.id, (2, distance), majority.id);
+        }
+    }
+    let local = |key: &Replicas<'_>| key.reads.iter().filter(|read| read.op.is_local()).count();
+    let compared = |noun| counted(keys.len() as u64, noun);
+    let incomplete = keys.values().find_map(|key| key.incomplete.clone());
+    let (verdict, summary) = match incomplete.or_else(|| unanswered_client(history)) {
+        Some(reason) => (Verdict::Unknown, reason),
+        None if nodes.is_empty() => (
+            Verdict::Pass,
+            format!("the final reads of all clients agree; {} compared", compared("key")),
+        ),
+        None if keys.values().any(|key| local(key) < nodes.len()) => {
+            let keys = compared("key");
+            (Verdict::Pass, format!("the replicas of each key hold the same data; {keys} compared"))
+        }
+        None => {
+            let (nodes, reads) = (nodes.len(), compared("read"));
+            (
+                Verdict::Pass,
+                format!("{nodes} nodes hold the same data, compared by {reads} at each"),
+            )
+        }
+    };
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
+        .with_counts(&[("keys", keys.len() as u64), ("nodes", nodes.len() as u64)])
+}
+
+/// Returns why the final reads of an imported history do not show every node, if they do not.
+fn unanswered_client(history: &History) -> Option<String> {
+    if history.header.nodes > 0 {
+        return None;
+    }
+
+    let mut unanswered = UnansweredFinals::default();
+    for operation in &history.operations {
+        let outcome = match operation.outcome {
+            Outcome::Ok(_) => FinalOutcome::Answered,
+            Outcome::Fail(_) => FinalOutcome::Failed,
+            Outcome::Info(_) => FinalOutcome::Unknown,
+        };
+        let is_final_read = operation.is_final && operation.op.is_read();
+        unanswered
+            .record(operation.client, is_final_read.then(|| (Some(operation.op.key()), outcome)));
+    }
+    unanswered.doubt()
+}
+
+/// Returns whether two answered reads show the same data.
+fn agree(one: &Operation, other: &Operation) -> bool {
+    let replies = one.reply().zip(other.reply());
+    replies.is_some_and(|(first, second)| first.has_same_data(second, &one.op))
+}
+
+fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
+    let (first, second) =
+        (history.operation(candidate.proof), history.operation(candidate.culprit));
+    let key = match &first.op {
+        Op::List { prefix, .. } => Key::new(explanation::set(prefix)),
+        other => other.key().clone(),
+    };
+
+    let explanation = match (first.reply(), second.reply()) {
+        (Some(Reply::Listed(one)), Some(Reply::Listed(other))) => {
+            // Tell missing elements from those that only occur less often.
+            let (rarer, missing) = partition_by_presence(multiset_difference(one, other), other);
+            let (more_often, added) = partition_by_presence(multiset_difference(other, one), one);
+            let than = node(first);
+            let parts: Vec<String> = [
+                describe_elements("lacks", &missing, &format!("that {than} holds")),
+                describe_elements("holds", &added, &format!("that {than} lacks")),
+                describe_elements("holds", &more_often, &format!("more often than {than}")),
+                describe_elements("holds", &rarer, &format!("fewer times than {than}")),
+            ]
+            .into_iter()
+            .flatten()
+            .collect();
+            let how = if parts.is_empty() {
+                format!("holds the same elements in another order than {than}")
+            } else {
+                parts.join(" and ")
+            };
+            format!(
+                "Of {key} {} {how}, after the heal, read at {}.",
+                node(second),
+                read_time(second)
+            )
+        }
+        (Some(Reply::Read(one)), Some(Reply::Read(other))) => format!(
+            "{} holds {key}={}, but {} holds {key}={}, after the heal, read at {} and {}.",
+            node(second),
+            explanation::value(*other),
+            node(first),
+            explanation::value(*one),
+            read_time(second),
+            read_time(first)
+        ),
+        (Some(Reply::Siblings(one)), Some(Reply::Siblings(other))) => format!(
+            "{} holds {key}={other}, but {} holds {key}={one}, after the heal, read at {} and {}.",
+            node(second),
+            node(first),
+            read_time(second),
+            read_time(first)
+        ),
+        _ => format!("{} and {} give different answers about {key}.", node(first), node(second)),
+    };
+    candidate.anomaly(&key, [first.id], vec![explanation])
+}
+
+/// Splits `elements` into those that are in `held` and the rest.
+fn partition_by_presence(elements: Vec<Value>, held: &[Value]) -> (Vec<Value>, Vec<Value>) {
+    let held: FxHashSet<Value> = held.iter().copied().collect();
+    elements.into_iter().partition(|element| held.contains(element))
+}
+
+/// Formats, for example, "lacks 3 elements (1, 2, 3) that n1 holds".
+fn describe_elements(verb: &str, elements: &[Value], than: &str) -> Option<String> {
+    const SHOWN_MAX: usize = 5;
+    if elements.is_empty() {
+        return None;
+    }
+    let named: Vec<String> = elements.iter().take(SHOWN_MAX).map(Value::to_string).collect();
+    let more = if elements.len() > SHOWN_MAX { ", ..." } else { "" };
+    let count = counted(elements.len() as u64, "element");
+    Some(format!("{verb} {count} ({}{more}) {than}", named.join(", ")))
+}
+
+fn node(operation: &Operation) -> String {
+    match operation.node {
+        Some(node) if operation.op.is_local() => node.to_string(),
+        _ => format!("{}'s final read", operation.client),
+    }
+}
+
+fn read_time(operation: &Operation) -> String {
+    explanation::at(operation.completed.unwrap_or(operation.invoked).at)
+}

@@ -1,0 +1,271 @@
+//! The final audit of a history that another tool recorded. Whatever the level, a final read shows the
+//! state after the load, so it must not lack an acknowledged write.
+//!
+//! The checkers of a run expect one final read of each key. Here it may be a step of a transaction, and each
+//! client may have made its own. So transactions are split into their steps, and each different answer is
+//! judged in turn.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::checker::final_state::agreement;
+use crate::checker::search::Budget;
+use crate::checker::support::elements::Prefixes;
+use crate::checker::support::findings::restore_ids;
+use crate::checker::{eventual, registry, run};
+use crate::history::level::Level;
+use crate::history::{History, Kind, Operation, OperationId, Timestamp};
+use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Step, StepReply};
+use crate::verdict::{Judgement, Verdict};
+
+/// A history of single operations with final reads.
+pub(super) struct Audit {
+    history: History,
+    /// The operation of the original history that each one is a part of.
+    ids: Vec<OperationId>,
+}
+
+/// For some keys, a final read.
+type Selection<'h> = BTreeMap<&'h Key, &'h Operation>;
+
+impl Audit {
+    /// Returns `None` if a history has no final reads that can be judged.
+    pub(super) fn of(history: &History) -> Option<Audit> {
+        if history.header.lacks_real_time || !history.operations.iter().any(|read| read.is_final) {
+            return None;
+        }
+
+        let kind = match &history.header.kind {
+            Kind::Register | Kind::RwRegister => Kind::Register,
+            kind @ (Kind::Set | Kind::Append | Kind::CounterWithoutSums) => kind.clone(),
+            _ => return None,
+        };
+        let (operations, ids) = single_operations(history)?;
+        Some(Audit { history: history.translated(kind, operations), ids })
+    }
+
+    /// Returns the judgement of a checker that finds a lost write, if one does. Some keys may have no final
+    /// read, so a pass of those checkers is not required.
+    pub(super) fn find_loss(&self, budget: Budget<'_>) -> Option<Judgement> {
+        self.selections().iter().find_map(|selection| {
+            let history = self.with_final_reads(selection);
+            let checkers = registry::for_durability(&history.header.kind);
+            self.first_failure(checkers.map(|checker| run(checker, &history, budget)))
+        })
+    }
+
+    /// Returns the judgement of final reads that differ, or that return what was never committed.
+    pub(super) fn find_wrong_state(&self) -> Option<Judgement> {
+        let data_of = self.data_of();
+        let answers = self.final_answers();
+
+        // An update that had not ended may take effect between two final reads.
+        let mut unsettled = BTreeSet::new();
+        for update in self.history.operations.iter().filter(|update| may_have_effect(update)) {
+            let mut reads = answers.get(data_of(update)).into_iter().flatten();
+            if reads.any(|read| !is_before(update, read)) {
+                unsettled.insert(data_of(update));
+            }
+        }
+
+        let mut operations = self.history.operations.to_vec();
+        for (operation, original) in operations.iter_mut().zip(&self.history.operations) {
+            let key = operation.op.key();
+            let is_answer =
+                answers.get(key).into_iter().flatten().any(|read| read.id == original.id);
+            operation.is_final = is_answer && !unsettled.contains(key);
+            if !is_answer && operation.op.is_read() {
+                operation.outcome = Outcome::Info(Reason::new("ignored"));
+            }
+        }
+
+        let mut history = self.history.translated(self.history.header.kind.clone(), operations);
+        history.header.consistency = Some(Level::EVENTUAL);
+        let mut values = eventual::check_values(&history);
+        if values.anomalies.iter().any(|anomaly| !history.operation(anomaly.culprit).op.is_read()) {
+            values.verdict = Verdict::Unknown;
+        }
+        self.first_failure([values, agreement::check(&history)].into_iter())
+    }
+
+    /// Returns a key whose final reads all got no answer.
+    pub(super) fn unanswered_key(&self) -> Option<&Key> {
+        let answers = self.final_answers();
+        let reads = self.history.operations.iter().filter(|read| is_final_read(read));
+        reads.map(|read| read.op.key()).find(|key| !answers.contains_key(key))
+    }
+
+    fn first_failure(&self, mut judgements: impl Iterator<Item = Judgement>) -> Option<Judgement> {
+        let failure = judgements.find(|judgement| judgement.verdict == Verdict::Fail)?;
+        let mut failure = restore_ids(failure, &self.ids);
+        failure.anomalies.iter_mut().for_each(|anomaly| anomaly.operations.dedup());
+        Some(failure)
+    }
+
+    /// Returns a function from an update to the key of the reads that show it.
+    fn data_of<'a>(&'a self) -> impl Fn(&'a Operation) -> &'a Key {
+        let sets = Prefixes::of(&self.history);
+        move |update| sets.set_of(update.op.key()).map_or(update.op.key(), |set| sets.all()[set])
+    }
+
+    /// Returns, for each key, one read for each different answer among the last final reads of all clients.
+    /// The latest comes first.
+    fn final_answers(&self) -> BTreeMap<&Key, Vec<&Operation>> {
+        let mut answers: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
+        let mut clients: BTreeSet<(&Key, ClientId)> = BTreeSet::new();
+
+        for read in self.history.operations.iter().rev().filter(|read| is_final_read(read)) {
+            if read.reply().is_some() && clients.insert((read.op.key(), read.client)) {
+                let kept = answers.entry(read.op.key()).or_default();
+                if kept.iter().all(|other| other.outcome != read.outcome) {
+                    kept.push(read);
+                }
+            }
+        }
+        answers
+    }
+
+    /// Distributes the final answers over as few selections as possible.
+    fn selections(&self) -> Vec<Selection<'_>> {
+        let mut selections: Vec<Selection<'_>> = Vec::new();
+        for (key, reads) in self.final_answers() {
+            selections.resize(selections.len().max(reads.len()), Selection::new());
+            for (selection, read) in selections.iter_mut().zip(reads) {
+                selection.insert(key, read);
+            }
+        }
+        selections
+    }
+
+    /// Returns the history in which only the selected reads are final.
+    fn with_final_reads(&self, selection: &Selection<'_>) -> History {
+        let data_of = self.data_of();
+        let mut operations = self.history.operations.to_vec();
+
+        for (operation, original) in operations.iter_mut().zip(&self.history.operations) {
+            let read = selection.get(data_of(original));
+            operation.is_final = read.is_some_and(|read| read.id == original.id);
+            let Some(read) = read else { continue };
+            if !may_have_effect(original) {
+                continue;
+            }
+
+            if !is_before(original, read) {
+                // The read need not show this update, but must still show the earlier ones.
+                operation.outcome = Outcome::Info(Reason::new("late"));
+            } else if let (Op::Write { key, value }, Some(Reply::Read(held))) =
+                (&original.op, read.reply())
+                && self.has_read(original, read)
+            {
+                // Its transaction saw the final value before it wrote, so that value is the older one.
+                operation.op = Op::CompareAndSet { key: key.clone(), expect: *held, value: *value };
+                operation.outcome = Outcome::Ok(Reply::Compared { swapped: true, observed: *held });
+            }
+        }
+        self.history.translated(self.history.header.kind.clone(), operations)
+    }
+
+    /// Returns whether an earlier step of a write's transaction got the same answer as `read`.
+    fn has_read(&self, write: &Operation, read: &Operation) -> bool {
+        let whole = |part: &Operation| self.ids[part.id.0 as usize];
+        let earlier = self.history.operations[..write.id.0 as usize].iter().rev();
+        let mut steps = earlier.take_while(|step| whole(step) == whole(write));
+        steps.any(|step| step.op.key() == read.op.key() && step.outcome == read.outcome)
+    }
+}
+
+fn is_final_read(read: &Operation) -> bool {
+    read.is_final && read.op.is_read() && !read.op.is_local()
+}
+
+fn may_have_effect(update: &Operation) -> bool {
+    !update.op.is_read()
+        && !matches!(update.outcome, Outcome::Fail(_))
+        && !update.outcome.is_unmet_condition()
+}
+
+fn is_before(update: &Operation, read: &Operation) -> bool {
+    update.ended().is_some_and(|ended| ended < read.invoked.seq)
+}
+
+/// Splits each transaction into operations that all span it, and also returns the original of each. Returns
+/// `None` for a transaction with steps that no checker of durability knows.
+fn single_operations(history: &History) -> Option<(Vec<Operation>, Vec<OperationId>)> {
+    let parts: Vec<_> = history.operations.iter().map(split).collect::<Option<_>>()?;
+    let width = parts.iter().map(Vec::len).max()?.max(1) as u64;
+    let mut operations = Vec::new();
+    let mut ids = Vec::new();
+
+    for (whole, parts) in history.operations.iter().zip(parts) {
+        for (index, (op, outcome)) in (0..).zip(parts) {
+            // Every event needs a sequence number of its own.
+            let spread = |stamp: Timestamp| Timestamp { seq: stamp.seq * width + index, ..stamp };
+            operations.push(Operation {
+                id: OperationId(operations.len() as u32),
+                invoked: spread(whole.invoked),
+                completed: whole.completed.map(spread),
+                op,
+                outcome,
+                ..*whole
+            });
+            ids.push(whole.id);
+        }
+    }
+    Some((operations, ids))
+}
+
+/// Returns what an operation did to other transactions, and saw of them: its appends, its last write of each
+/// register, and its reads of keys that it had not changed.
+fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
+    let Op::Transaction(transaction) = &operation.op else {
+        return Some(vec![(operation.op.clone(), operation.outcome.clone())]);
+    };
+    let (steps, results) = match operation.reply() {
+        Some(Reply::Transacted { succeeded, results }) => {
+            (transaction.side(*succeeded), &results[..])
+        }
+        _ => (transaction.side(true), &[][..]),
+    };
+    let outcome = |reply: Reply| match &operation.outcome {
+        Outcome::Ok(_) => Outcome::Ok(reply),
+        other => other.clone(),
+    };
+
+    let mut parts = Vec::new();
+    let mut writes = BTreeMap::new();
+    for (index, step) in steps.iter().enumerate() {
+        let key = step.key().clone();
+        let consistency = Consistency::Linearizable;
+        match (step, results.get(index)) {
+            (Step::Write(_, value), _) => {
+                writes.insert(
+                    step.key(),
+                    (Op::Write { key, value: *value }, outcome(Reply::Written)),
+                );
+            }
+            (Step::Delete(_), _) => {
+                writes.insert(step.key(), (Op::Delete { key }, outcome(Reply::Deleted)));
+            }
+            (Step::Append(_, value), _) => {
+                parts.push((Op::Append { key, value: *value }, outcome(Reply::Appended)));
+            }
+            (Step::Increment(..), _) => return None,
+            (_, Some(StepReply::Read(value))) if !writes.contains_key(step.key()) => {
+                parts.push((Op::Read { key, consistency }, outcome(Reply::Read(*value))));
+            }
+            (_, Some(StepReply::Listed(values))) if operation.is_final => {
+                let reply = Reply::Listed(values.clone());
+                parts.push((Op::ReadList { key, consistency }, outcome(reply)));
+            }
+            (Step::Read(_), None) if operation.is_final => {
+                parts.push((Op::Read { key, consistency }, operation.outcome.clone()));
+            }
+            (Step::ReadList(_), None) if operation.is_final => {
+                parts.push((Op::ReadList { key, consistency }, operation.outcome.clone()));
+            }
+            (Step::Read(_) | Step::ReadList(_), _) => {}
+        }
+    }
+
+    parts.extend(writes.into_values());
+    Some(parts)
+}

@@ -1,0 +1,125 @@
+//! Judges a history that no run of the harness recorded: a file of another tool, or the calls of a test.
+//! It need not end with final reads, so only the checkers that do without them decide whether it passes.
+
+mod audit;
+
+use self::audit::Audit;
+use super::consistency::{self, LevelSummary};
+use super::final_state::lost_write;
+use super::registry::{self, Role};
+use super::search::Budget;
+use super::transactions::{self, Analysis};
+use super::{run_convergent, rw_register, truncated};
+use crate::history::level::{self, Level, LevelSpec};
+use crate::history::{History, Kind};
+use crate::verdict::{AnomalyKind, Judgement, Verdict};
+
+/// Judges a history at one level. Its final reads count at every level.
+pub fn judge_level(history: &History, level: Level, budget: Budget<'_>) -> Vec<Judgement> {
+    if level.is_convergent() {
+        return run_convergent(history, level, budget);
+    }
+
+    let judgement = consistency::judge(history, level, budget);
+    if judgement.verdict == Verdict::Fail {
+        return vec![judgement];
+    }
+
+    let objection = Audit::of(history).and_then(|audit| {
+        let unanswered = |key| {
+            Judgement::unknown(lost_write::NAME, format!("no final read of {key} was answered"))
+        };
+        let violation = audit.find_loss(budget).or_else(|| audit.find_wrong_state());
+        violation.or_else(|| audit.unanswered_key().map(unanswered))
+    });
+    [judgement].into_iter().chain(objection).collect()
+}
+
+/// Judges a history as one of `kind`, at the strongest level. With `summarize`, also finds the levels that
+/// it keeps, if it has a data type with levels.
+pub fn judge(
+    history: &History,
+    kind: &Kind,
+    summarize: bool,
+    budget: Budget<'_>,
+) -> (Vec<Judgement>, Option<LevelSummary>) {
+    if let Some(prefix) = truncated::as_whole(history) {
+        let (judgements, _) = judge(&prefix, kind, false, budget);
+        return (judgements.into_iter().map(truncated::of_beginning).collect(), None);
+    }
+
+    let (mut judgements, analysis) = judge_strongest(history, kind, budget);
+    let audit = Audit::of(history);
+    let loss = audit.as_ref().and_then(|audit| audit.find_loss(budget));
+    let is_lost = loss.is_some();
+
+    // The checkers of sets and lists name lost writes themselves.
+    let is_named = judgements.iter().any(|one| one.found.contains_key(&AnomalyKind::LostWrite));
+    if *kind == Kind::Register || !is_named {
+        judgements.extend(loss);
+    }
+
+    let levels = if !summarize {
+        None
+    } else if is_lost {
+        Some(LevelSummary::of_lost_write())
+    } else if let Some(wrong) = audit.and_then(|audit| audit.find_wrong_state()) {
+        Some(LevelSummary::without_any(wrong.anomalies[0].kind.meaning()))
+    } else {
+        summarize_levels(history, &judgements, analysis, budget)
+    };
+    (judgements, levels)
+}
+
+/// Also returns the analysis of transactions, which is expensive, for the summary of levels.
+fn judge_strongest<'h>(
+    history: &'h History,
+    kind: &Kind,
+    budget: Budget<'h>,
+) -> (Vec<Judgement>, Option<Analysis<'h>>) {
+    match kind {
+        Kind::Append => transactions::check_lists(history, budget),
+        Kind::RwRegister => {
+            let (judgement, analysis) = rw_register::check_and_keep(history, budget);
+            (vec![judgement], analysis)
+        }
+        _ => {
+            let checkers = registry::for_kind(kind).iter();
+            let checkers = checkers.filter(|checker| checker.role != Role::FinalState);
+            (checkers.map(|checker| (checker.check)(history, budget)).collect(), None)
+        }
+    }
+}
+
+/// Adds to [`consistency::summarize_with`] the levels of sets, and `eventual`.
+fn summarize_levels<'h>(
+    history: &'h History,
+    judgements: &[Judgement],
+    analysis: Option<Analysis<'h>>,
+    budget: Budget<'h>,
+) -> Option<LevelSummary> {
+    let summary = consistency::summarize_with(history, judgements, analysis, budget);
+    let Some(violation) = judgements.iter().find_map(|one| one.anomalies.first()) else {
+        return summary;
+    };
+
+    let holds = |row: &&'static LevelSpec| {
+        let judgements = judge_level(history, row.level(), budget.brief());
+        judgements.iter().all(|judgement| judgement.verdict == Verdict::Pass)
+    };
+    let mut summary = match summary {
+        Some(summary) => summary,
+        None if history.header.kind == Kind::Set => {
+            let strongest = [&level::SEQUENTIAL, &level::CAUSAL].into_iter().find(holds);
+            LevelSummary::below_linearizable(strongest.map(LevelSpec::level), violation.kind)
+        }
+        None => return None,
+    };
+
+    if history.operations.iter().any(|read| read.is_final) && holds(&&level::EVENTUAL) {
+        summary.proven.push(level::EVENTUAL.name);
+    }
+
+    // For a set without a level that holds, the summary would only repeat the verdict.
+    (history.header.kind != Kind::Set || !summary.proven.is_empty()).then_some(summary)
+}

@@ -1,0 +1,495 @@
+//! Checks locks with a time to live: mutual exclusion, increasing fencing tokens, and resources
+//! that honor the tokens.
+//!
+//! | question | anomalies |
+//! |---|---|
+//! | did two clients certainly hold one lock at the same time? | `two-holders` |
+//! | was a lock lost before it expired? | `lock-lost` |
+//! | does a later grant have a smaller token, or the same one? | `token-order`, `duplicate` |
+//! | did a write under an older token take effect after one under a newer? | `stale-token` |
+//! | does an answer name a holder that never asked, or that had released the lock? | `phantom`, `future-read`, `stale-read`, `resurrected` |
+//! | was a request refused without cause? | `spurious-mismatch` |
+//!
+//! All of this is decided exactly, within the budget of the search where one is needed. [`tenure`]
+//! compares grants in pairs, [`succession`] orders all of them, and [`fencing`] checks the
+//! resources. [`check_values`] and [`check_lost`] judge the protected values as registers.
+
+mod fencing;
+mod succession;
+mod tenure;
+#[cfg(test)]
+pub(super) mod tests;
+
+use std::collections::BTreeMap;
+
+use succession::{Blocker, EndReason};
+
+use super::final_state::lost_write;
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings, with_anomalies};
+use super::support::time::{LogicalTime, NEVER};
+use super::{linearizable, unjudged};
+use crate::checker::search::Budget;
+use crate::history::{History, Micros, Operation, OperationId, Operations};
+use crate::names::counted;
+use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+
+pub(super) const NAME: &str = "lock";
+
+/// Judges all locks of a history, and the fencing of their resources. The verdict is `unknown` if
+/// no lock was granted.
+pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+    let mut findings = Findings::new();
+    let clock = Clock::of(history);
+    let mut locks: BTreeMap<&Key, tenure::LockHistory> = BTreeMap::new();
+    for operation in &history.operations {
+        if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
+            locks.entry(operation.op.key()).or_default().record(operation);
+        }
+    }
+    let mut counts = BTreeMap::new();
+    let mut undecided: Vec<String> = Vec::new();
+    for (key, lock) in &locks {
+        if !lock.check(&clock, &mut findings, budget) {
+            undecided.push(format!("{key}: too many ways to explain requests without an answer"));
+        }
+        for (name, count) in lock.counts() {
+            *counts.entry(name.to_string()).or_insert(0) += count;
+        }
+    }
+    let fenced = fencing::check(history, &mut findings, budget);
+    for (name, count) in fenced.counts {
+        counts.insert(name.to_string(), count);
+    }
+    undecided.extend(fenced.undecided);
+    let granted = counts.get("granted").copied().unwrap_or(0);
+    let (verdict, summary) = match granted {
+        0 => (Verdict::Unknown, "no lock was granted, so nothing can be checked".to_string()),
+        _ if !undecided.is_empty() => (Verdict::Unknown, undecided.swap_remove(0)),
+        _ => {
+            let (grants, locks) = (counted(granted, "grant"), counted(locks.len() as u64, "lock"));
+            let summary =
+                format!("{grants} of {locks}, and no lock was held twice at the same time");
+            (Verdict::Pass, summary)
+        }
+    };
+    let judgement = findings.judge(NAME, verdict, summary, |found| explain(history, found));
+    let mut judgement = with_anomalies(judgement, fenced.searched);
+    judgement.counts = counts;
+    judgement
+}
+
+/// Checks that the protected resources are linearizable registers, regardless of the locks.
+pub fn check_values(history: &History, budget: Budget<'_>) -> Judgement {
+    linearizable::check_registers(&as_registers(history), budget)
+}
+
+/// Finds lost writes to the protected resources.
+pub fn check_lost(history: &History) -> Judgement {
+    lost_write::check_registers(&as_registers(history))
+}
+
+/// Translates fenced writes and reads to plain ones, and keeps all IDs. A refused write becomes a
+/// failed one. A lock operation becomes a read of unknown outcome, which constrains nothing.
+fn as_registers(history: &History) -> History {
+    let plain = |operation: &Operation| {
+        let mut operation = operation.clone();
+        match operation.op {
+            Op::WriteGuarded { resource, value, .. } => {
+                operation.op = Op::Write { key: resource, value };
+                if operation.outcome == Outcome::Ok(Reply::StaleToken) {
+                    operation.outcome = Outcome::Fail(Reason::new("stale-token"));
+                }
+            }
+            Op::ReadGuarded { resource, consistency } => {
+                operation.op = Op::Read { key: resource, consistency };
+            }
+            Op::Acquire { lock, .. } | Op::Renew { lock, .. } | Op::Release { lock, .. } => {
+                operation.op = Op::Read { key: lock, consistency: Default::default() };
+                operation.outcome = Outcome::Info(Reason::new("no-register"));
+            }
+            _ => {}
+        }
+        operation
+    };
+    let operations = history.operations.iter().map(plain).collect();
+    History {
+        header: history.header.clone(),
+        operations: Operations::in_order(operations),
+        complete: history.complete,
+    }
+}
+
+/// A map from clock times to logical times.
+struct Clock {
+    /// The events in logical order. A clock time that goes backwards is raised to the greatest
+    /// before it, which can only shorten the time for which a lock counts as held.
+    events: Vec<(LogicalTime, u64)>,
+}
+
+impl Clock {
+    fn of(history: &History) -> Clock {
+        let mut events: Vec<(LogicalTime, u64)> = history
+            .operations
+            .iter()
+            .flat_map(|operation| [Some(operation.invoked), operation.completed])
+            .flatten()
+            .map(|stamp| (stamp.seq.saturating_add(1), stamp.at.0))
+            .collect();
+        events.sort_unstable();
+        let mut latest = 0;
+        for (_, at) in &mut events {
+            latest = latest.max(*at);
+            *at = latest;
+        }
+        Clock { events }
+    }
+
+    /// Returns the logical time of the first event at or after `at` microseconds, or [`NEVER`].
+    fn logical_time(&self, at: u64) -> LogicalTime {
+        let index = self.events.partition_point(|event| event.1 < at);
+        self.events.get(index).map_or(NEVER, |event| event.0)
+    }
+}
+
+/// The evidence that a lock was certainly held from one operation to another.
+#[derive(Clone, Copy, Debug)]
+struct CertainHold {
+    holder: ClientId,
+    token: Token,
+    /// The operation by whose end the lock was held.
+    first: OperationId,
+    /// The operation at whose invocation the lock was still held, or which started its time to
+    /// live.
+    last: OperationId,
+    /// The time to live in milliseconds, if `last` started it.
+    ttl_ms: Option<u32>,
+    /// If `last` is a release, the grant or renewal whose time to live was still running.
+    renewed: Option<OperationId>,
+    /// The holder's request.
+    acquire: Option<OperationId>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum LockViolation {
+    /// Two holds overlap.
+    Overlap(CertainHold, CertainHold),
+    /// The lock was reported as not held during a hold.
+    LostEarly(CertainHold),
+    /// Two grants with one token.
+    SameToken(CertainHold, CertainHold),
+    /// A greater token had been granted before this one was requested.
+    SmallerToken { earlier: CertainHold, later: CertainHold },
+    /// An answer names a holder that had not requested the lock.
+    NoRequest { holder: ClientId, token: Token, asked: Option<OperationId> },
+    /// An answer names a holder that had released the lock.
+    Released { holder: ClientId, token: Token, acquire: Option<OperationId>, released: OperationId },
+    /// A write was accepted although `newer` had shown a greater token; `written` is the write under
+    /// that token, if `newer` is a read.
+    Accepted { newer: OperationId, written: OperationId },
+    /// A read saw the value of an older token after a newer token had taken effect.
+    Overwrote { newer: OperationId, written: OperationId, older: OperationId },
+    /// A write was refused although no greater token had been sent.
+    Refused,
+    /// A lock was denied to its own holder.
+    DeniedOwnLock,
+    /// Two releases with the same token succeeded.
+    ReleasedTwice { one: OperationId },
+    /// A holder had the lock before the tenure of a smaller token can have ended.
+    Succession { blocker: Blocker, acquire: Option<OperationId>, holder: ClientId, token: Token },
+    /// The lock was reported as not held during a tenure, whichever request started that.
+    HeldThroughout { blocker: Blocker },
+    /// A holder has more tenures than requests.
+    TooFewRequests { holder: ClientId, token: Token },
+    /// No assignment of unanswered requests to tenures explains all answers.
+    NoOrder,
+}
+
+fn explain(history: &History, found: &Candidate<LockViolation>) -> Anomaly {
+    let culprit = found.culprit;
+    let describe = |id: OperationId| explanation::operation(history.operation(id));
+    let after = |id: OperationId| explanation::later(history.operation(id));
+    let (operations, sentences) = match found.proof {
+        LockViolation::Overlap(one, other) => (
+            [one.operations(), other.operations()].concat(),
+            vec![
+                format!("{}.", one.explain(history)),
+                format!(
+                    "{}: {} and {} held it at the same time.",
+                    other.explain(history),
+                    one.holder,
+                    other.holder
+                ),
+            ],
+        ),
+        LockViolation::LostEarly(hold) => (
+            hold.operations(),
+            vec![format!("{}.", hold.explain(history)), format!("But {}.", describe(culprit))],
+        ),
+        LockViolation::SameToken(one, other) => (
+            [one.operations(), other.operations()].concat(),
+            vec![format!(
+                "{}; {}: {} was given out twice.",
+                describe(one.first),
+                describe(other.first),
+                one.token
+            )],
+        ),
+        LockViolation::SmallerToken { earlier, later } => (
+            [earlier.operations(), later.operations()].concat(),
+            vec![format!(
+                "{}; only then {}, and token {} is smaller than {}.",
+                describe(earlier.first),
+                after(later.first),
+                later.token,
+                earlier.token
+            )],
+        ),
+        LockViolation::NoRequest { holder, token, asked } => (
+            asked.into_iter().collect(),
+            match asked {
+                Some(asked) => vec![format!("{}; only then {}.", describe(culprit), after(asked))],
+                None => vec![format!(
+                    "{}; but no request of {holder} can have given it token {token}.",
+                    describe(culprit)
+                )],
+            },
+        ),
+        LockViolation::Released { holder, token, acquire, released } => (
+            [acquire, Some(released)].into_iter().flatten().collect(),
+            vec![format!(
+                "{}; only then {}: {holder} had released the lock, and token {token} is never \
+                 given out again.",
+                describe(released),
+                after(culprit)
+            )],
+        ),
+        LockViolation::Accepted { newer, written } => (
+            vec![newer, written],
+            match newer == written {
+                true => vec![format!("{}; only then {}.", describe(newer), after(culprit))],
+                false => vec![format!(
+                    "{}, and {}; only then {}.",
+                    describe(written),
+                    describe(newer),
+                    after(culprit)
+                )],
+            },
+        ),
+        LockViolation::Overwrote { newer, written, older } => (
+            vec![newer, written, older],
+            explain_overwrite(history, [older, written, newer, culprit]),
+        ),
+        LockViolation::Refused => (
+            Vec::new(),
+            vec![format!("{}; but no client had sent a greater token before.", describe(culprit))],
+        ),
+        LockViolation::DeniedOwnLock => {
+            (Vec::new(), vec![format!("{}: it was denied its own lock.", describe(culprit))])
+        }
+        LockViolation::ReleasedTwice { one } => (
+            vec![one],
+            vec![format!(
+                "{}; {}: the same lock was released twice.",
+                describe(one),
+                describe(culprit)
+            )],
+        ),
+        LockViolation::Succession { blocker, acquire, holder, token } => {
+            let (other, smaller, blocked) =
+                (blocker.holder, blocker.token, blocker.explain(history));
+            let sentences = match found.kind {
+                AnomalyKind::TokenOrder => vec![
+                    format!("{}.", describe(culprit)),
+                    format!(
+                        "{blocked}; but {smaller} is smaller than {token}, so {other} must have lost \
+                         the lock under {smaller} before {holder} got {token}."
+                    ),
+                ],
+                AnomalyKind::LockLost => vec![
+                    format!("{blocked}."),
+                    format!(
+                        "{}: {holder} held it under both tokens at the same time.",
+                        describe(culprit)
+                    ),
+                ],
+                _ => {
+                    vec![
+                        format!("{blocked}."),
+                        format!(
+                            "{}: {other} and {holder} held it at the same time.",
+                            describe(culprit)
+                        ),
+                    ]
+                }
+            };
+            (acquire.into_iter().chain(blocker.operations()).collect(), sentences)
+        }
+        LockViolation::HeldThroughout { blocker } => (
+            blocker.operations().collect(),
+            vec![format!("{}.", blocker.explain(history)), format!("But {}.", describe(culprit))],
+        ),
+        LockViolation::TooFewRequests { holder, token } => (
+            related_operations(history, culprit, Some(holder)),
+            vec![format!(
+                "{}; but each token needs its own request, and every request of {holder} that can \
+                 have led to {token} is needed for a smaller token.",
+                describe(culprit)
+            )],
+        ),
+        LockViolation::NoOrder => (
+            related_operations(history, culprit, None),
+            vec![format!(
+                "{}: no order of the requests allows this answer, whatever happened to the \
+                 requests without an answer.",
+                describe(culprit)
+            )],
+        ),
+    };
+    found.anomaly(history.operation(culprit).op.key(), operations, sentences)
+}
+
+/// Explains that the write `older` took effect after `written`: `newer` shows the newer token in
+/// effect, and `read` later saw the value of `older`.
+fn explain_overwrite(
+    history: &History,
+    [older, written, newer, read]: [OperationId; 4],
+) -> Vec<String> {
+    let operation = |id: OperationId| history.operation(id);
+    let token = |id: OperationId| match &operation(id).op {
+        Op::WriteGuarded { token, .. } => format!("token {}", token),
+        other => other.to_string(),
+    };
+    let mut clauses = vec![older, written];
+    clauses.sort_by_key(|id| operation(*id).invoked.seq);
+    if newer != written {
+        clauses.push(newer);
+    }
+    let clauses: Vec<String> =
+        clauses.iter().map(|id| explanation::operation(operation(*id))).collect();
+    // A refusal shows that there was a greater token, but not which.
+    let was_refused = operation(newer).reply() == Some(&Reply::StaleToken);
+    let greater = if was_refused {
+        "a write with a greater token".to_string()
+    } else {
+        format!("the write with {}", token(written))
+    };
+    vec![
+        format!("{}.", clauses.join("; ")),
+        format!(
+            "{}: the write with {} came after {greater}, and should have been refused.",
+            explanation::operation(operation(read)),
+            token(older)
+        ),
+    ]
+}
+
+/// Returns the operations on the culprit's lock that may concern its token or a smaller one, for
+/// one holder or for all.
+fn related_operations(
+    history: &History,
+    culprit: OperationId,
+    holder: Option<ClientId>,
+) -> Vec<OperationId> {
+    let culprit = history.operation(culprit);
+    let named = |operation: &Operation| match (&operation.op, operation.reply()) {
+        (Op::Acquire { .. }, Some(Reply::Denied { holder, token })) => {
+            Some((*holder, Some(*token)))
+        }
+        (Op::Acquire { holder, .. }, Some(Reply::Granted { token })) => {
+            Some((*holder, Some(*token)))
+        }
+        (Op::Acquire { holder, .. }, None) => Some((*holder, None)),
+        (Op::Renew { holder, token, .. } | Op::Release { holder, token, .. }, _) => {
+            Some((*holder, Some(*token)))
+        }
+        _ => None,
+    };
+    let own = named(culprit).and_then(|(_, token)| token);
+    let related = history.operations.iter().filter(|operation| {
+        let is_concerned = |(of, token): (ClientId, Option<Token>)| {
+            token.is_none_or(|token| Some(token) <= own) && holder.is_none_or(|holder| of == holder)
+        };
+        operation.op.key() == culprit.op.key()
+            && !matches!(operation.outcome, Outcome::Fail(_))
+            && named(operation).is_some_and(is_concerned)
+    });
+    related.map(|operation| operation.id).collect()
+}
+
+impl Blocker {
+    fn operations(&self) -> impl Iterator<Item = OperationId> {
+        [Some(self.begun), Some(self.first), Some(self.by)]
+            .into_iter()
+            .chain(self.evidence)
+            .flatten()
+    }
+
+    /// Explains why the lock cannot have passed to the next holder earlier.
+    fn explain(&self, history: &History) -> String {
+        let Blocker { holder, token, by, first, begun, .. } = *self;
+        let [waits_for, shows] =
+            [by, first].map(|id| explanation::operation(history.operation(id)));
+        match self.why {
+            EndReason::Requested if first == by => format!("Only then {waits_for}"),
+            EndReason::Requested => format!("Only then {waits_for}, and {shows}"),
+            EndReason::StillHeld => format!("Only then {waits_for}"),
+            EndReason::NotYetHeld => {
+                format!(
+                    "Only then {waits_for}: it cannot have held the lock under {token} before, \
+                     because {shows}"
+                )
+            }
+            EndReason::Released => format!("{shows}; only then {waits_for}"),
+            EndReason::TimeToLive(ttl_ms) => {
+                let (ttl_ms, acquire) = (Some(ttl_ms), Some(begun));
+                let renewed = None;
+                CertainHold { holder, token, first, last: by, ttl_ms, renewed, acquire }
+                    .explain(history)
+            }
+        }
+    }
+}
+
+impl CertainHold {
+    fn operations(&self) -> Vec<OperationId> {
+        [self.acquire, Some(self.first), self.renewed, Some(self.last)]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Describes when the hold began, and why it lasted at least until a certain time.
+    fn explain(&self, history: &History) -> String {
+        let first = explanation::operation(history.operation(self.first));
+        let last = history.operation(self.last);
+        let (holder, begin) = (self.holder, explanation::at(last.invoked.at));
+        match self.ttl_ms {
+            Some(ttl) => {
+                let until = Micros(last.invoked.at.0.saturating_add(u64::from(ttl) * 1000));
+                let what = match last.op {
+                    Op::Renew { .. } => "when it asked to renew it",
+                    _ => "when it asked for it",
+                };
+                format!(
+                    "{first}; {holder} holds it at least until {}, {ttl} ms after {begin}, {what}",
+                    explanation::at(until)
+                )
+            }
+            None if self.first == self.last => first,
+            None => {
+                let again = self
+                    .renewed
+                    .filter(|by| ![Some(self.first), self.acquire].contains(&Some(*by)));
+                let again = again.map(|by| explanation::operation(history.operation(by)));
+                let again = again.map_or_else(String::new, |again| format!("{again}; "));
+                let last = explanation::operation(last);
+                format!("{first}; {again}{holder} held it at least until {begin}, because {last}")
+            }
+        }
+    }
+}

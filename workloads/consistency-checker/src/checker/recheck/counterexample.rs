@@ -1,0 +1,115 @@
+//! Extracts the small history that proves an anomaly, so that the brute-force checker can confirm it.
+
+use crate::checker::final_state::sums;
+use crate::checker::search::Budget;
+use crate::checker::{self, Checker, answers, consistency, eventual, queue, recheck};
+use crate::history::level::{Level, STRONG_SESSION_SERIALIZABLE};
+use crate::history::{History, Kind};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+
+/// Returns the checker of the history's kind that made a judgement; `None` if a level's checker made it.
+fn author(history: &History, judgement: &Judgement) -> Option<&'static Checker> {
+    let mut checkers = checker::registry::for_kind(&history.header.kind).iter();
+    checkers.find(|checker| checker.name == judgement.checker)
+}
+
+/// Returns the level at which the brute-force checker must confirm a judgement's counterexamples. `None` means
+/// linearizability, or strict serializability for transactions.
+pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
+    // Their excerpts have the level in the header.
+    if matches!(history.header.kind, Kind::Siblings | Kind::CounterWithoutSums) {
+        return None;
+    }
+    if let Some(level) = history.header.consistency.filter(Level::is_convergent) {
+        return Some(level);
+    }
+    let level = judgement.checker.parse::<Level>().ok();
+    let level = level.filter(|_| author(history, judgement).is_none());
+    match history.header.lacks_real_time && level.is_none_or(|level| level.spec.needs_real_time()) {
+        true => Some(STRONG_SESSION_SERIALIZABLE.level()),
+        false => level,
+    }
+}
+
+/// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in `history`.
+///
+/// # Errors
+///
+/// The reason why a few operations cannot prove this anomaly.
+pub fn minimal(
+    history: &History,
+    judgement: &Judgement,
+    anomaly: &Anomaly,
+) -> Result<History, &'static str> {
+    if let Some(reason) = why_not_minimal(history, judgement, anomaly) {
+        return Err(reason);
+    }
+    if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
+        return Ok(excerpt);
+    }
+    let Some(level) = level_judged(history, judgement) else {
+        let checker = author(history, judgement)
+            .ok_or("the level of consistency needs no single order of all operations")?;
+        return Ok(recheck::minimal::minimal(history, anomaly, checker));
+    };
+    if level.is_convergent() {
+        return Ok(eventual::excerpt::of(history, anomaly));
+    }
+    if history.header.kind == Kind::Set {
+        return Err("the second checker does not know the weaker levels of sets");
+    }
+    let mut part = recheck::minimal::of_level(history, anomaly);
+    part.header.consistency = Some(level);
+    match consistency::judge(&part, level, Budget::default()).verdict {
+        Verdict::Fail => Ok(part),
+        _ => Err("the proof needs more of the history than the operations that are shown"),
+    }
+}
+
+fn why_not_minimal(
+    history: &History,
+    judgement: &Judgement,
+    anomaly: &Anomaly,
+) -> Option<&'static str> {
+    Some(match (&history.header.kind, anomaly.kind) {
+        (Kind::RwRegister, _) if checker::needs_final_reads(&judgement.checker) => {
+            "it knows final reads only of single operations"
+        }
+        (_, AnomalyKind::Divergence)
+            if history.header.nodes == 0 && history.header.consistency.is_none() =>
+        {
+            "it compares only the answers of nodes"
+        }
+        _ if judgement.checker == answers::NAME => {
+            "the answer is wrong in any order of the operations"
+        }
+        (Kind::Counter, AnomalyKind::Phantom) => {
+            "all increments together prove how high a counter can be, not a few of them"
+        }
+        (Kind::Counter | Kind::UniqueIds, _) if judgement.checker == sums::NAME => {
+            "the total comes from all increments, not from the order of a few operations"
+        }
+        (Kind::Bank, AnomalyKind::LostWrite) => "it does not know the transfers of a bank",
+        (_, AnomalyKind::WrongTotal) => {
+            "the total comes from all transfers, not from the order of a few operations"
+        }
+        (_, AnomalyKind::Overdraft) | (Kind::Bank | Kind::SolventBank, AnomalyKind::Phantom) => {
+            "the balance comes from all transfers, not from the order of a few operations"
+        }
+        (Kind::Bank, AnomalyKind::LostUpdate) => {
+            "the accounts were opened twice, which needs no order of operations"
+        }
+        (Kind::Sessions, _) if !checker::needs_final_reads(&judgement.checker) => {
+            "session guarantees need no single order of all operations"
+        }
+        (Kind::Watch | Kind::Log | Kind::LogWithDuplicates | Kind::Jobs, kind)
+            if kind != AnomalyKind::Divergence =>
+        {
+            "it does not know watches, logs and jobs"
+        }
+        (Kind::Queue, _) if queue::is_counted(history, anomaly) => {
+            "all operations together prove it, because the outcome of some dequeues is unknown"
+        }
+        _ => return None,
+    })
+}

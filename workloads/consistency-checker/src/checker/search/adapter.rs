@@ -1,0 +1,83 @@
+//! Runs the general search on operations of a history, and turns a counterexample into an anomaly.
+
+use crate::checker::search::{self, Budget, Counterexample, Decision, UndecidedReason};
+use crate::checker::support::explanation;
+use crate::history::{History, Operation, OperationId};
+use crate::model::{Call, CallOf, Model};
+use crate::operation::Key;
+use crate::verdict::{Anomaly, AnomalyKind};
+
+/// The result of a search for a linearization.
+#[derive(Debug)]
+pub(crate) enum SearchResult {
+    Linearizable,
+    Violation(Anomaly),
+    /// The search exceeded its budget.
+    Undecided(UndecidedReason),
+}
+
+/// Describes where and why the search gave up.
+pub(crate) fn gave_up(UndecidedReason { from, to, why }: &UndecidedReason) -> String {
+    format!("the search gave up between the events {from} and {to}: {why}")
+}
+
+/// Searches for a linearization of `calls`. If there is none, `explain` completes the anomaly, which
+/// has the operations of a minimal counterexample but no explanation yet.
+pub(crate) fn search<M: Model>(
+    model: &M,
+    history: &History,
+    budget: Budget<'_>,
+    calls: Vec<(OperationId, CallOf<M>)>,
+    explain: impl FnOnce(Anomaly, &Counterexample, &[CallOf<M>]) -> Anomaly,
+) -> SearchResult {
+    let (ids, calls): (Vec<OperationId>, Vec<CallOf<M>>) = calls.into_iter().unzip();
+    let counterexample = match search::decide(model, &calls, budget) {
+        Decision::Possible => return SearchResult::Linearizable,
+        Decision::Undecided(overrun) => return SearchResult::Undecided(overrun),
+        Decision::Impossible(dead_end) => search::minimize(model, &calls, &dead_end, budget),
+    };
+    let culprit = ids[counterexample.dead_end.refused];
+    let mut operations: Vec<OperationId> =
+        counterexample.calls.iter().map(|index| ids[*index]).collect();
+    operations.sort_unstable();
+    let (kind, key) = (AnomalyKind::NonLinearizable, history.operation(culprit).op.key().clone());
+    let (swaps, explanation) = (Vec::new(), Vec::new());
+    let anomaly = Anomaly { kind, key, culprit, operations, swaps, explanation };
+    SearchResult::Violation(explain(anomaly, &counterexample, &calls))
+}
+
+/// Searches the operations of one key. `translate` returns the model's input and output for an
+/// operation, or `None` if the operation had no effect and observed nothing.
+pub(crate) fn search_key<M: Model>(
+    model: &M,
+    history: &History,
+    budget: Budget<'_>,
+    key: &Key,
+    translate: impl Fn(&Operation) -> Option<(M::Input, Option<M::Output>)>,
+) -> SearchResult {
+    let calls = history.operations.iter().filter_map(|operation| {
+        let is_selected = !operation.op.is_local() && operation.op.key() == key;
+        let (input, output) = is_selected.then(|| translate(operation))??;
+        let (client, began, ended) = (operation.client, operation.invoked.seq, operation.ended());
+        Some((operation.id, Call { client, input, output, began, ended }))
+    });
+    search(
+        model,
+        history,
+        budget,
+        calls.collect(),
+        |anomaly, Counterexample { dead_end, .. }, _| {
+            let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+            let states = match dead_end.states > states.len() {
+                true => format!("one of {} things", dead_end.states),
+                false => states.join(" or "),
+            };
+            let culprit = explanation::operation(history.operation(anomaly.culprit));
+            let sentence = format!(
+                "No order explains these operations: {culprit}, but before that {key} can only have \
+             held {states}."
+            );
+            Anomaly { explanation: vec![sentence], ..anomaly }
+        },
+    )
+}

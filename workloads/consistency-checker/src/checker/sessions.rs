@@ -1,0 +1,257 @@
+//! The workload `sessions`: reads and writes of registers, of which each has a single writer.
+//!
+//! | guarantee | violated when a session |
+//! |---|---|
+//! | read your writes | reads something older than its own acknowledged write |
+//! | monotonic reads | reads something older than it has read before |
+//! | monotonic writes | sees a later write of a session, but not an earlier one |
+//!
+//! The checker of transactions finds the violations. With one writer the order of a register's values is
+//! known, so it finds all, and this module explains each by that order. No session may read a value that was
+//! never written, or not yet.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::search::Budget;
+use super::support::explanation;
+use super::support::findings::{Candidate, Findings};
+use super::transactions::{Analysis, MissedWrite};
+use super::unjudged;
+use crate::history::level::Guarantee;
+use crate::history::{History, Operation, OperationId, SEQ_MAX};
+use crate::names::counted;
+use crate::operation::{ClientId, Consistency, Key, Op, Outcome, Reply, Value};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+
+pub(super) const NAME: &str = "sessions";
+
+/// A read that breaks several guarantees is reported under the first.
+const GUARANTEES: [Guarantee; 3] =
+    [Guarantee::ReadYourWrites, Guarantee::MonotonicReads, Guarantee::MonotonicWrites];
+
+/// Judges all three guarantees. The verdict is `unknown` if two clients wrote one key, a value was
+/// written twice, or a client had two operations open at once.
+///
+/// A local read is compared only with earlier local reads, because the node that answers it need not have
+/// the session's own writes.
+pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+    judge(history, None, budget).unwrap_or_else(|why| Judgement::unknown(NAME, why))
+}
+
+/// Judges a single guarantee, which local reads must keep too. It does not depend on real time.
+pub(super) fn check_one(history: &History, guarantee: Guarantee, budget: Budget<'_>) -> Judgement {
+    let name = AnomalyKind::from(guarantee).name();
+    judge(history, Some(guarantee), budget).unwrap_or_else(|why| Judgement::unknown(name, why))
+}
+
+fn judge(
+    history: &History,
+    only: Option<Guarantee>,
+    budget: Budget<'_>,
+) -> Result<Judgement, String> {
+    expect_sequential(history)?;
+    let writes = writes_by_value(history)?;
+    let mut findings = Findings::new();
+    find_unwritten(history, &writes, only.is_none(), &mut findings);
+
+    let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
+    let sessions = as_sessions(history, &reported, only.is_none());
+    let analysis = Analysis::of(&sessions, budget)?;
+    let mut is_complete = true;
+
+    for guarantee in only.as_ref().map_or(&GUARANTEES[..], std::slice::from_ref) {
+        let (missed, are_all_judged) = analysis.missed_writes(*guarantee);
+        is_complete &= are_all_judged;
+        for proof in missed.into_iter().filter(|proof| reported.insert(proof.reader)) {
+            push(&mut findings, (*guarantee).into(), proof.reader, Some(proof));
+        }
+    }
+
+    let answered =
+        history.operations.iter().filter(|one| is_in_session(one) && one.reply().is_some());
+    let reads = answered.clone().filter(|one| one.op.is_read()).count() as u64;
+    let writes = answered.count() as u64 - reads;
+    let (verdict, summary) = if reads == 0 || writes == 0 {
+        let why = "nothing was read or nothing was written, so nothing can be checked";
+        (Verdict::Unknown, why.to_string())
+    } else if !is_complete {
+        (Verdict::Unknown, "the budget ended before all reads were judged".to_string())
+    } else {
+        let kept = only
+            .map_or("saw their session's own writes and never went back", |_| "kept the promise");
+        (Verdict::Pass, format!("{} {kept}", counted(reads, "read")))
+    };
+
+    let name = only.map_or(NAME, |guarantee| AnomalyKind::from(guarantee).name());
+    let judgement = findings.judge(name, verdict, summary, |candidate| explain(history, candidate));
+    Ok(judgement.with_counts(&[("reads", reads), ("writes", writes)]))
+}
+
+/// The final local reads visit every node in turn, so they belong to no session.
+fn is_in_session(operation: &Operation) -> bool {
+    !(operation.is_final && operation.op.is_local())
+}
+
+/// Returns the history in the form that the checker of transactions expects, which ignores local reads. It
+/// turns them into ordinary ones, in a session of their own if `are_local_apart`. The reads `ignored` become
+/// local.
+fn as_sessions(
+    history: &History,
+    ignored: &FxHashSet<OperationId>,
+    are_local_apart: bool,
+) -> History {
+    let mut sessions: FxHashMap<(ClientId, bool), ClientId> = FxHashMap::default();
+    let mut operations = history.operations.to_vec();
+
+    for operation in operations.iter_mut().filter(|operation| is_in_session(operation)) {
+        if operation.client != ClientId::INITIAL {
+            let next = ClientId(sessions.len() as u32);
+            let session = (operation.client, are_local_apart && operation.op.is_local());
+            operation.client = *sessions.entry(session).or_insert(next);
+        }
+
+        if let Op::Read { consistency, .. } = &mut operation.op {
+            let is_ignored = ignored.contains(&operation.id);
+            *consistency = if is_ignored { Consistency::Local } else { Consistency::Session };
+        }
+    }
+    history.translated(history.header.kind.clone(), operations)
+}
+
+/// Reports the reads of values that were never written, and with `in_real_time` also of those written later.
+fn find_unwritten(
+    history: &History,
+    writes: &FxHashMap<(&Key, Value), &Operation>,
+    in_real_time: bool,
+    findings: &mut Findings<Option<MissedWrite>>,
+) {
+    for read in history.operations.iter().filter(|operation| is_in_session(operation)) {
+        let Some(Reply::Read(Some(value))) = read.reply() else { continue };
+        let Some(write) = writes.get(&(read.op.key(), *value)) else {
+            push(findings, AnomalyKind::Phantom, read.id, None);
+            continue;
+        };
+
+        if in_real_time && write.invoked.seq > read.ended().unwrap_or(SEQ_MAX) {
+            let write = write.id;
+            let proof = MissedWrite { reader: read.id, by: write, seen: write, write, older: None };
+            push(findings, AnomalyKind::FutureRead, read.id, Some(proof));
+        }
+    }
+}
+
+fn push(
+    findings: &mut Findings<Option<MissedWrite>>,
+    kind: AnomalyKind,
+    culprit: OperationId,
+    proof: Option<MissedWrite>,
+) {
+    let span = proof.map_or(0, |proof| u64::from(culprit.0.saturating_sub(proof.by.0)));
+    findings.add(kind, culprit, (3, span), proof);
+}
+
+/// Fails if a session has concurrent operations, because its order is then undefined.
+fn expect_sequential(history: &History) -> Result<(), String> {
+    let mut ends: FxHashMap<ClientId, Option<u64>> = FxHashMap::default();
+    for operation in history.operations.iter().filter(|operation| is_in_session(operation)) {
+        let before = ends.insert(operation.client, operation.ended());
+        if before.is_some_and(|end| end.is_none_or(|end| end > operation.invoked.seq)) {
+            let client = operation.client;
+            return Err(format!(
+                "{client} has two operations open at the same time, so their order is not known"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the writes that did not fail, or the reason why the order of a key's values is not known.
+fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operation>, String> {
+    let mut writers: FxHashMap<&Key, ClientId> = FxHashMap::default();
+    let mut writes = FxHashMap::default();
+
+    for operation in &history.operations {
+        let (key, value) = match (&operation.op, &operation.outcome) {
+            (Op::Read { .. }, _) | (Op::Write { .. }, Outcome::Fail(_)) => continue,
+            (Op::Write { key, value }, _) => (key, *value),
+            (other, _) => return Err(format!("sessions with \"{other}\" are undecided")),
+        };
+
+        if *writers.entry(key).or_insert(operation.client) != operation.client {
+            return Err(format!(
+                "two clients wrote {key}, so the order of its values is not known"
+            ));
+        }
+        if writes.insert((key, value), operation).is_some() {
+            return Err(format!("{value} was written twice: undecided"));
+        }
+    }
+    Ok(writes)
+}
+
+fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
+    let read = history.operation(candidate.culprit);
+    let key = read.op.key();
+    let (operations, sentences) = match candidate.proof {
+        None => (
+            vec![read.id],
+            vec![format!("{}, a value that no client wrote to {key}.", explanation::saw(read))],
+        ),
+        Some(MissedWrite { by, seen, write, older, .. }) => {
+            let [earlier, seen_write, missed] = [by, seen, write].map(|id| history.operation(id));
+            let older_write = older.map(|id| history.operation(id));
+            let mut operations = vec![read.id, write];
+            operations.extend(older);
+            let saw = explanation::saw(read);
+            let sentences = match candidate.kind {
+                AnomalyKind::FutureRead => {
+                    vec![format!("{saw}; only then {}.", explanation::later(missed))]
+                }
+                AnomalyKind::ReadYourWrites => {
+                    let older = older_write.map_or_else(String::new, |older| {
+                        format!("{}; ", explanation::changed(older))
+                    });
+                    vec![format!("{older}{}; then {saw}.", explanation::changed(missed))]
+                }
+                // The session had seen a later write to another key.
+                _ if seen != write => {
+                    operations.extend([by, seen]);
+                    vec![
+                        format!(
+                            "{}; then {}.",
+                            explanation::changed(missed),
+                            explanation::later(seen_write)
+                        ),
+                        format!(
+                            "{}, the second of them; then {saw}, without the first.",
+                            explanation::operation(earlier)
+                        ),
+                    ]
+                }
+                _ => {
+                    operations.push(by);
+                    let before = explanation::operation(earlier);
+                    match older_write {
+                        Some(older) => vec![
+                            format!(
+                                "{}; then {}.",
+                                explanation::changed(older),
+                                explanation::later(missed)
+                            ),
+                            format!("{before}; then {saw}, the older of the two."),
+                        ],
+                        None => vec![
+                            format!("{}.", explanation::changed(missed)),
+                            format!("{before}; then {saw}, the value from before that write."),
+                        ],
+                    }
+                }
+            };
+            (operations, sentences)
+        }
+    };
+    candidate.anomaly(key, operations, sentences)
+}

@@ -1,0 +1,424 @@
+//! k-atomicity: measures how many writes, and how much time, each read lags behind.
+//!
+//! A read that returned `v` certainly missed a write `w` if `v` was visible before `w` was sent,
+//! and `w` was visible before the read began:
+//!
+//! ```text
+//! v  |--write--|
+//! w              |--write--|
+//! r                           |--read v--|       missed one write, since the end of w
+//! ```
+//!
+//! A version is visible once its write is acknowledged or a read of it has ended. A store is
+//! k-atomic if, in some order, each read returns one of the last k writes (A. Aiyer, L. Alvisi and
+//! R. Bazzi, "On the availability of non-strict quorum systems", 2005). A read that missed k writes
+//! proves a violation. The converse does not hold, because the order of concurrent writes may
+//! matter, and no fast algorithm is known for k above two. So a history passes only if it is
+//! linearizable, or if one particular order works: each write as late and each read as early as
+//! possible. Otherwise it is undecided.
+//!
+//! Written values must be unique. A successful compare-and-set counts as a write, and a refused one
+//! that reports the value as a read. The check takes O(n log n) time.
+
+use crate::checker::search::Budget;
+use crate::checker::support::explanation;
+use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
+use crate::checker::support::versions::{
+    ABSENT, InvalidObservation, VersionId, Versions, beyond_registers, by_key,
+};
+use crate::history::{History, Micros, OperationId};
+use crate::operation::{Reply, Value};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
+
+pub(crate) const NAME: &str = "k-atomicity";
+
+/// The number of missed writes that a counterexample names, to keep it within six operations.
+const SHOWN_MAX: usize = 3;
+
+/// Fails if a read missed `versions_allowed` writes or more.
+pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>) -> Judgement {
+    if let Some(why) = beyond_registers(history) {
+        return Judgement::unknown(NAME, why);
+    }
+    let mut keys = Vec::new();
+    let mut undecided = None;
+    for (key, operations) in by_key(history) {
+        match Versions::of(history, key.clone(), &operations) {
+            Ok(versions) => keys.push(versions),
+            Err(why) => {
+                undecided.get_or_insert(format!("{key} cannot be checked: {why:?}"));
+            }
+        }
+    }
+    let mut findings = Findings::new();
+    let mut statistics = LagStatistics::default();
+    for (key, versions) in keys.iter().enumerate() {
+        report_invalid_reads(versions, key, &mut findings);
+        for read in read_lags(versions) {
+            statistics.reads += 1;
+            statistics.stale += u64::from(read.missed > 0);
+            statistics.writes = statistics.writes.max(read.missed);
+            statistics.longest = statistics.longest.max(read.since);
+            if read.missed >= u64::from(versions_allowed) {
+                findings.add(AnomalyKind::StaleRead, read.id, (3, read.missed), (key, Some(read)));
+            }
+        }
+    }
+    let (verdict, summary) = match undecided {
+        Some(why) => (Verdict::Unknown, why),
+        None if statistics.reads == 0 => {
+            (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string())
+        }
+        None if keys.iter().all(|versions| is_within(versions, versions_allowed))
+            || crate::checker::linearizable::check_registers(history, budget).verdict
+                == Verdict::Pass =>
+        {
+            let summary = format!("each read returned one of the last {versions_allowed} writes");
+            (Verdict::Pass, summary)
+        }
+        None => (
+            Verdict::Unknown,
+            format!(
+                "no read is proven to have missed more than {} writes, but no order of the concurrent \
+                 writes was found in which each read returns one of the last {versions_allowed}",
+                statistics.writes
+            ),
+        ),
+    };
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain(&keys[candidate.proof.0], candidate))
+        .with_counts(&[
+            ("reads", statistics.reads),
+            ("stale-reads", statistics.stale),
+            ("writes-behind-max", statistics.writes),
+            ("ms-behind-max", statistics.longest.0 / 1000),
+        ])
+}
+
+/// Returns whether every read returns one of the last `k` writes, if each write takes effect when
+/// it becomes visible, and each read when it begins or right after its write.
+fn is_within(versions: &Versions<'_>, k: u32) -> bool {
+    let mut times: Vec<LogicalTime> =
+        (0..versions.versions.len()).map(|version| visible_by(versions, version)).collect();
+    times.sort_unstable();
+    let before = |time: LogicalTime| times.partition_point(|other| *other < time);
+    read_lags(versions).iter().all(|read| {
+        let written = visible_by(versions, read.version);
+        let is_sent = read.version == ABSENT || versions.versions[read.version].begin < written;
+        is_sent && before(begin(versions.operation(read.id))) <= before(written) + k as usize
+    })
+}
+
+/// Returns the staleness of each read: the time since the first write that it missed became
+/// visible. Covers only registers with unique values.
+pub fn ages(history: &History) -> Vec<(OperationId, Micros)> {
+    if beyond_registers(history).is_some() {
+        return Vec::new();
+    }
+    let keys = by_key(history).into_iter();
+    let versions =
+        keys.filter_map(|(key, operations)| Versions::of(history, key, &operations).ok());
+    versions.flat_map(|versions| read_lags(&versions)).map(|read| (read.id, read.since)).collect()
+}
+
+#[derive(Default)]
+struct LagStatistics {
+    reads: u64,
+    stale: u64,
+    writes: u64,
+    longest: Micros,
+}
+
+/// A read and how far it lags behind.
+#[derive(Clone, Copy, Debug)]
+struct ReadLag {
+    id: OperationId,
+    version: VersionId,
+    missed: u64,
+    /// The time from when the first missed write became visible to the read's invocation.
+    since: Micros,
+}
+
+/// The index of the key, and the lag of a stale read; `None` if the value itself is invalid.
+type KeyedLag = (usize, Option<ReadLag>);
+
+/// Returns the time by which a version was certainly visible.
+fn visible_by(versions: &Versions<'_>, version: VersionId) -> LogicalTime {
+    match version {
+        ABSENT => 0,
+        _ => versions.versions[version].end.min(versions.versions[version].first_read_end.0),
+    }
+}
+
+/// Returns the clock time of [`visible_by`].
+fn visible_by_clock(versions: &Versions<'_>, version: VersionId) -> Micros {
+    let visible = &versions.versions[version];
+    let by = if visible.end <= visible.first_read_end.0 {
+        visible.writer
+    } else {
+        visible.first_read_end.1
+    };
+    let stamp = by.and_then(|id| versions.operation(id).completed);
+    stamp.map_or(Micros(0), |stamp| stamp.at)
+}
+
+/// Returns the value that a read or a refused compare-and-set observed.
+fn observed_value(reply: Option<&Reply>) -> Option<Option<Value>> {
+    match reply {
+        Some(Reply::Read(seen) | Reply::Compared { swapped: false, observed: seen }) => Some(*seen),
+        _ => None,
+    }
+}
+
+/// Returns the lag of every read of a written value.
+fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
+    // The versions that ever become visible, by the invocation of their writes.
+    let mut written: Vec<VersionId> = (1..versions.versions.len())
+        .filter(|version| visible_by(versions, *version) != NEVER)
+        .collect();
+    written.sort_unstable_by_key(|version| versions.versions[*version].begin);
+    let begins: Vec<LogicalTime> =
+        written.iter().map(|version| versions.versions[*version].begin).collect();
+    // For each suffix, the version that became visible first.
+    let mut earliest: Vec<VersionId> = written.clone();
+    for index in (0..earliest.len().saturating_sub(1)).rev() {
+        if visible_by(versions, earliest[index + 1]) < visible_by(versions, earliest[index]) {
+            earliest[index] = earliest[index + 1];
+        }
+    }
+    let mut by_time: Vec<(LogicalTime, usize)> = written
+        .iter()
+        .enumerate()
+        .map(|(index, version)| (visible_by(versions, *version), index))
+        .collect();
+    by_time.sort_unstable();
+    let mut reads: Vec<ReadLag> = Vec::new();
+    for id in &versions.operations {
+        let Some(seen) = observed_value(versions.operation(*id).reply()) else { continue };
+        let Some(version) = versions.version_of(seen) else { continue };
+        reads.push(ReadLag { id: *id, version, missed: 0, since: Micros(0) });
+    }
+    reads.sort_by_key(|read| begin(versions.operation(read.id)));
+    let mut visible = FenwickTree(vec![0; written.len() + 1]);
+    let mut next = by_time.iter().peekable();
+    for read in &mut reads {
+        let operation = versions.operation(read.id);
+        let began = begin(operation);
+        while let Some((_, index)) = next.next_if(|(time, _)| *time < began) {
+            visible.add(*index);
+        }
+        let since = visible_by(versions, read.version);
+        let later = begins.partition_point(|begin| *begin <= since);
+        read.missed = visible.count_from(later);
+        if read.missed > 0 {
+            let first = visible_by_clock(versions, earliest[later]);
+            read.since = Micros(operation.invoked.at.0.saturating_sub(first.0));
+        }
+    }
+    reads
+}
+
+/// A counter per index, with suffix sums (P. Fenwick, "A new data structure for cumulative
+/// frequency tables", 1994).
+struct FenwickTree(Vec<u64>);
+
+impl FenwickTree {
+    fn add(&mut self, index: usize) {
+        let mut at = self.0.len() - 1 - index;
+        while at < self.0.len() {
+            self.0[at] += 1;
+            at += at & at.wrapping_neg();
+        }
+    }
+
+    fn count_from(&self, index: usize) -> u64 {
+        let mut at = self.0.len() - 1 - index;
+        let mut sum = 0;
+        while at > 0 {
+            sum += self.0[at];
+            at &= at - 1;
+        }
+        sum
+    }
+}
+
+/// Reports reads of values that were never written, or not yet. No k allows them.
+fn report_invalid_reads(versions: &Versions<'_>, key: usize, findings: &mut Findings<KeyedLag>) {
+    let mut push = |kind, culprit| findings.add(kind, culprit, (1, 0), (key, None));
+    for invalid in &versions.invalid_observations {
+        match *invalid {
+            InvalidObservation::Unwritten { seen_by, failed: None } => {
+                push(AnomalyKind::Phantom, seen_by)
+            }
+            InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
+                push(AnomalyKind::AbortedRead, seen_by);
+            }
+            // Inconsistent replies to compare-and-sets are not a question of staleness.
+            _ => {}
+        }
+    }
+    for id in &versions.operations {
+        let operation = versions.operation(*id);
+        let seen = observed_value(operation.reply()).and_then(|seen| versions.version_of(seen));
+        if seen.is_some_and(|seen| end(operation) < versions.versions[seen].begin) {
+            push(AnomalyKind::FutureRead, *id);
+        }
+    }
+}
+
+fn explain(versions: &Versions<'_>, candidate: &Candidate<KeyedLag>) -> Anomaly {
+    let culprit = versions.operation(candidate.culprit);
+    let (operations, explanation) = match candidate.proof.1 {
+        None => {
+            let seen = observed_value(culprit.reply()).and_then(|seen| versions.version_of(seen));
+            let writer = seen.and_then(|seen| versions.versions[seen].writer);
+            let failed = versions.invalid_observations.iter().find_map(|invalid| match *invalid {
+                InvalidObservation::Unwritten { seen_by, failed } if seen_by == culprit.id => {
+                    failed
+                }
+                _ => None,
+            });
+            let saw = explanation::saw(culprit);
+            let sentence = match (writer, failed) {
+                (Some(by), _) => {
+                    format!("{saw}; only then {}.", explanation::later(versions.operation(by)))
+                }
+                (None, Some(by)) => {
+                    format!(
+                        "{}; {saw}, which no other client sent.",
+                        explanation::changed(versions.operation(by))
+                    )
+                }
+                (None, None) => format!("{saw}, which no client sent."),
+            };
+            ([writer, failed].into_iter().flatten().chain([culprit.id]).collect(), vec![sentence])
+        }
+        Some(read) => explain_stale(versions, read),
+    };
+    candidate.anomaly(&versions.key, operations, explanation)
+}
+
+fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, Vec<String>) {
+    let operation = versions.operation(read.id);
+    let since = visible_by(versions, read.version);
+    let began = begin(operation);
+    let is_missed = |version: &VersionId| {
+        versions.versions[*version].begin > since && visible_by(versions, *version) < began
+    };
+    let mut missed: Vec<VersionId> = (1..versions.versions.len()).filter(is_missed).collect();
+    missed.sort_unstable_by_key(|version| visible_by(versions, *version));
+    missed.truncate(SHOWN_MAX);
+    let mut operations = vec![read.id];
+    operations.extend(versions.versions[read.version].writer);
+    let mut named = Vec::new();
+    for version in missed {
+        let Some(writer) = versions.versions[version].writer else { continue };
+        operations.push(writer);
+        named.push(explanation::changed(versions.operation(writer)));
+    }
+    let unnamed = read.missed.saturating_sub(named.len() as u64);
+    if unnamed > 0 {
+        named.push(format!("and {unnamed} more"));
+    }
+    let count = read.missed;
+    let sentence = format!(
+        "{}, and missed at least {count} writes, the first of them made {:.3} s before: {}.",
+        explanation::saw(operation),
+        read.since.as_secs_f64(),
+        named.join("; ")
+    );
+    (operations, vec![sentence])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checker::consistency;
+    use crate::checker::testing::{self, Model, file};
+    use crate::operation::{Op, Outcome};
+    use crate::seed::Seed;
+
+    #[test]
+    fn every_reported_violation_is_one_in_all_orders() {
+        let mut stream = Seed(20_261_121).stream("k-atomicity");
+        let (mut proven, mut missed) = (0, 0);
+        for _ in 0..3000 {
+            let history = testing::random(&mut stream, Model::Registers { keys: 1 });
+            for versions in [2, 3] {
+                let is_broken = consistency::judge(
+                    &history,
+                    format!("k-atomicity={versions}").parse().unwrap(),
+                    Default::default(),
+                )
+                .verdict
+                    == Verdict::Fail;
+                let mut is_done = vec![false; history.operations.len()];
+                let is_possible =
+                    any_order(&history, versions as usize, &mut is_done, &mut vec![None]);
+                assert!(!(is_broken && is_possible), "{versions}: {}", file(&history));
+                proven += usize::from(is_broken);
+                missed += usize::from(!is_broken && !is_possible);
+            }
+        }
+        assert!(proven > 300, "only {proven} proven, and {missed} missed");
+    }
+
+    /// Returns whether some order lets each read see one of the last `versions` writes, and each
+    /// compare-and-set the last one.
+    fn any_order(
+        history: &History,
+        versions: usize,
+        is_done: &mut [bool],
+        written: &mut Vec<Option<Value>>,
+    ) -> bool {
+        let open = |index: &usize| !is_done[*index];
+        let all = 0..is_done.len();
+        let must = |index: &usize| matches!(history.operations[*index].outcome, Outcome::Ok(_));
+        if !all.clone().filter(open).any(|index| must(&index)) {
+            return true;
+        }
+        let ends = all
+            .clone()
+            .filter(open)
+            .filter(must)
+            .filter_map(|index| history.operations[index].ended());
+        let first_end = ends.min().unwrap_or(u64::MAX);
+        for index in all {
+            let operation = &history.operations[index];
+            if is_done[index] || operation.invoked.seq > first_end {
+                continue;
+            }
+            let recent = |seen: Option<Value>| {
+                written.iter().rev().take(versions).any(|value| *value == seen)
+            };
+            let last = written.last().copied().flatten();
+            let next = match (&operation.op, &operation.outcome) {
+                (Op::Read { .. }, Outcome::Ok(Reply::Read(seen))) => recent(*seen).then_some(None),
+                (Op::Write { value, .. }, Outcome::Ok(_) | Outcome::Info(_)) => Some(Some(*value)),
+                (
+                    Op::CompareAndSet { expect, .. },
+                    Outcome::Ok(Reply::Compared { swapped: false, observed }),
+                ) => (observed != expect && recent(*observed)).then_some(None),
+                (
+                    Op::CompareAndSet { expect, value, .. },
+                    Outcome::Ok(Reply::Compared { observed, .. }),
+                ) => (observed == expect && *expect == last).then_some(Some(*value)),
+                (Op::CompareAndSet { expect, value, .. }, Outcome::Info(_)) => {
+                    (*expect == last).then_some(Some(*value))
+                }
+                _ => None,
+            };
+            let Some(next) = next else { continue };
+            is_done[index] = true;
+            written.extend(next.map(Some));
+            let found = any_order(history, versions, is_done, written);
+            written.truncate(written.len() - usize::from(next.is_some()));
+            is_done[index] = false;
+            if found {
+                return true;
+            }
+        }
+        false
+    }
+}

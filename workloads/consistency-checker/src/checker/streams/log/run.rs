@@ -1,0 +1,73 @@
+//! Converts the history of the workload `log` for the checker.
+
+use std::collections::BTreeMap;
+
+use super::{Action, LogId, Message, NAME, Step};
+use crate::checker::final_state::tally;
+use crate::checker::observation::observe;
+use crate::checker::support::findings::restore_ids;
+use crate::checker::unjudged;
+use crate::history::{History, Kind};
+use crate::operation::{Key, Op, Reply, stream};
+use crate::verdict::{Judgement, Verdict};
+
+/// Judges the history of a run. A pass needs a final poll that found the end of each log.
+pub fn check_run(history: &History) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+    // A description with a wrong pointer would look like the loss of every message.
+    let has_messages =
+        |reply: &Reply| matches!(reply, Reply::Polled(messages) if !messages.is_empty());
+    if !history.operations.iter().filter_map(|operation| operation.reply()).any(has_messages) {
+        return Judgement::unknown(NAME, "no poll returned a message, so nothing can be checked");
+    }
+    let (mut ids, mut logs, mut has_end) = (BTreeMap::<Key, LogId>::new(), Vec::new(), Vec::new());
+    let mut first_finals = BTreeMap::<LogId, u64>::new();
+    let (operations, original) = observe(history, |operation| {
+        let (Op::Send { log, .. } | Op::Poll { log, .. }) = &operation.op else { return None };
+        let log = *ids.entry(log.clone()).or_insert_with(|| {
+            logs.push(log.clone());
+            has_end.push(false);
+            logs.len() as LogId - 1
+        });
+        if operation.is_final {
+            first_finals.entry(log).or_insert(operation.invoked.seq);
+        }
+        let steps = match (&operation.op, operation.reply()) {
+            (&Op::Send { value, .. }, Some(&Reply::Sent { offset })) => {
+                vec![Step::Send { log, value, offset: Some(offset) }]
+            }
+            (&Op::Send { value, .. }, _) => vec![Step::Send { log, value, offset: None }],
+            (&Op::Poll { from, .. }, Some(Reply::Polled(messages)))
+                if messages.is_empty() && operation.is_final =>
+            {
+                has_end[log as usize] = true;
+                vec![Step::End { log, offset: from, since: first_finals[&log] }]
+            }
+            (&Op::Poll { from, .. }, Some(Reply::Polled(messages))) => {
+                let message = |&stream::Message { offset, value }| Message { log, offset, value };
+                vec![
+                    Step::Seek { log, offset: from },
+                    Step::Poll(messages.iter().map(message).collect()),
+                ]
+            }
+            _ => return None,
+        };
+        Some(Action::Transaction { steps, rebalanced: Vec::new() })
+    });
+    let unfinished = has_end.iter().position(|has_end| !has_end).map(|log| logs[log].clone());
+    let judgement = super::check(&super::History {
+        logs,
+        operations,
+        records_rebalances: false,
+        allows_duplicates: history.header.kind == Kind::LogWithDuplicates,
+        reads_uncommitted: false,
+    });
+    match unfinished {
+        Some(log) if judgement.verdict == Verdict::Pass => {
+            Judgement::unknown(NAME, format!("no final poll reached the end of {log}"))
+        }
+        _ => tally::count_messages(history, restore_ids(judgement, &original)),
+    }
+}

@@ -1,0 +1,271 @@
+//! Checks that every watcher sees each change exactly once, in the order of revisions.
+//!
+//! These are the guarantees *ordered*, *unique*, *reliable* and *resumable* of etcd's manual ("etcd
+//! API guarantees", Watch APIs); Consul and ZooKeeper do not promise to show every change. Changes
+//! must be unique. Nothing bounds the delay of a change. So a change that no watcher saw is
+//! undecided unless a later one was seen, and so are watchers that ended at different revisions.
+//!
+//! What a watcher saw is compared with the real-time order of the writes. Then the watchers are compared
+//! with each other: by revision if the history has them (`revisions.rs`), and otherwise by position
+//! (`prefixes.rs`). The check takes O(n log n) time in the writes and events.
+
+pub(crate) mod data;
+mod explain;
+mod prefixes;
+mod revisions;
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use crate::checker::observation::{Observation, numbered, observe};
+use crate::checker::support::findings::{Findings, restore_ids};
+use crate::checker::unjudged;
+use crate::history::{History, OperationId};
+use crate::operation::stream::Event;
+use crate::operation::{Key, NodeId, Op, Reply, Value};
+use crate::verdict::{AnomalyKind, Judgement, Verdict};
+
+pub(crate) const NAME: &str = "watch";
+
+/// A write or a watch.
+pub type Operation = Observation<Action>;
+
+/// A request on the watched keys and its result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// A key was written or deleted.
+    Write(Change),
+    /// A client watched for a while.
+    Watch {
+        /// The changes that it saw, in their order.
+        seen: Vec<Change>,
+        /// Where the watch began and ended.
+        span: Span,
+        /// Whether this is a final watch, which lasts until the keys no longer change.
+        is_final: bool,
+    },
+}
+
+/// What a write does, and what a watcher is told about it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Change {
+    /// The new value of the only key.
+    Value(Value),
+    /// The new value of a key.
+    Write(Key, Value),
+    /// The deletion of a key.
+    Delete(Key),
+}
+
+/// The position of a watch among all changes. All watches of a history have the same variant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Span {
+    /// The watch resumed where the client's last one had stopped, or began with the first change.
+    Resumed {
+        /// The last revision that it reached, if the history records it.
+        revision: Option<i64>,
+        /// Whether the client itself noticed that a revision came after a greater one.
+        is_backwards: bool,
+    },
+    /// The watch began at a revision of the client's choice.
+    Revisions {
+        /// The first revision that was asked for.
+        from: u64,
+        /// The revision of each change that was seen.
+        revisions: Vec<u64>,
+        /// The oldest revision that the store still had, if it ended the watch for that reason.
+        compacted: Option<u64>,
+        /// The node that answered.
+        node: Option<NodeId>,
+    },
+}
+
+/// One change that a client saw.
+#[derive(Clone, Copy, Debug)]
+struct WatchEvent<'h> {
+    change: &'h Change,
+    revision: Option<u64>,
+    /// The watch that showed it.
+    by: OperationId,
+}
+
+/// The proof of an anomaly, apart from its culprit.
+#[derive(Clone, Copy, Debug)]
+enum WatchViolation<'h> {
+    /// Revisions went backwards within one watch.
+    Backwards,
+    /// A change is older than the first revision of its watch.
+    BeforeStart { event: WatchEvent<'h>, from: u64 },
+    /// A change was never made, or its write failed.
+    Unwritten { event: WatchEvent<'h>, failed: Option<OperationId> },
+    /// A change was seen before it was made.
+    FutureRead { event: WatchEvent<'h>, write: OperationId },
+    /// A change was seen for the second time.
+    Duplicate { event: WatchEvent<'h>, first: WatchEvent<'h> },
+    /// A change follows one whose write began only after its own write had ended.
+    OutOfOrder {
+        event: WatchEvent<'h>,
+        write: OperationId,
+        after: WatchEvent<'h>,
+        later: OperationId,
+    },
+    /// No watcher saw a change, but one saw a change that was made later.
+    Missed { change: &'h Change, after: WatchEvent<'h>, later: OperationId },
+    /// A watch passed over the revision of a change that another watch saw.
+    Skipped { missed: WatchEvent<'h>, write: OperationId, next: WatchEvent<'h>, from: u64 },
+    /// Two watchers saw different changes at the same position or revision.
+    Diverged { event: WatchEvent<'h>, other: WatchEvent<'h>, before: Option<&'h Change> },
+    /// A client was at the same revision as another one, but had not seen this change.
+    MissingAtRevision { unseen: WatchEvent<'h>, revision: i64 },
+}
+
+/// The write that made each change.
+type Writes<'h> = FxHashMap<&'h Change, OperationId>;
+
+/// Judges the history of the workload `watch`.
+pub fn check_run(history: &History) -> Judgement {
+    if let Some(unknown) = unjudged(NAME, history) {
+        return unknown;
+    }
+    let change = |Event { key, value, .. }: &Event| match value {
+        Some(value) => Change::Write(key.clone(), *value),
+        None => Change::Delete(key.clone()),
+    };
+    let (operations, original) =
+        observe(history, |operation| match (&operation.op, operation.reply()) {
+            (Op::Write { key, value }, _) => {
+                Some(Action::Write(Change::Write(key.clone(), *value)))
+            }
+            (Op::Delete { key }, _) => Some(Action::Write(Change::Delete(key.clone()))),
+            (Op::Watch { from, .. }, Some(Reply::Watched(watched))) => {
+                let revisions = watched.events.iter().map(|event| event.revision).collect();
+                let (from, compacted, node) = (*from, watched.compacted, operation.node);
+                Some(Action::Watch {
+                    seen: watched.events.iter().map(change).collect(),
+                    span: Span::Revisions { from, revisions, compacted, node },
+                    is_final: operation.is_final,
+                })
+            }
+            _ => None,
+        });
+    let judgement = restore_ids(check(&operations), &original);
+    // A node may refuse watches, but one that leaves them unanswered may have stopped delivering.
+    let finals = history
+        .operations
+        .iter()
+        .filter(|watch| watch.is_final && matches!(watch.op, Op::Watch { .. }));
+    let last: BTreeMap<_, _> = finals.filter_map(|watch| Some((watch.node?, watch))).collect();
+    match last.iter().find(|(_, watch)| watch.reply().is_none() && !watch.outcome.is_refusal()) {
+        Some((node, _)) if judgement.verdict == Verdict::Pass => {
+            Judgement::unknown(NAME, format!("{node} did not answer its final watch"))
+        }
+        _ => judgement,
+    }
+}
+
+/// Judges all watchers. The verdict is `unknown` if some changes may not have been delivered yet.
+pub fn check(operations: &[Operation]) -> Judgement {
+    let (writes, twice) = writes(operations);
+    if let Some(change) = twice {
+        let why = format!("{change} was made more than once, so its events look alike");
+        return Judgement::unknown(NAME, why);
+    }
+    let has_revisions = |operation: &Operation| {
+        matches!(operation.what, Action::Watch { span: Span::Revisions { .. }, .. })
+    };
+    let mut findings = Findings::new();
+    let (verdict, summary) = match operations.iter().any(has_revisions) {
+        true => revisions::check(operations, &writes, &mut findings),
+        false => prefixes::check(operations, &writes, &mut findings),
+    };
+    findings.judge(NAME, verdict, summary, |candidate| explain::anomaly(operations, candidate))
+}
+
+const NOTHING_SEEN: &str = "no watch showed a change, so nothing can be checked";
+
+/// Returns the write of each change, and a change that several writes may have made.
+fn writes(operations: &[Operation]) -> (Writes<'_>, Option<&Change>) {
+    let (mut writes, mut twice) = (Writes::default(), None);
+    for (id, operation) in numbered(operations) {
+        let Action::Write(change) = &operation.what else { continue };
+        let before = writes.insert(change, id);
+        let Some(before) = before.filter(|id| !operations[id.0 as usize].is_failed) else {
+            continue;
+        };
+        match operation.is_failed {
+            true => drop(writes.insert(change, before)),
+            false => twice = twice.or(Some(change)),
+        }
+    }
+    (writes, twice)
+}
+
+/// Compares a sequence of events with the writes.
+fn check_against_writes<'h>(
+    operations: &[Operation],
+    writes: &Writes<'_>,
+    events: &[WatchEvent<'h>],
+    findings: &mut Findings<WatchViolation<'h>>,
+) {
+    let mut seen: FxHashMap<&Change, WatchEvent<'h>> = FxHashMap::default();
+    // The event whose write began last, and that write.
+    let mut latest: Option<(WatchEvent<'h>, OperationId)> = None;
+    for &event in events {
+        let WatchEvent { change, by, .. } = event;
+        let write = writes.get(change).copied();
+        let Some(write) = write.filter(|write| !operations[write.0 as usize].is_failed) else {
+            let kind = match write {
+                None => AnomalyKind::Phantom,
+                Some(_) => AnomalyKind::AbortedRead,
+            };
+            push(findings, kind, by, WatchViolation::Unwritten { event, failed: write });
+            continue;
+        };
+        if let Some(first) = seen.insert(change, event) {
+            push(findings, AnomalyKind::Duplicate, by, WatchViolation::Duplicate { event, first });
+            continue;
+        }
+        let written = &operations[write.0 as usize];
+        if operations[by.0 as usize].is_before(written) {
+            let proof = WatchViolation::FutureRead { event, write };
+            push(findings, AnomalyKind::FutureRead, by, proof);
+        }
+        match latest {
+            Some((after, later)) if written.is_before(&operations[later.0 as usize]) => {
+                let proof = WatchViolation::OutOfOrder { event, write, after, later };
+                push(findings, AnomalyKind::OutOfOrder, by, proof);
+            }
+            // IDs are in order of invocation.
+            Some((_, later)) if later > write => {}
+            _ => latest = Some((event, write)),
+        }
+    }
+}
+
+impl WatchViolation<'_> {
+    fn others(self) -> Vec<OperationId> {
+        match self {
+            WatchViolation::Backwards | WatchViolation::BeforeStart { .. } => Vec::new(),
+            WatchViolation::Unwritten { failed, .. } => failed.into_iter().collect(),
+            WatchViolation::FutureRead { write, .. } => vec![write],
+            WatchViolation::Duplicate { first, .. } => vec![first.by],
+            WatchViolation::OutOfOrder { write, after, later, .. } => vec![write, after.by, later],
+            WatchViolation::Missed { after, later, .. } => vec![after.by, later],
+            WatchViolation::Skipped { missed, write, .. } => vec![missed.by, write],
+            WatchViolation::Diverged { other, .. } => vec![other.by],
+            WatchViolation::MissingAtRevision { unseen, .. } => vec![unseen.by],
+        }
+    }
+}
+
+fn push<'h>(
+    findings: &mut Findings<WatchViolation<'h>>,
+    kind: AnomalyKind,
+    culprit: OperationId,
+    proof: WatchViolation<'h>,
+) {
+    let others = proof.others();
+    let span = others.iter().map(|id| u64::from(id.0.abs_diff(culprit.0))).max();
+    findings.add(kind, culprit, (1 + others.len() as u64, span.unwrap_or(0)), proof);
+}

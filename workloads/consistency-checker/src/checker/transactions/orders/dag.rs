@@ -1,0 +1,254 @@
+//! A directed acyclic graph that keeps a topological order while edges are added and removed.
+//!
+//! An edge that contradicts the order moves its source, and the ancestors of that, in front of its target
+//! (A. Marchetti-Spaccamela, U. Nanni and H. Rohnert, "Maintaining a topological order under edge
+//! insertions", 1996). Every search stays between its two ends in the order, so its cost does not grow
+//! with the length of the history.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use rustc_hash::FxHashMap;
+
+use crate::checker::support::rows::Rows;
+use crate::checker::transactions::graph::Dependency;
+
+/// The index of a vertex.
+pub(super) type Vertex = u32;
+
+/// An edge: `from` must precede `to`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Edge {
+    pub(super) from: Vertex,
+    pub(super) to: Vertex,
+    /// `None` if the edge only helps to encode another one, as that from a start to its commit does.
+    pub(super) how: Option<Dependency>,
+    /// The index of the assignment that added it; `None` if it holds under every version order.
+    pub(super) assignment: Option<u32>,
+}
+
+impl Edge {
+    pub(super) fn is_rw(&self) -> bool {
+        matches!(self.how, Some(Dependency::Rw(_)))
+    }
+
+    /// Returns what the edge adds to the length of a proof. An assigned one needs a proof of its own.
+    fn cost(&self) -> u32 {
+        match (self.assignment, self.how) {
+            (Some(_), _) => 3,
+            (None, Some(_)) => 1,
+            (None, None) => 0,
+        }
+    }
+}
+
+/// The graph and its order.
+pub(super) struct Dag {
+    /// The edges that were given at the start, by target.
+    known: Rows<Edge>,
+    /// The edges that were added, by target.
+    added: Vec<Vec<Edge>>,
+    /// The targets of the added edges, oldest first.
+    targets: Vec<Vertex>,
+    order: Vec<Vertex>,
+    /// The index of each vertex in `order`.
+    positions: Vec<u32>,
+    /// For each vertex, the last search that marked it.
+    marks: Vec<u64>,
+    search: u64,
+    /// The vertices that have moved in the order since the caller last emptied this.
+    pub(super) moved: Vec<Vertex>,
+    /// The number of edges visited and vertices moved so far.
+    pub(super) work: u64,
+}
+
+impl Dag {
+    /// Sorts a graph, staying as close to the order `preferred` as its edges allow. `preferred` must list
+    /// every vertex.
+    ///
+    /// # Errors
+    ///
+    /// A cycle, if there is one.
+    pub(super) fn new(edges: &[Edge], preferred: &[Vertex]) -> Result<Dag, Vec<Edge>> {
+        let count = preferred.len();
+        let mut dag = Dag {
+            known: Rows::collect(count, edges.iter().map(|edge| (edge.to, *edge))),
+            added: vec![Vec::new(); count],
+            targets: Vec::new(),
+            order: Vec::with_capacity(count),
+            positions: vec![0; count],
+            marks: vec![0; count],
+            search: 0,
+            moved: Vec::new(),
+            work: 0,
+        };
+
+        if let Err(edge) = dag.sort(preferred) {
+            return Err(dag.cycle(edge, u32::MAX).expect("the edge leads back to an open vertex"));
+        }
+
+        for (position, vertex) in (0..).zip(&dag.order) {
+            dag.positions[*vertex as usize] = position;
+        }
+        Ok(dag)
+    }
+
+    /// Lists each vertex after its predecessors, by depth-first search. The error is an edge of a cycle.
+    fn sort(&mut self, preferred: &[Vertex]) -> Result<(), Edge> {
+        #[derive(Clone, Copy, PartialEq)]
+        enum Visit {
+            New,
+            Open,
+            Done,
+        }
+        let mut visits = vec![Visit::New; preferred.len()];
+        let mut stack = Vec::new();
+
+        for root in preferred {
+            if visits[*root as usize] == Visit::New {
+                stack.push((*root, self.known.get(*root).iter()));
+            }
+
+            while let Some((vertex, edges)) = stack.last_mut() {
+                visits[*vertex as usize] = Visit::Open;
+                let Some(edge) = edges.next() else {
+                    visits[*vertex as usize] = Visit::Done;
+                    self.order.push(*vertex);
+                    stack.pop();
+                    continue;
+                };
+
+                match visits[edge.from as usize] {
+                    Visit::New => stack.push((edge.from, self.known.get(edge.from).iter())),
+                    Visit::Open => return Err(*edge),
+                    Visit::Done => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn position(&self, vertex: Vertex) -> u32 {
+        self.positions[vertex as usize]
+    }
+
+    /// Returns whether the current order has the source of an edge before its target.
+    pub(super) fn is_forward(&self, edge: &Edge) -> bool {
+        self.position(edge.from) < self.position(edge.to)
+    }
+
+    /// Begins a search, in which no vertex is marked.
+    pub(super) fn clear_marks(&mut self) {
+        self.search += 1;
+    }
+
+    pub(super) fn is_marked(&self, vertex: Vertex) -> bool {
+        self.marks[vertex as usize] == self.search
+    }
+
+    /// Marks the ancestors of a vertex, as far as their position is at least `floor`.
+    pub(super) fn mark_ancestors(&mut self, vertex: Vertex, floor: u32) {
+        let mut stack = vec![vertex];
+        while let Some(vertex) = stack.pop() {
+            for edge in self.known.get(vertex).iter().chain(&self.added[vertex as usize]) {
+                self.work += 1;
+                let from = edge.from as usize;
+                if self.positions[from] >= floor && self.marks[from] != self.search {
+                    self.marks[from] = self.search;
+                    stack.push(edge.from);
+                }
+            }
+        }
+    }
+
+    /// Returns whether an edge would close a cycle.
+    pub(super) fn closes_cycle(&mut self, edge: &Edge) -> bool {
+        if self.is_forward(edge) {
+            return false;
+        }
+
+        self.clear_marks();
+        self.mark_ancestors(edge.from, self.position(edge.to));
+        self.is_marked(edge.to)
+    }
+
+    /// Adds an edge and returns `true`, unless it would close a cycle.
+    pub(super) fn add(&mut self, edge: Edge) -> bool {
+        if self.closes_cycle(&edge) {
+            return false;
+        }
+
+        if !self.is_forward(&edge) {
+            // `closes_cycle` has marked its ancestors.
+            self.marks[edge.from as usize] = self.search;
+            self.move_marked_to_front(self.position(edge.to), self.position(edge.from));
+        }
+
+        self.added[edge.to as usize].push(edge);
+        self.targets.push(edge.to);
+        true
+    }
+
+    /// Moves the marked vertices at the positions `first..=last` in front of the others there.
+    fn move_marked_to_front(&mut self, first: u32, last: u32) {
+        let range = first as usize..=last as usize;
+        let vertices = self.order[range.clone()].iter().copied();
+        let (marked, others): (Vec<_>, Vec<_>) = vertices.partition(|one| self.is_marked(*one));
+
+        for (position, vertex) in range.zip(marked.iter().chain(&others)) {
+            self.order[position] = *vertex;
+            self.positions[*vertex as usize] = position as u32;
+        }
+
+        self.work += u64::from(last - first);
+        self.moved.extend(marked);
+    }
+
+    /// Removes the edges of all assignments from the index `first` on. The order stays as it is.
+    pub(super) fn remove_from(&mut self, first: u32) {
+        while let Some(target) = self.targets.last() {
+            let edges = &mut self.added[*target as usize];
+            if edges.pop_if(|edge| edge.assignment >= Some(first)).is_none() {
+                break;
+            }
+            self.targets.pop();
+        }
+    }
+
+    /// Returns the cheapest cycle that begins with `closing`, and otherwise uses only known edges and those
+    /// of assignments before the index `limit` (E. Dijkstra, 1959).
+    pub(super) fn cycle(&mut self, closing: Edge, limit: u32) -> Option<Vec<Edge>> {
+        let floor = self.position(closing.to);
+        // For each vertex: the cost of a path from it to the source of `closing`, and the first edge of that.
+        let mut paths = FxHashMap::from_iter([(closing.from, (0, closing))]);
+        let mut queue = BinaryHeap::from([Reverse((0, closing.from))]);
+
+        loop {
+            let Reverse((cost, vertex)) = queue.pop()?;
+            if vertex == closing.to {
+                break;
+            }
+            if cost > paths[&vertex].0 {
+                continue;
+            }
+
+            for edge in self.known.get(vertex).iter().chain(&self.added[vertex as usize]) {
+                self.work += 1;
+                let cost = cost + edge.cost();
+                let is_usable = edge.assignment < Some(limit) && self.position(edge.from) >= floor;
+                if is_usable && paths.get(&edge.from).is_none_or(|(best, _)| cost < *best) {
+                    paths.insert(edge.from, (cost, *edge));
+                    queue.push(Reverse((cost, edge.from)));
+                }
+            }
+        }
+
+        let next = |edge: &Edge| (edge.to != closing.from).then(|| paths[&edge.to].1);
+        Some(std::iter::successors(Some(closing), next).collect())
+    }
+}
+
+/// Returns what a cycle adds to the length of a proof.
+pub(super) fn cost(cycle: &[Edge]) -> u32 {
+    cycle.iter().map(Edge::cost).sum()
+}

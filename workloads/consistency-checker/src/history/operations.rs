@@ -1,0 +1,213 @@
+//! The operations of a history, with the invariants that checkers rely on.
+//!
+//! Checkers index operations by ID and compare sequence numbers without validation, so misordered
+//! operations could produce a false pass. [`Operations::new`] therefore sorts and validates
+//! operations from outside the crate. The file readers validate while parsing.
+
+use std::ops::Deref;
+
+use super::{Operation, OperationId};
+use crate::operation::Outcome;
+
+/// The largest sequence number. Checkers use larger numbers for "after all events".
+pub const SEQ_MAX: u64 = u64::MAX >> 1;
+
+/// Operations in invocation order, with consecutive IDs from 0. All sequence numbers are distinct,
+/// each completion follows its invocation, and each reply fits its request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Operations(Vec<Operation>);
+
+/// A violated invariant of [`Operations`]. The field `what` names the operation.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages document the fields")]
+pub enum InvalidOperations {
+    /// An operation did not complete after its invocation.
+    #[error(
+        "{what}: completed at sequence number {completed}, but invoked at sequence number {invoked}; expected every \
+         operation to end after it began"
+    )]
+    Backwards { what: String, invoked: u64, completed: u64 },
+    /// Two events have the same sequence number.
+    #[error(
+        "{what}: sequence number {seq} is also used by another event; expected a different one for every \
+         event. Number the events one by one; if events have the same time, number invocations \
+         first"
+    )]
+    DuplicateSeq { what: String, seq: u64 },
+    /// An operation has a definite outcome but no completion.
+    #[error(
+        "{what}: has an answer, but no completion; expected the event at which the answer came"
+    )]
+    MissingCompletion { what: String },
+    /// A reply does not fit its request.
+    #[error("{what}: the reply {reply} does not fit the operation")]
+    MismatchedReply { what: String, reply: String },
+    /// A sequence number exceeds [`SEQ_MAX`].
+    #[error("{what}: sequence number {seq}; expected at most {SEQ_MAX}")]
+    SeqTooLarge { what: String, seq: u64 },
+    /// There are more operations than IDs.
+    #[error("{count} operations; expected at most {}", u32::MAX)]
+    TooMany { count: usize },
+}
+
+impl Operations {
+    /// Sorts operations by invocation, assigns their IDs and validates them, in O(n log n) time.
+    pub fn new(mut operations: Vec<Operation>) -> Result<Self, InvalidOperations> {
+        if u32::try_from(operations.len()).is_err() {
+            return Err(InvalidOperations::TooMany { count: operations.len() });
+        }
+        operations.sort_by_key(|operation| operation.invoked.seq);
+        for (operation, id) in operations.iter_mut().zip(0..) {
+            operation.id = OperationId(id);
+        }
+        check(&operations)?;
+        Ok(Operations(operations))
+    }
+
+    /// Wraps operations that already satisfy the invariants.
+    pub fn in_order(operations: Vec<Operation>) -> Self {
+        // Only tests validate: for millions of operations it would be too slow.
+        #[cfg(test)]
+        assert_eq!(check(&operations), Ok(()));
+        Operations(operations)
+    }
+
+    /// Unwraps the operations.
+    pub fn into_vec(self) -> Vec<Operation> {
+        self.0
+    }
+}
+
+impl Deref for Operations {
+    type Target = [Operation];
+
+    fn deref(&self) -> &[Operation] {
+        &self.0
+    }
+}
+
+impl<'a> IntoIterator for &'a Operations {
+    type Item = &'a Operation;
+    type IntoIter = std::slice::Iter<'a, Operation>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.iter()
+    }
+}
+
+/// Checks the invariants of [`Operations`].
+fn check(operations: &[Operation]) -> Result<(), InvalidOperations> {
+    let mut seqs: Vec<(u64, u32)> = Vec::with_capacity(2 * operations.len());
+    for (operation, index) in operations.iter().zip(0..) {
+        let what = || format!("{} \"{}\"", operation.client, operation.op);
+        let invoked = operation.invoked.seq;
+        seqs.push((invoked, index));
+        if let Some(completed) = operation.completed.map(|stamp| stamp.seq) {
+            seqs.push((completed, index));
+            if completed <= invoked {
+                return Err(InvalidOperations::Backwards { what: what(), invoked, completed });
+            }
+        }
+        match &operation.outcome {
+            Outcome::Ok(_) | Outcome::Fail(_) if operation.completed.is_none() => {
+                return Err(InvalidOperations::MissingCompletion { what: what() });
+            }
+            Outcome::Ok(reply) if !operation.op.is_answered_by(reply) => {
+                return Err(InvalidOperations::MismatchedReply {
+                    what: what(),
+                    reply: format!("{reply:?}"),
+                });
+            }
+            _ => {}
+        }
+    }
+    seqs.sort_unstable();
+    let what = |index: u32| {
+        let operation = &operations[index as usize];
+        format!("{} \"{}\"", operation.client, operation.op)
+    };
+    if let Some(pair) = seqs.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        return Err(InvalidOperations::DuplicateSeq { what: what(pair[1].1), seq: pair[1].0 });
+    }
+    match seqs.last() {
+        Some((seq, index)) if *seq > SEQ_MAX => {
+            Err(InvalidOperations::SeqTooLarge { what: what(*index), seq: *seq })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checker::run_all as judge;
+    use crate::checker::search::Budget;
+    use crate::checker::testing;
+    use crate::history::{Micros, Timestamp};
+    use crate::operation::{Reason, Reply, Value};
+    use crate::verdict::Verdict;
+
+    /// Returns a history with a stale read, in reverse order and with wrong IDs.
+    fn shuffled() -> Vec<Operation> {
+        let lines = "
+            c1 n1 10-20 write r1=1
+            c1 n1 30-40 write r1=2
+            c2 n2 50-60 read r1=1
+            c2 n2 70-80 read r1=2
+            ";
+        let mut operations = testing::history("register", lines).operations.into_vec();
+        operations.reverse();
+        for operation in &mut operations {
+            operation.id = OperationId(7);
+        }
+        operations
+    }
+
+    #[test]
+    fn operations_are_sorted_by_invocation() {
+        let history = crate::history::History {
+            header: testing::header("register"),
+            operations: Operations::new(shuffled()).unwrap(),
+            complete: true,
+        };
+        let ids: Vec<(u32, u64)> =
+            history.operations.iter().map(|op| (op.id.0, op.invoked.seq)).collect();
+        assert_eq!(ids, [(0, 0), (1, 2), (2, 4), (3, 6)]);
+        assert_eq!(
+            judge(&history, Budget::default())[0].verdict,
+            Verdict::Fail,
+            "the stale read is found"
+        );
+    }
+
+    #[test]
+    fn contradictory_operations_are_rejected_with_the_reason() {
+        let stamp = |seq| Timestamp { seq, at: Micros(0) };
+        let refused = |edit: &dyn Fn(&mut Operation)| {
+            let mut operations = shuffled();
+            edit(&mut operations[0]);
+            Operations::new(operations).unwrap_err().to_string()
+        };
+        let refusals = [
+            refused(&|op| op.completed = Some(stamp(5))),
+            refused(&|op| op.completed = Some(stamp(6))),
+            refused(&|op| op.invoked = stamp(5)),
+            refused(&|op| op.completed = None),
+            refused(&|op| {
+                op.outcome = Outcome::Fail(Reason::new("no-leader"));
+                op.completed = None;
+            }),
+            refused(&|op| op.outcome = Outcome::Ok(Reply::Incremented(Value(1)))),
+            refused(&|op| op.completed = Some(stamp(u64::MAX))),
+        ];
+        insta::assert_snapshot!(refusals.join("\n"), @r#"
+        c2 "read r1": completed at sequence number 5, but invoked at sequence number 6; expected every operation to end after it began
+        c2 "read r1": completed at sequence number 6, but invoked at sequence number 6; expected every operation to end after it began
+        c2 "read r1": sequence number 5 is also used by another event; expected a different one for every event. Number the events one by one; if events have the same time, number invocations first
+        c2 "read r1": has an answer, but no completion; expected the event at which the answer came
+        c2 "read r1": has an answer, but no completion; expected the event at which the answer came
+        c2 "read r1": the reply Incremented(Value(1)) does not fit the operation
+        c2 "read r1": sequence number 18446744073709551615; expected at most 9223372036854775807
+        "#);
+    }
+}

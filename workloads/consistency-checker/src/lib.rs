@@ -1,0 +1,75 @@
+//! Records the calls of concurrent clients in a test, and checks that they are consistent.
+//!
+//! These are the checkers of Splitbrain, for a cluster that runs inside one process. The crate has no runtime,
+//! clock or global state of a check, so it works in parallel tests and under simulators such as turmoil.
+//!
+//! 1. Give each client a clone of a [`Recorder`], and wrap each call in [`Recorder::invoke`].
+//! 2. Pass the recorder to [`check`], with a [`Level`] or with a [`Model`] of your own.
+//! 3. Call [`Report::assert_ok`].
+//!
+//! # Registers, lists and transactions
+//!
+//! Record a [`Request`] and its [`Response`]. Write each value only once, so that a read identifies its
+//! write; most levels need that to decide.
+//!
+//! ```
+//! use consistency_checker::{Level, Recorder, Request, Response, Verdict, check};
+//!
+//! let recorder = Recorder::new();
+//! recorder.invoke(1, Request::write("x", 1)).ok(Response::Done);
+//! recorder.invoke(1, Request::write("x", 2)).ok(Response::Done);
+//!
+//! // A call that is dropped, as by a timeout, may take effect at any later time or never.
+//! drop(recorder.invoke(2, Request::write("x", 3)));
+//!
+//! // This read returns a value that was overwritten before it began.
+//! recorder.invoke(3, Request::read("x")).ok(Response::Value(Some(1)));
+//!
+//! check(&Level::SEQUENTIAL, &recorder).assert_ok();
+//!
+//! let report = check(&Level::LINEARIZABLE, &recorder);
+//! assert_eq!(report.verdict(), Verdict::Fail);
+//! assert!(report.to_string().contains("stale-read"));
+//! ```
+//!
+//! # Your own model
+//!
+//! A [`Model`] is checked for linearizability. See there for an example, and [`NondeterministicModel`] for
+//! calls that can lead to several states.
+
+#[macro_use]
+mod names;
+mod api;
+
+// The command `splitbrain` is built from these modules. They are not part of the stable interface.
+#[doc(hidden)]
+pub mod checker;
+#[doc(hidden)]
+pub mod history;
+#[doc(hidden)]
+pub mod model;
+#[doc(hidden)]
+pub mod operation;
+#[doc(hidden)]
+pub mod verdict;
+
+// The random tests of both crates draw their cases in the same way.
+#[cfg(test)]
+#[path = "../../src/long_tests.rs"]
+#[expect(dead_code, reason = "these tests use only a part")]
+mod long_tests;
+#[cfg(test)]
+#[path = "../../src/seed.rs"]
+#[expect(unreachable_pub, reason = "it is public in the other crate")]
+mod seed;
+
+pub use api::{
+    Invocation, Model, NondeterministicModel, Recorder, Report, Request, Response, Specification,
+    check, check_while,
+};
+#[doc(inline)]
+pub use history::level::Level;
+#[doc(hidden)]
+pub use names::counted;
+#[doc(inline)]
+pub use verdict::{AnomalyKind, Verdict};

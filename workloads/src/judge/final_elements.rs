@@ -1,0 +1,74 @@
+//! The final reads of imported sets with removals or repeated additions. At every level, they must show an
+//! acknowledged update of an element unless an opposite update may have come after it.
+
+use std::collections::BTreeMap;
+
+use crate::checker::counter::additions::Contradiction;
+use crate::import::Calls;
+use crate::model::set::{Action, Output, Set};
+use crate::operation::Value;
+use crate::verdict::AnomalyKind;
+
+/// Finds an update that the last final read of some client does not show.
+pub(super) fn find_loss(history: &Calls<Set>) -> Option<(AnomalyKind, Contradiction)> {
+    let mut last = BTreeMap::new();
+    for read in history.finals.iter().copied() {
+        let call = &history.calls[read];
+        if let Some(Output::Held(held)) = &call.output {
+            last.insert((&call.input.key, call.client), (read, held));
+        }
+    }
+    last.into_values().find_map(|(read, held)| check_read(history, read, held))
+}
+
+fn check_read(
+    history: &Calls<Set>,
+    read: usize,
+    held: &[Value],
+) -> Option<(AnomalyKind, Contradiction)> {
+    let mut held = held.to_vec();
+    held.sort_unstable();
+    let final_read = &history.calls[read];
+
+    // For each element: the latest acknowledged update that contradicts the read, and the time until which
+    // one that agrees with it may have taken effect.
+    let mut contradicting: BTreeMap<Value, usize> = BTreeMap::new();
+    let mut agreeing: BTreeMap<Value, u64> = BTreeMap::new();
+    for (index, call) in history.calls.iter().enumerate() {
+        let (Action::Add(element) | Action::Remove(element)) = call.input.action else { continue };
+        if call.input.key != final_read.input.key {
+            continue;
+        }
+
+        let ended = call.ended.unwrap_or(u64::MAX);
+        if held.binary_search(&element).is_ok() == matches!(call.input.action, Action::Add(_)) {
+            let until = agreeing.entry(element).or_default();
+            *until = ended.max(*until);
+        } else if ended < final_read.began {
+            contradicting.insert(element, index);
+        }
+    }
+
+    let is_last = |(element, update): &(Value, usize)| {
+        agreeing.get(element).is_none_or(|until| *until < history.calls[*update].began)
+    };
+    let (element, update) = contradicting.into_iter().find(is_last)?;
+    let (kind, sentence) = match history.calls[update].input.action {
+        Action::Add(_) => (
+            AnomalyKind::LostWrite,
+            format!(
+                "The final read lacks {element}, although no removal can have followed its addition."
+            ),
+        ),
+        _ => (
+            AnomalyKind::Resurrected,
+            format!(
+                "The final read has {element}, although no addition can have followed its removal."
+            ),
+        ),
+    };
+    Some((
+        kind,
+        Contradiction { calls: vec![update, read], refused: read, sentences: vec![sentence] },
+    ))
+}
