@@ -37,6 +37,9 @@
 //! A [`Model`] is checked for linearizability. See there for an example, and [`NondeterministicModel`] for
 //! calls that can lead to several states.
 
+// The pages of the hidden modules are for readers of the source.
+#![allow(rustdoc::private_intra_doc_links)]
+
 #[macro_use]
 mod names;
 mod api;
