@@ -207,9 +207,10 @@ fn by_search(history: &History, level: Level, why: String, budget: Budget<'_>) -
     if history.header.lacks_real_time {
         return Judgement::unknown(name, why);
     }
-    let judgement = match has_transactions(history) {
-        true => rw_register::check(history, budget),
-        false => linearizability(history, budget),
+    let judgement = if has_transactions(history) {
+        rw_register::check(history, budget)
+    } else {
+        linearizability(history, budget)
     };
     match judgement.verdict {
         // Linearizability is compositional, so an order for each object proves every level.

@@ -24,7 +24,7 @@ pub(super) struct Audit {
     ids: Vec<OperationId>,
 }
 
-/// For some keys, a final read.
+/// The final read by which each key is judged.
 type Selection<'h> = BTreeMap<&'h Key, &'h Operation>;
 
 impl Audit {

@@ -68,9 +68,10 @@ pub(crate) fn search_key<M: Model>(
         calls.collect(),
         |anomaly, Counterexample { dead_end, .. }, _| {
             let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
-            let states = match dead_end.states > states.len() {
-                true => format!("one of {} things", dead_end.states),
-                false => states.join(" or "),
+            let states = if dead_end.states > states.len() {
+                format!("one of {} things", dead_end.states)
+            } else {
+                states.join(" or ")
             };
             let culprit = explanation::operation(history.operation(anomaly.culprit));
             let sentence = format!(

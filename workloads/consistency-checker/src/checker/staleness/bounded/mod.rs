@@ -94,9 +94,10 @@ pub(crate) fn check(
 }
 
 fn check_linearizable(history: &History, budget: Budget<'_>) -> Judgement {
-    match history.header.kind == Kind::Set {
-        true => linearizable::check_set(history),
-        false => linearizable::check_registers(history, budget),
+    if history.header.kind == Kind::Set {
+        linearizable::check_set(history)
+    } else {
+        linearizable::check_registers(history, budget)
     }
 }
 

@@ -32,7 +32,8 @@ impl Edge {
         matches!(self.how, Some(Dependency::Rw(_)))
     }
 
-    /// Returns what the edge adds to the length of a proof. An assigned one needs a proof of its own.
+    /// Returns the edge's weight in the search for a short cycle. An assigned edge weighs more, because a
+    /// report must also explain its version order.
     fn cost(&self) -> u32 {
         match (self.assignment, self.how) {
             (Some(_), _) => 3,
@@ -248,7 +249,7 @@ impl Dag {
     }
 }
 
-/// Returns what a cycle adds to the length of a proof.
+/// Returns the total weight of a cycle.
 pub(super) fn cost(cycle: &[Edge]) -> u32 {
     cycle.iter().map(Edge::cost).sum()
 }

@@ -114,7 +114,8 @@ impl Transactions<'_> {
         cycles: Cycles,
     ) -> bool {
         let written = self.versions[one as usize];
-        let (by, then) = (written.by, self.versions[two as usize].by);
+        let by = written.by;
+        let then = self.writer(two);
         if positions[one as usize] < self.objects[written.object as usize].known
             || by == NO_TRANSACTION
             || is_seeded(Bug::KnowsEveryOrder)
