@@ -6,6 +6,8 @@
 
 #[path = "redis/cluster.rs"]
 mod cluster;
+#[path = "redis/locks.rs"]
+mod locks;
 
 use redis::aio::MultiplexedConnection;
 use redis::{
@@ -122,6 +124,21 @@ impl Store for Redis {
                 };
                 let messages: Result<Vec<Json>, OpError> = entries.iter().map(message).collect();
                 json!({ "messages": messages? })
+            }
+            Operation::Acquire { lock, holder, ttl_ms } => {
+                self.acquire(redis, &lock, holder, ttl_ms).await?
+            }
+            Operation::Renew { lock, holder, token } => {
+                self.renew(redis, &lock, holder, token).await?
+            }
+            Operation::Release { lock, holder, token } => {
+                self.release(redis, &lock, holder, token).await?
+            }
+            Operation::WriteGuarded { resource, value, token } => {
+                self.write_guarded(redis, &resource, value, token).await?
+            }
+            Operation::ReadGuarded { resource, consistency, .. } => {
+                self.read_guarded(redis, &resource, consistency).await?
             }
             other => match (other, &self.shards) {
                 (Operation::Status {}, None) => status(redis).await?,

@@ -1,0 +1,115 @@
+//! Locks as in the manual: `SET NX PX` takes one, and scripts that compare the holder renew and
+//! release it.
+//!
+//! ```text
+//! l0 = 3/412/2000            held by client 3 with the token 412; a renewal lasts 2000 ms
+//! l0:tokens = 415            the counter from which the tokens come
+//! g0 = {token 412, value 7}  a resource, as a hash
+//! ```
+//!
+//! WAIT covers only what its own connection has written. So a script that returns a holder or a value
+//! also writes, or it could report something that a failover then undoes.
+
+use redis::aio::MultiplexedConnection;
+use redis::{Cmd, cmd};
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::{Consistency, OpError};
+
+use super::Redis;
+
+/// Returns the holder and the token. A holder that asks again renews its lock.
+const ACQUIRE: &str = "#!lua
+    local holder, ttl = ARGV[1], ARGV[2]
+    local next = redis.call('INCR', KEYS[2])
+    redis.call('SET', KEYS[1], holder .. '/' .. next .. '/' .. ttl, 'NX', 'PX', ttl)
+    local owner, token = string.match(redis.call('GET', KEYS[1]), '^(%d+)/(%d+)/')
+    if owner == holder then redis.call('PEXPIRE', KEYS[1], ttl) end
+    return {owner, token}";
+
+const RENEW: &str = "#!lua
+    local ttl = string.match(redis.call('GET', KEYS[1]) or '', '^' .. ARGV[1] .. '/(%d+)$')
+    if not ttl then return 0 end
+    return redis.call('PEXPIRE', KEYS[1], ttl)";
+
+const RELEASE: &str = "#!lua
+    if not string.match(redis.call('GET', KEYS[1]) or '', '^' .. ARGV[1] .. '/') then return 0 end
+    return redis.call('DEL', KEYS[1])";
+
+const WRITE_GUARDED: &str = "#!lua
+    local seen = redis.call('HINCRBY', KEYS[1], 'token', 0)
+    if seen > tonumber(ARGV[1]) then return 0 end
+    redis.call('HSET', KEYS[1], 'token', ARGV[1], 'value', ARGV[2])
+    return 1";
+
+const READ_GUARDED: &str = "#!lua
+    redis.call('HINCRBY', KEYS[1], 'token', 0)
+    return redis.call('HGET', KEYS[1], 'value')";
+
+impl Redis {
+    pub async fn acquire(
+        &self,
+        redis: &mut MultiplexedConnection,
+        lock: &str,
+        holder: u32,
+        ttl_ms: u64,
+    ) -> Result<Json, OpError> {
+        let counter = format!("{lock}:tokens");
+        let acquire = script(ACQUIRE, &[lock, &counter]).arg(holder).arg(ttl_ms).take();
+        let (owner, token): (u32, u64) = self.write(redis, acquire).await?;
+        Ok(json!({ "done": owner == holder, "holder": owner, "token": token }))
+    }
+
+    pub async fn renew(
+        &self,
+        redis: &mut MultiplexedConnection,
+        lock: &str,
+        holder: u32,
+        token: u64,
+    ) -> Result<Json, OpError> {
+        let renew = script(RENEW, &[lock]).arg(format!("{holder}/{token}")).take();
+        let done: bool = self.write(redis, renew).await?;
+        Ok(json!({ "done": done }))
+    }
+
+    pub async fn release(
+        &self,
+        redis: &mut MultiplexedConnection,
+        lock: &str,
+        holder: u32,
+        token: u64,
+    ) -> Result<Json, OpError> {
+        let release = script(RELEASE, &[lock]).arg(format!("{holder}/{token}")).take();
+        let done: bool = self.write(redis, release).await?;
+        Ok(json!({ "done": done }))
+    }
+
+    pub async fn write_guarded(
+        &self,
+        redis: &mut MultiplexedConnection,
+        resource: &str,
+        value: i64,
+        token: u64,
+    ) -> Result<Json, OpError> {
+        let write = script(WRITE_GUARDED, &[resource]).arg(token).arg(value).take();
+        let done: bool = self.write(redis, write).await?;
+        Ok(json!({ "done": done }))
+    }
+
+    pub async fn read_guarded(
+        &self,
+        redis: &mut MultiplexedConnection,
+        resource: &str,
+        consistency: Consistency,
+    ) -> Result<Json, OpError> {
+        let value: Option<i64> = if consistency == Consistency::Linearizable {
+            self.write(redis, script(READ_GUARDED, &[resource])).await?
+        } else {
+            self.read(redis, consistency, Cmd::hget(resource, "value")).await?
+        };
+        Ok(json!({ "value": value }))
+    }
+}
+
+fn script(source: &str, keys: &[&str]) -> Cmd {
+    cmd("EVAL").arg(source).arg(keys.len()).arg(keys).take()
+}
