@@ -7,20 +7,31 @@
 //! `/l0/3-0000000007`, and the lowest number holds the lock. That number is the fencing token. Each
 //! node has its own session, which is connected only during `acquire` and `renew`. So a sleeping holder
 //! sends no heartbeats, like a paused process.
+//!
+//! A client that is not the first leaves the queue at once. With `--election` it waits for its turn.
+
+#[path = "zookeeper/election.rs"]
+mod election;
 
 use std::time::Duration;
 
+use election::Election;
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError, SessionInfo};
 
+const USAGE: &str = "splitbrain-zookeeper [--reads sync|plain] [--tokens checked|ignored] \
+    [--election recheck|assume]";
+
 struct ZooKeeper {
     /// Whether a read begins with `sync`.
     sync: bool,
     /// Whether a resource refuses a write whose token is older than one that it has seen.
     checks_tokens: bool,
+    /// `None` if a client does not wait for a lock.
+    election: Option<Election>,
 }
 
 struct Connection {
@@ -77,7 +88,8 @@ impl Store for ZooKeeper {
                 json!({ "done": done })
             }
             Operation::Acquire { lock, holder, ttl_ms } => {
-                acquire(connection, &lock, holder, Duration::from_millis(ttl_ms)).await?
+                let ttl = Duration::from_millis(ttl_ms);
+                acquire(connection, &lock, holder, ttl, self.election).await?
             }
             Operation::Renew { lock, holder, token } => {
                 json!({ "done": renew(connection, &lock_node(&lock, holder, token)).await? })
@@ -128,12 +140,13 @@ impl ZooKeeper {
     }
 }
 
-/// Joins the queue of a lock, and leaves it again unless this client is the first.
+/// Joins the queue of a lock, and leaves it again unless this client is the first, or wins the election.
 async fn acquire(
     connection: &mut Connection,
     lock: &str,
     holder: u32,
     ttl: Duration,
+    election: Option<Election>,
 ) -> Result<Json, OpError> {
     let connector = Client::connector().with_fail_eagerly().with_detached();
     let session = connector.with_session_timeout(ttl).connect(&connection.node).await?;
@@ -150,15 +163,16 @@ async fn acquire(
         created => created?,
     };
     let token = sequence.into_i64().unsigned_abs();
+
+    if let Some(election) = election
+        && election.wins(&session, lock, token).await?
+    {
+        connection.lock_session = Some(session.into_session());
+        return Ok(json!({ "done": true, "token": token }));
+    }
+
     loop {
-        let children = session.list_children(&parent).await?;
-        let queue = children.iter().filter_map(|name| {
-            let (holder, token) = name.split_once('-')?;
-            Some((token.parse::<u64>().ok()?, holder.parse::<u32>().ok()?))
-        });
-        let Some((first, owner)) = queue.min().filter(|(first, _)| *first <= token) else {
-            return Err(OpError::Unknown("session-expired".to_string()));
-        };
+        let (first, owner) = queue_up_to(&session, lock, token).await?[0];
         if first == token {
             connection.lock_session = Some(session.into_session());
             return Ok(json!({ "done": true, "token": token }));
@@ -174,6 +188,23 @@ async fn acquire(
             Err(error) => return Err(error.into()),
         }
     }
+}
+
+/// Returns the tokens and holders in the queue of a lock, from the first up to this client's own `token`.
+async fn queue_up_to(session: &Client, lock: &str, token: u64) -> Result<Vec<(u64, u32)>, OpError> {
+    let children = session.list_children(&path(lock)).await?;
+    let parse = |name: &String| {
+        let (holder, token) = name.split_once('-')?;
+        Some((token.parse().ok()?, holder.parse().ok()?))
+    };
+    let mut queue: Vec<(u64, u32)> = children.iter().filter_map(parse).collect();
+    queue.sort_unstable();
+
+    let Some(own) = queue.iter().position(|(other, _)| *other == token) else {
+        return Err(OpError::Unknown("session-expired".to_string()));
+    };
+    queue.truncate(own + 1);
+    Ok(queue)
 }
 
 /// Restarts the timeout of a lock's session by reconnecting it, which the leader must confirm. Returns
@@ -257,14 +288,16 @@ async fn status(node: &str) -> Result<Json, OpError> {
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let mut store = ZooKeeper { sync: true, checks_tokens: true };
+    let mut store = ZooKeeper { sync: true, checks_tokens: true, election: None };
     for option in args.chunks(2) {
         match option {
             ["--reads", reads @ ("sync" | "plain")] => store.sync = *reads == "sync",
             ["--tokens", tokens @ ("checked" | "ignored")] => {
                 store.checks_tokens = *tokens == "checked";
             }
-            _ => usage("splitbrain-zookeeper [--reads sync|plain] [--tokens checked|ignored]"),
+            ["--election", "recheck"] => store.election = Some(Election::Recheck),
+            ["--election", "assume"] => store.election = Some(Election::Assume),
+            _ => usage(USAGE),
         }
     }
     serve(store).await;
