@@ -97,7 +97,7 @@ def main():
             print(f"warning: `splitbrain run {arguments}` ended with {code}; its row may be incomplete")
     header, rows = generated("--overview")
     # A suite such as etcd-locks has a target of its own, but is no store.
-    rows = [row for row in rows if not cells(row)[0].split()[0].endswith("-locks")]
+    rows = [row for row in rows if not cells(row)[0].split()[0].endswith(("-locks", "-election", "-jobs"))]
     store = lambda row: re.search(r"[\w.-]+", row).group()
     update(ROOT / "docs/stores.md", header, [linked(row) for row in rows], store)
 

@@ -102,6 +102,11 @@ pub enum Operation {
         is_final: bool,
     },
     Transaction(Transaction),
+    /// Executes the write `op`, unless one with the idempotency key `request` has taken effect.
+    Once {
+        request: u64,
+        op: Box<Operation>,
+    },
     /// Takes a lock if it is free: `{"done": true, "token": 7}`, or `{"done": false, "holder": 3,
     /// "token": 6}`. The lock must last for `ttl_ms` from the time at which the request was sent.
     Acquire {

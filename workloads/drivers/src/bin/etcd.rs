@@ -1,11 +1,14 @@
-//! A driver for locks on etcd, through the JSON gateway of its v3 API. The description of etcd sends
-//! the other workloads without a driver, but a lock operation takes several requests.
+//! A driver for locks and lists on etcd, through the JSON gateway of its v3 API. The description of etcd
+//! sends the other workloads without a driver, but these operations take several requests.
 //!
 //! ```text
 //! l0 = 3                        held by client 3 under a lease; the revision that created the key
 //!                               is the fencing token
 //! g0 = 00000000000000000412/7   the value 7, written with token 412
 //! ```
+
+#[path = "etcd/lists.rs"]
+mod lists;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::{BodyExt, Full};
@@ -84,6 +87,11 @@ impl Store for Etcd {
             | Operation::ReadGuarded { resource: key, consistency, .. } => {
                 let entry = member.get(&key, consistency).await?;
                 json!({ "value": (!entry.is_null()).then(|| value(&entry)).transpose()? })
+            }
+            Operation::Append { key, value } => member.append(&key, value, None).await?,
+            Operation::Once { request, op } => member.once(request, *op).await?,
+            Operation::ReadList { key, consistency, .. } => {
+                member.read_list(&key, consistency).await?
             }
             other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         })

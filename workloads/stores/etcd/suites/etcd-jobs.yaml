@@ -1,0 +1,25 @@
+# Jobs on etcd: a worker takes the lease of a job, and records its result under an idempotency key. Some
+# workers crash, and others do their jobs again. ../README.md explains the results.
+suite: etcd-jobs
+target:
+  name: etcd-jobs
+  like: etcd
+  set: { options: { default: --pre-vote } }
+  driver: splitbrain-etcd
+  can: [lock, list-append, idempotency-key, local-read]
+  conformance: [{ loads: [lock, append] }]
+  install: "install it: scripts/install-targets.sh etcd-locks"
+defaults: { clients: 18, rate: 100, duration: 10s, timeout: 1500ms }
+runs:
+  - name: leader-killed
+    workload: &jobs { jobs: { ttl-ms: 2000, crashes: 10 } }
+    faults: [{ kill: { node: leader, at: 3s, for: 2s } }]
+
+  # Jobs that were reported as done are forgotten, and no worker does them again.
+  - name: canary-power-lost
+    target: { set: { options: --pre-vote --unsafe-no-fsync } }
+    workload: *jobs
+    sync_before_load: true
+    faults: [{ disk-loss: { node: all, at: 3s, for: 500ms } }]
+    expect: { fail: lost-write }
+    control: { set: { options: --pre-vote } }
