@@ -19,6 +19,7 @@ set:
   replica-delay: null
   binlog-format: null
   writes: null
+  position: null
 run: sh {folder}/member.sh start [{options}...]
 first: --group-replication-bootstrap-group=ON
 check: null
@@ -38,7 +39,8 @@ conformance:
 
 include: [member.sh, replication.cnf]
 files: { operator.sh: null, check.sh: null, lead.sql: null }
-vars: { NODES: "{nodes}", PEERS: null, SEMI_SYNC: null, REPLICA_DELAY: null }
+vars: { NODES: "{nodes}", PEERS: null, SEMI_SYNC: null, REPLICA_DELAY: null, POSITION: null }
+when: { position: null }
 
 # A member can take more than 20 s to leave the group, or to join it again and catch up.
 timeouts: { settle: 60s, stop: 60s }

@@ -40,11 +40,27 @@ copy_empty_data() {
     cp -r --sparse=always new/. data
 }
 
+# start_position HOST PORT: prints the options that say where in the binary log of that source to begin.
+start_position() {
+    if [ "$POSITION" = gtid ]; then
+        echo "SOURCE_AUTO_POSITION=1"
+    elif [ -e follows ]; then
+        # The mistake: this skips all that the new source has, whether or not this replica has it too.
+        query "$1" "$2" 'SHOW BINARY LOG STATUS' | {
+            read -r file offset _
+            echo "SOURCE_AUTO_POSITION=0, SOURCE_LOG_FILE='$file', SOURCE_LOG_POS=$offset"
+        }
+    else
+        # A server without data begins with the first file.
+        echo "SOURCE_AUTO_POSITION=0"
+    fi
+}
+
 # change_source HOST PORT: prints the statement that sets the server from which this one replicates.
 change_source() {
     echo "CHANGE REPLICATION SOURCE TO SOURCE_HOST='$1', SOURCE_PORT=$2," \
         "SOURCE_USER='operator', SOURCE_PASSWORD='$PASSWORD', GET_SOURCE_PUBLIC_KEY=1, SOURCE_SSL=0," \
-        "SOURCE_AUTO_POSITION=1, SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=86400," \
+        "$(start_position "$1" "$2"), SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=86400," \
         "SOURCE_HEARTBEAT_PERIOD=1, SOURCE_DELAY=$REPLICA_DELAY;"
 }
 

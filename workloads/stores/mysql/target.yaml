@@ -18,6 +18,10 @@ set:
     default: REPEATABLE-READ
     values: [READ-UNCOMMITTED, READ-COMMITTED, REPEATABLE-READ, SERIALIZABLE]
     about: transaction_isolation
+  position:
+    default: gtid
+    values: [gtid, file-offset]
+    about: "where a replica continues after a failover: after its own GTIDs, or at the new source's current file and offset"
   replica-delay: { about: "for how many seconds replicas wait before they apply a commit (SOURCE_DELAY)" }
   options: { about: "more options for the servers, such as `--innodb-flush-log-at-trx-commit=2`" }
   backup-of: null
@@ -40,6 +44,7 @@ include: [dialect.sh, my.cnf, replication.cnf, grants.sql, lead.sql]
 files: { backup.sh: null }
 vars:
   PROGRAM: "{program}"
+  POSITION: "{position}"
   CACHE: "{installed}/mysql-empty-data"
   FIRST_DIR: null
   BACKUP_OF: null
@@ -51,3 +56,5 @@ when:
     conda-forge:
       version: "{installed}/mysql/bin/mysqld --version"
       vars: { PROGRAM: "{installed}/mysql/bin/mysqld" }
+  # A replica that has skipped transactions would look behind forever, and its data would not be compared.
+  position: { file-offset: { epoch: null, applied: null, committed: null } }
