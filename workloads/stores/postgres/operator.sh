@@ -20,6 +20,12 @@ query() {
 # Copies the configuration into the data directory, in the terms of its version.
 configure() {
     cp postgresql.conf data
+    if [ -n "$RECOVERY" ]; then
+        mkdir -p archive
+        # The manual's example. A real archive is on another machine, and its command syncs the copy.
+        printf '%s\n' "archive_mode = on" \
+            "archive_command = 'test ! -f $DIR/archive/%f && cp %p $DIR/archive/%f'" >>data/postgresql.conf
+    fi
     read -r version <data/PG_VERSION
     [ "$version" -ge 14 ] || sed -i /^recovery_init_sync_method/d data/postgresql.conf
     [ "$version" -ge 13 ] || sed -i 's/^wal_keep_size.*/wal_keep_segments = 16/' data/postgresql.conf
@@ -30,8 +36,10 @@ peers() {
     for peer in $PEERS; do echo "$peer"; done | tr '=:' '  '
 }
 
-# follow NODE: makes this server a standby of NODE from its next start or reload.
+# follow NODE: makes this server a standby of NODE from its next start or reload. In a cascade, the WAL of
+# n1 comes through another standby.
 follow() {
+    [ "$1" != n1 ] || set -- "$UPSTREAM"
     peers | while read -r node host port; do
         [ "$node" != "$1" ] ||
             echo "primary_conninfo = 'host=$host port=$port user=postgres application_name=$NODE'"
@@ -117,6 +125,54 @@ backup)
     psql -X -A -t -F ' ' -h "$copy" -p "$PORT" -U postgres -c 'SELECT * FROM pairs' </dev/null
     pg_ctl stop -s -m immediate -D "$copy/data"
     rm -r "$copy"
+    ;;
+base-backup)
+    rm -rf base
+    pg_basebackup -D base -h "$HOST" -p "$PORT" -U postgres -c fast --no-sync
+    ;;
+recover)
+    # Notes the time, makes a change that stands for an accident, and recovers the state before it.
+    moment=$(query "$HOST" "$PORT" "SELECT now() AT TIME ZONE 'UTC'")
+    query "$HOST" "$PORT" 'CREATE TABLE accident ()' >backup.log
+    case $RECOVERY in
+    to-time) target=$moment+00 ;;
+    to-time-without-zone) target=$moment ;;
+    to-end-of-archive) target= ;;
+    esac
+
+    # Only finished segments are archived. A recovery with a target fails if the archive ends before it.
+    if [ -n "$target" ]; then
+        segment=$(query "$HOST" "$PORT" 'SELECT pg_walfile_name(pg_switch_wal())')
+        until [ -e "data/pg_wal/archive_status/$segment.done" ]; do sleep 0.05; done
+    fi
+
+    # The time zone is that of a server east of Greenwich.
+    socket=$(mktemp -d)
+    trap 'pg_ctl stop -s -m immediate -D base; rm -r "$socket"' EXIT
+    cat >>base/postgresql.conf <<END
+listen_addresses = ''
+unix_socket_directories = '$socket'
+synchronous_standby_names = ''
+archive_mode = off
+timezone = 'Europe/Berlin'
+restore_command = 'cp $DIR/archive/%f %p'
+recovery_target_time = '$target'
+recovery_target_action = promote
+END
+    touch base/recovery.signal
+    pg_ctl start -s -D base -l recovery.log || { cat recovery.log; exit 1; }
+    # The server accepts reads before its recovery has ended.
+    while :; do
+        recovering=$(query "$socket" "$PORT" 'SELECT pg_is_in_recovery()') || { cat recovery.log; exit 1; }
+        [ "$recovering" = t ] || break
+        sleep 0.05
+    done
+
+    if [ -n "$(query "$socket" "$PORT" "SELECT to_regclass('accident')")" ]; then
+        echo "the recovery did not stop before the accident" >&2
+        exit 1
+    fi
+    query "$socket" "$PORT" "SELECT key || ' ' || value FROM pairs"
     ;;
 leave)
     # Stops receiving WAL, so that this standby confirms no more commits, and prints its position.

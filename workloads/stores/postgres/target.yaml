@@ -14,6 +14,13 @@ set:
     default: rewind
     values: [rewind, as-is]
     about: how a primary comes back when a standby was promoted meanwhile
+  topology:
+    default: star
+    values: [star, cascade]
+    about: "whether each standby streams from n1, or from the node before it; a failover makes a star"
+  recovery:
+    values: [to-time, to-time-without-zone, to-end-of-archive]
+    about: "if set, WAL is archived, and the restore drill recovers an early base backup this far"
   isolation:
     default: read-committed
     values: [serializable, repeatable-read, read-committed]
@@ -23,7 +30,13 @@ set:
     about: "with `stay`, no client moves to the primary, so standbys get their share of the transactions that only read"
   options: { about: "more options for the servers, such as `-c fsync=off`" }
 run: sh {folder}/operator.sh start [{options}...]
-when: { clients: { stay: { routing: stay } } }
+when:
+  clients: { stay: { routing: stay } }
+  topology: { cascade: { vars: { UPSTREAM: "{previous.node}" } } }
+  recovery:
+    "*":
+      after: ["sh {folder}/operator.sh tables", "sh {folder}/operator.sh base-backup"]
+      backup: sh {folder}/operator.sh recover
 one-by-one: true
 before: ["sh {folder}/operator.sh prepare"]
 after: ["sh {folder}/operator.sh tables"]
@@ -71,6 +84,8 @@ vars:
   PEERS: "{others.node}={others.dial}..."
   SYNCHRONOUS: "{synchronous}"
   RETURN: "{return}"
+  UPSTREAM: n1
+  RECOVERY: "{recovery}"
 
 tasks:
   vacuum-full: { steps: ["sh {folder}/operator.sh vacuum"], observe: "sh {folder}/operator.sh files" }
