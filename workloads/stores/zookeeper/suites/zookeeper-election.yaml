@@ -13,18 +13,17 @@ target:
   driver: splitbrain-zookeeper --reads {reads} --election {on-wake}
   can: [lock, fencing-token, local-read]
   conformance: [{ loads: [lock, fencing] }]
-defaults: { clients: 12, rate: 40, duration: 10s, timeout: 3s }
+defaults: { clients: 18, rate: 50, duration: 18s, timeout: 3s }
 runs:
   # The candidates wait while ZooKeeper replaces its own leader. Some winners sleep until their session has
   # expired, which wakes the next candidate.
   - name: leader-killed
-    workload: { lock: { locks: 3, ttl-ms: 2000, late: 10 } }
-    duration: 14s
+    workload: { lock: { locks: 4, ttl-ms: 2000, late: 10 } }
     faults: [{ kill: { node: leader, at: 4s, for: 2s } }]
 
   # A candidate that withdraws wakes the one behind it, while the winner still leads.
   - name: canary-predecessor-withdraws
     target: { set: { on-wake: assume } }
-    workload: { lock: { locks: 3, ttl-ms: 2000, late: 30 } }
+    workload: { lock: { locks: 4, ttl-ms: 2000, late: 30 } }
     expect: { fail-without-faults: two-holders }
     control: { set: { on-wake: recheck } }
