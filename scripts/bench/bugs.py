@@ -112,7 +112,7 @@ BUGS = [
     Seeded("store", "reuse-writer-id", MULTI_LEADER, SIBLINGS),
     Seeded("store", "merge-drops-sibling", MULTI_LEADER, SIBLINGS),
     Seeded("store", "feed-skips-gap", f"{MULTI_LEADER} feeds=ring", SIBLINGS),
-    Seeded("store", "drop-hint-early", "profile=riak nodes=5 n=2 r=1 w=1", SIBLINGS),
+    Seeded("store", "drop-hint-early", "profile=sloppy-counters nodes=5 n=2 r=1 w=1", SIBLINGS),
     Seeded("store", "count-answer-twice", "leaders=none read-repair=blocking read-before-write=on", "linearizable"),
 ]
 

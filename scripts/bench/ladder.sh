@@ -29,13 +29,12 @@ for round in $(seq "$rounds"); do
   for step in "${steps[@]}"; do
     : >"$out/doors"
     "$splitbrain" cluster up workloads/suites/ladder.yaml --only "$step" --out "$out/runs" \
-      >"$out/doors" 2>"$out/log" &
+      <<<$'delay all 2ms\nwait 10m' >"$out/doors" 2>"$out/log" &
     cluster=$!
-    until [ "$(wc -l <"$out/doors")" = 3 ]; do
+    until grep -q '^fault 1:' "$out/doors"; do
       kill -0 "$cluster" 2>/dev/null || { cat "$out/log" >&2; exit 1; }
       sleep 0.05
     done
-    # The delay starts when the first node's links are shaped, within the second of warm-up.
     address=$(sed -n 's|.*http://\(.*\)  leader|\1|p' "$out/doors")
     pids=$(pgrep -P "$cluster" || true)
     pids="$pids $(for pid in $pids; do pgrep -P "$pid" || true; done)"

@@ -1,6 +1,5 @@
-# The latency of each acknowledgement level, with 2 ms of delay on every link between nodes.
-# This is not a gate. `scripts/bench/ladder.sh` starts each cluster with `splitbrain cluster up` and
-# measures one client at the leader.
+# The acknowledgement levels. This is not a gate: `scripts/bench/ladder.sh` starts each cluster with
+# `splitbrain cluster up`, delays every link between nodes by 2 ms, and measures one client at the leader.
 suite: ladder
 target:
   store: { nodes: 3, profile: raft }
@@ -9,19 +8,14 @@ runs:
   - name: async
     target: { store: { set: { replication: async } } }
     workload: set
-    faults: [{ delay: { node: all, by: 2ms, at: 0ms, for: 59s } }]
   - name: semi-sync-received
     target: { store: { set: { replication: semi-sync, level: received } } }
     workload: set
-    faults: [{ delay: { node: all, by: 2ms, at: 0ms, for: 59s } }]
   - name: quorum
     workload: set
-    faults: [{ delay: { node: all, by: 2ms, at: 0ms, for: 59s } }]
   - name: sync-durable
     target: { store: { set: { replication: sync, level: durable } } }
     workload: set
-    faults: [{ delay: { node: all, by: 2ms, at: 0ms, for: 59s } }]
   - name: sync-applied
     target: { store: { set: { replication: sync, level: applied } } }
     workload: set
-    faults: [{ delay: { node: all, by: 2ms, at: 0ms, for: 59s } }]

@@ -29,7 +29,7 @@ runs:
     gates: { convergence: "<= 10s" }
 
   - name: siblings-and-sloppy-quorums
-    target: { store: { nodes: 5, profile: dynamo } }
+    target: { store: { nodes: 5, profile: sloppy-siblings } }
     consistency: eventual
     conflicts: siblings
     workload: siblings

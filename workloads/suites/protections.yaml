@@ -234,6 +234,17 @@ runs:
     expect: { fail: lost-write }
     control: { store: { profile: raft, set: { election: most-recent, election-timeout: 1500ms, fencing: on } } }
 
+  # The operator restarts a follower without `--peer`. It then counts a majority of one, and acknowledges
+  # writes beside the real leader. With the check it refuses to start, and the operator corrects the list.
+  - name: restart-without-peers
+    target: { store: { profile: raft, restart: without-peers, set: { members-check: off } } }
+    workload: { set: { lists: 0 } }
+    duration: 6s
+    faults:
+      - kill: { node: follower, at: 1s, for: 500ms }
+    expect: { fail: lost-write }
+    control: { store: { profile: raft, restart: without-peers, set: { members-check: on } } }
+
   # 1. n3 leads and is cut off. It has entries that no other node has.
   # 2. Another node becomes leader, writes its first entry, and is killed. All elements of the workload
   #    are used up, so n3 keeps the longest log.

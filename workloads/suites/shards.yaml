@@ -21,7 +21,7 @@ runs:
       - partition: { isolate: leader of a1, at: 9500ms, for: 2s }
 
   - name: strictly-serializable
-    target: { store: { profile: cockroachdb } }
+    target: { store: { profile: leased-ranges } }
     workload: { append: { keys: 12, steps: 4 } }
     rate: 30
     duration: 12s
@@ -40,6 +40,53 @@ runs:
     faults:
       - wipe: { node: n2, at: 2s, for: 500ms }
       - task: { name: reshard, at: 4s, for: 4s }
+
+  # --- shards fail alone ---
+
+  # g1 is on n1 to n3, and has the registers. g2 is on n4 to n6, and has the set. Without a majority of g1
+  # the registers are down, while every node that is up still takes writes to the set.
+  - name: one-shard-down
+    target: &two-shards
+      store: { nodes: 6, profile: sharded, set: { shards: 2, replicas-per-shard: 3, partitioning: range, splits: s } }
+    workload: { set: { lists: 0 } }
+    alongside: [register]
+    clients: 24
+    rate: 120
+    duration: 9s
+    faults:
+      - kill: { node: n1, at: 2s, for: 4s }
+      - kill: { node: n2, at: 2s, for: 4s }
+    gates: { unavailability: "<= 2s" }
+
+  # The tenant has all keys below `s/`, and lists them. Its group is not asked about other keys, so the
+  # tenant is served while all nodes of the other group are paused.
+  - name: tenant-during-an-outage
+    target: *two-shards
+    workload: { set: { lists: 200 } }
+    alongside: [register]
+    clients: 24
+    rate: 120
+    duration: 9s
+    faults:
+      - pause: { node: n1, at: 2s, for: 4s }
+      - pause: { node: n2, at: 2s, for: 4s }
+      - pause: { node: n3, at: 2s, for: 4s }
+    gates: { unavailability: "<= 2s" }
+
+  # The registers move from g2 to g1, slowly, because g1 is down at first. The tenant in g3 does not wait.
+  - name: tenant-during-a-move
+    target:
+      store: { nodes: 9, profile: sharded, set: { shards: 3, replicas-per-shard: 3, partitioning: range, splits: "r,s" } }
+    workload: { set: { lists: 200 } }
+    alongside: [register]
+    clients: 36
+    rate: 120
+    duration: 11s
+    faults:
+      - kill: { node: n1, at: 2s, for: 4s }
+      - kill: { node: n2, at: 2s, for: 4s }
+      - task: { name: move-registers, node: n4, at: 2s, for: 8s }
+    gates: { unavailability: "<= 2s" }
 
   # --- routing and moving ---
 

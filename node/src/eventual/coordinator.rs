@@ -16,7 +16,7 @@ use super::message::{Message, Round};
 use super::placement::{NodeSet, Place, Target};
 use super::quorum::Quorum;
 use super::record::Record;
-use super::requests::{Operation, View};
+use super::requests::Operation;
 use super::writer::Update;
 use crate::request::{Failure, FailureKind, Outcome, RequestId};
 use crate::settings::eventual::{Conflicts, Leaderless, ReadRepair};
@@ -142,12 +142,13 @@ impl Engine {
                     if pending.call.quorums.read_repair == ReadRepair::Blocking
                         && holders.len() < pending.call.quorums.w.into() =>
                 {
-                    let answer = View::of(view, Some(&merged));
+                    let answer = view.of(&pending.call.key, Some(&merged));
                     self.counts.read_repairs += 1;
                     return self.start_store(pending.call, merged, holders, answer);
                 }
                 (&Operation::Read(view), merged) => {
-                    self.answer(&mut pending.call, View::of(view, merged.as_deref()));
+                    let answer = view.of(&pending.call.key, merged.as_deref());
+                    self.answer(&mut pending.call, answer);
                 }
             }
         }
@@ -187,11 +188,27 @@ impl Engine {
         round: Round,
         result: Result<Arc<Record>, Refusal>,
     ) {
+        let phase = self.pending.get(&round).map(|pending| &pending.phase);
+        if let (Some(Phase::Store { .. }), Err(refusal)) = (phase, &result) {
+            return self.on_store_refused(from, round, *refusal);
+        }
+
         match self.take_answered(round, from) {
             Some(Pending { call, phase: Phase::Write, .. }) => self.store_written(call, result),
             Some(other) => self.end(other),
             None => {}
         }
+    }
+
+    /// A write has certainly failed only if every replica has refused it.
+    fn on_store_refused(&mut self, from: Place, round: Round, refusal: Refusal) {
+        let Some(mut pending) = self.pending.remove(&round) else { return };
+        pending.quorum.count_refusal(from);
+
+        if pending.quorum.refusals() == usize::from(pending.call.quorums.n) {
+            self.answer(&mut pending.call, Answer::Refused(refusal));
+        }
+        self.wait_or_end(round, pending);
     }
 
     fn store_written(&mut self, mut call: Call, result: Result<Arc<Record>, Refusal>) {

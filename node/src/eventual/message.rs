@@ -54,7 +54,8 @@ pub(super) enum Message {
     Found { round: Round, record: Option<Arc<Record>> },
     /// Asks a replica to be the writer of an update; see `Engine::write` for `read`.
     Write { round: Round, key: Arc<str>, update: Update, read: Option<Arc<Record>>, hints: NodeSet },
-    /// The resulting record, which may not be on the sender's disk yet.
+    /// The resulting record, which may not be on the sender's disk yet. A refusal can also answer
+    /// a `Store`.
     Written { round: Round, result: Result<Arc<Record>, Refusal> },
     /// Asks to merge a record and to deliver it to `hints`. Without a round, no response follows.
     Store { round: Option<Round>, key: Arc<str>, record: Arc<Record>, hints: NodeSet },

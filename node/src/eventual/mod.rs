@@ -68,6 +68,8 @@ pub(crate) struct Engine {
     early: Option<Vec<(RequestId, Request, Now)>>,
     /// The messages of this node to itself.
     loopback: VecDeque<Message>,
+    /// The bytes that lists have read in this batch.
+    listed: usize,
     effects: Vec<Effect>,
     counts: Counts,
 }
@@ -120,6 +122,7 @@ impl Engine {
             writer: Writer::new(startup.me, settings.bugs, random),
             early,
             loopback: VecDeque::new(),
+            listed: 0,
             effects: vec![
                 Effect::Members(Arc::new(Configuration::initial(nodes))),
                 Effect::Log(Severity::Info, found),
@@ -294,6 +297,11 @@ impl Engine {
                 });
                 self.send(from, Message::Written { round, result });
             }
+            Message::Store { round: Some(round), key, record, .. }
+                if self.is_wrong_type(&key, &record) =>
+            {
+                self.send(from, Message::Written { round, result: Err(Refusal::WrongType) });
+            }
             Message::Store { round, key, record, hints } => {
                 if let (Some(sequence), Some(round)) =
                     (self.merge(key, &record, hints, None), round)
@@ -302,6 +310,11 @@ impl Engine {
                 }
             }
         }
+    }
+
+    /// Whether the key is a counter here, so that merging a plain value would have no effect.
+    fn is_wrong_type(&self, key: &str, incoming: &Record) -> bool {
+        !incoming.is_number() && self.store.get(key).is_some_and(|own| own.record.is_number())
     }
 
     fn mark_down(&mut self, node: Place) {
@@ -367,6 +380,7 @@ impl Replica for Engine {
             self.send_changes(node);
             self.send_frame(node);
         }
+        self.listed = 0;
         self.disk.finish(&self.store, &mut self.effects);
         std::mem::take(&mut self.effects)
     }

@@ -7,6 +7,8 @@ use crate::settings::{Bug, Bugs};
 pub(super) struct Quorum {
     asked: NodeSet,
     answered: NodeSet,
+    /// Those of them that have refused.
+    refused: NodeSet,
     /// The number of answers that are still needed.
     missing: usize,
 }
@@ -14,7 +16,7 @@ pub(super) struct Quorum {
 impl Quorum {
     pub(super) fn new(asked: &[Target], needed: usize) -> Self {
         let asked = asked.iter().map(|target| target.node).collect();
-        Quorum { asked, answered: NodeSet::EMPTY, missing: needed }
+        Quorum { asked, answered: NodeSet::EMPTY, refused: NodeSet::EMPTY, missing: needed }
     }
 
     /// Counts an answer at the coordinator `me`. Returns whether it was awaited.
@@ -26,6 +28,18 @@ impl Quorum {
         self.answered = self.answered.union(NodeSet::of(from));
         self.missing = self.missing.saturating_sub(weight);
         true
+    }
+
+    /// Notes an answer that does not count towards the quorum.
+    pub(super) fn count_refusal(&mut self, from: Place) {
+        if self.awaited().contains(from) {
+            self.answered = self.answered.union(NodeSet::of(from));
+            self.refused = self.refused.union(NodeSet::of(from));
+        }
+    }
+
+    pub(super) fn refusals(&self) -> usize {
+        self.refused.len()
     }
 
     pub(super) fn is_reached(&self) -> bool {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::timestamp::Timestamp;
 use crate::codec;
+use crate::fnv::fnv1a;
 use crate::settings::eventual::{Conflicts, EventualSettings};
 use crate::settings::{Bug, Bugs};
 
@@ -91,17 +92,23 @@ impl VersionVector {
         ITEM_BYTES * self.0.len()
     }
 
-    /// The opaque text that clients get with a read.
-    pub(super) fn to_context(&self) -> Arc<str> {
-        BASE64_URL_SAFE_NO_PAD.encode(codec::encode(self)).into()
+    /// The opaque text that clients get with a read of a key. It holds a hash of the key, because at
+    /// another key the vector would replace siblings that no client has read.
+    pub(super) fn to_context(&self, key: &str) -> Arc<str> {
+        let context = (fnv1a(key.as_bytes()), self);
+        BASE64_URL_SAFE_NO_PAD.encode(codec::encode(&context)).into()
     }
 
-    /// The inverse of [`VersionVector::to_context`]. An empty text is the empty vector.
-    pub(super) fn from_context(text: &str) -> Option<Self> {
+    /// The inverse of [`VersionVector::to_context`]. An empty text is the empty vector. Returns `None`
+    /// if the text is no context of this key.
+    pub(super) fn from_context(text: &str, key: &str) -> Option<Self> {
         if text.is_empty() {
             return Some(Self::default());
         }
-        codec::decode(&BASE64_URL_SAFE_NO_PAD.decode(text).ok()?)
+
+        let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
+        let (hash, vector): (u64, Self) = codec::decode(&bytes)?;
+        (hash == fnv1a(key.as_bytes())).then_some(vector)
     }
 }
 
@@ -194,11 +201,12 @@ impl Record {
     }
 
     /// All concurrent values, and the context with which a write replaces them.
-    pub(super) fn siblings(&self) -> (Vec<Arc<str>>, Arc<str>) {
+    pub(super) fn siblings(&self, key: &str) -> (Vec<Arc<str>>, Arc<str>) {
         match self {
-            Record::Siblings { versions, seen } => {
-                (versions.iter().filter_map(|one| one.value.clone()).collect(), seen.to_context())
-            }
+            Record::Siblings { versions, seen } => (
+                versions.iter().filter_map(|one| one.value.clone()).collect(),
+                seen.to_context(key),
+            ),
             _ => (self.value().into_iter().collect(), Arc::default()),
         }
     }

@@ -17,6 +17,9 @@ use crate::types::Now;
 /// The most requests that a coordinator remembers, including those that await late answers.
 const PENDING_MAX: usize = 65_536;
 
+/// The most bytes that the lists of one batch may read.
+const LISTED_BYTES_MAX: usize = 64 << 20;
+
 /// What a client wants from one key.
 #[derive(Debug)]
 pub(super) enum Operation {
@@ -32,11 +35,12 @@ pub(super) enum View {
 }
 
 impl View {
-    pub(super) fn of(self, record: Option<&Record>) -> Answer {
+    pub(super) fn of(self, key: &str, record: Option<&Record>) -> Answer {
         match self {
             View::Value => Answer::Value(record.and_then(Record::value)),
             View::Siblings => {
-                let (values, context) = record.map(Record::siblings).unwrap_or_default();
+                let (values, context) =
+                    record.map(|record| record.siblings(key)).unwrap_or_default();
                 Answer::Siblings { values, context }
             }
         }
@@ -80,7 +84,7 @@ impl Engine {
                 (key, Operation::Write(Update::Add(by)))
             }
             Request::Mergeable(MergeableRequest::WriteSiblings { key, value, context }) => {
-                let context = VersionVector::from_context(&context);
+                let context = VersionVector::from_context(&context, &key);
                 let update =
                     context.map(|seen| Update::Put { value: Some(value), context: Some(seen) });
                 let Some(update) = update.filter(Update::is_valid) else {
@@ -91,11 +95,7 @@ impl Engine {
             }
             request => return self.refuse_unsupported(id, &request),
         };
-        let adds_data = !matches!(
-            operation,
-            Operation::Read(_) | Operation::Write(Update::Put { value: None, .. })
-        );
-        if adds_data && self.store.entries().bytes() >= QUOTA_BYTES {
+        if self.store.entries().bytes() >= QUOTA_BYTES && self.may_add_data(&key, &operation) {
             return self.reply(id, Outcome::Answered(Answer::Refused(Refusal::QuotaExceeded)));
         }
         match (self.settings.leaders, operation) {
@@ -104,6 +104,15 @@ impl Engine {
             }
             (Leaders::Many(_), Operation::Read(view)) => self.read_locally(id, &key, view),
             (Leaders::Many(_), Operation::Write(update)) => self.write_locally(id, key, &update),
+        }
+    }
+
+    /// The delete of a key that this node does not hold adds a tombstone.
+    fn may_add_data(&self, key: &str, operation: &Operation) -> bool {
+        match operation {
+            Operation::Read(_) => false,
+            Operation::Write(Update::Put { value: None, .. }) => self.store.get(key).is_none(),
+            Operation::Write(_) => true,
         }
     }
 
@@ -131,11 +140,16 @@ impl Engine {
             return self.refuse(id, FailureKind::NoReplica, message);
         }
         let entry = self.store.get(key);
-        let answer = view.of(entry.map(|entry| &*entry.record));
+        let answer = view.of(key, entry.map(|entry| &*entry.record));
         self.after_sync(entry.map_or(0, |entry| entry.sequence), AfterSync::Reply(id, answer));
     }
 
     fn list(&mut self, id: RequestId, prefix: &Arc<str>) {
+        if self.listed >= LISTED_BYTES_MAX {
+            let message = "too many large lists are read at once; help: try again later";
+            return self.refuse(id, FailureKind::Overloaded, message);
+        }
+
         let mut bytes = 0;
         let entries: Vec<_> = (self.store.entries().iter_from(prefix))
             .take_while(|(key, _)| key.starts_with(&**prefix))
@@ -143,6 +157,8 @@ impl Engine {
             .inspect(|(key, value)| bytes += key.len() + value.len())
             .take(LIST_ENTRIES_MAX + 1)
             .collect();
+        self.listed += bytes;
+
         if entries.len() > LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
             let message = format!(
                 "expected at most {LIST_ENTRIES_MAX} keys and {LIST_BYTES_MAX} bytes; help: use a \

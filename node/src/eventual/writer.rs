@@ -125,7 +125,7 @@ impl Engine {
                 };
                 versions.retain(|old| context.is_some_and(|context| !context.covers(old.dot)));
                 context.into_iter().for_each(|context| seen.merge(context));
-                // A client can send the context of another key.
+                // A client can invent a context.
                 version.dot.counter = dot.counter.max(seen.get(writer).saturating_add(1));
                 seen.add(version.dot);
                 versions.push(version);

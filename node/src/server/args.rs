@@ -11,9 +11,10 @@ use reqwest::Url;
 
 use crate::eventual;
 use crate::replica::{Replica, Startup};
+use crate::server::identity::NodeIdentity;
 use crate::server::lock_service::Kind;
 use crate::server::recording;
-use crate::server::runtime::{NodeConfig, cluster_id, serve};
+use crate::server::runtime::{NodeConfig, cluster_hash, serve};
 use crate::settings::{Bug, Election, Model, describe, prediction};
 use crate::sharded::Sharded;
 use crate::single_leader::{self, Point, SingleLeader};
@@ -58,7 +59,8 @@ pub struct NodeArgs {
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     peer_listen: Option<SocketAddr>,
 
-    /// Another node and its address, such as n2=127.0.0.1:7102; repeat it for every other node
+    /// Another node and its address, such as n2=127.0.0.1:7102; repeat it for every other node.
+    /// Every start must name the same nodes as the first
     #[arg(long = "peer", value_name = "NODE=ADDRESS")]
     peers: Vec<PeerArg>,
 
@@ -277,7 +279,7 @@ impl NodeArgs {
     fn replay(self, point: Point) -> Result<serde_json::Value> {
         let id = self.id.context("--id: expected a node such as n1, got nothing")?;
         let data_dir = self.data_dir.context("--data-dir: expected a directory, got nothing")?;
-        let identity = Identity { cluster: cluster_id(&self.cluster), node: id.0 };
+        let identity = Identity { cluster: cluster_hash(&self.cluster), node: id.0 };
         single_leader::restore(&data_dir, identity, point, self.into.as_deref())
     }
 
@@ -350,20 +352,26 @@ impl NodeArgs {
             );
         }
         let lock_service = leases.then_some((self.lock_service_kind, self.lock_service));
-        let (cluster, profile) = (self.cluster, self.profile);
+
+        let initial_peers: Option<Vec<NodeId>> =
+            (!self.join).then(|| peers.iter().map(|peer| peer.node).collect());
+        let identity = NodeIdentity::new(id, &self.cluster, initial_peers.as_deref(), &model);
+        identity.check(&data_dir, &model)?;
+
         Ok(NodeConfig {
             id,
-            cluster,
+            cluster: self.cluster,
+            identity,
             data_dir,
             client_listen,
             client_advertise: self.client_advertise.unwrap_or(client_listen),
             peer_listen,
             peer_advertise,
             peers,
-            join: self.join,
+            initial_peers,
             dial,
             allow_remote: self.allow_remote,
-            profile,
+            profile: self.profile,
             model,
             lock_service,
             record_inputs: self.record_inputs,

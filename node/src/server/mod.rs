@@ -3,6 +3,7 @@
 mod api;
 mod args;
 mod clock;
+mod identity;
 mod lock_service;
 mod recording;
 mod runtime;

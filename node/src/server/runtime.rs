@@ -25,6 +25,7 @@ use tracing::{error, info, warn};
 
 use super::api::{self, Call, Shared};
 use super::clock::Clock;
+use super::identity::NodeIdentity;
 use super::lock_service::{Kind, LockService};
 use super::recording::Recorder;
 use crate::fnv::fnv1a;
@@ -44,13 +45,15 @@ use crate::types::{NodeId, WallTime};
 pub(crate) struct NodeConfig {
     pub(crate) id: NodeId,
     pub(crate) cluster: String,
+    pub(crate) identity: NodeIdentity,
     pub(crate) data_dir: PathBuf,
     pub(crate) client_listen: SocketAddr,
     pub(crate) client_advertise: SocketAddr,
     pub(crate) peer_listen: SocketAddr,
     pub(crate) peer_advertise: SocketAddr,
     pub(crate) peers: Vec<Peer>,
-    pub(crate) join: bool,
+    /// `None` with `--join`.
+    pub(crate) initial_peers: Option<Vec<NodeId>>,
     pub(crate) dial: Vec<Peer>,
     pub(crate) allow_remote: bool,
     pub(crate) profile: String,
@@ -132,8 +135,8 @@ struct Node {
 impl Node {
     fn open(config: &NodeConfig, open: Open, peer_listener: TcpListener) -> Result<Node> {
         let NodeConfig { id: me, data_dir, model, .. } = config;
-        let cluster = cluster_id(&config.cluster);
-        let identity = Identity { cluster, node: me.0 };
+        let cluster = config.identity.cluster_id(model);
+        let identity = Identity { cluster: cluster_hash(&config.cluster), node: me.0 };
         let disk = match &config.disk_faults {
             None => Disk::sound(data_dir)?,
             Some(orders) => Disk::faulty(orders, data_dir)?,
@@ -148,8 +151,7 @@ impl Node {
         let (archive, archived) = Archive::open(&disk, &data_dir.join("lost+found"))?;
         let startup = Startup {
             me: *me,
-            initial_peers: (!config.join)
-                .then(|| config.peers.iter().map(|peer| peer.node).collect()),
+            initial_peers: config.initial_peers.clone(),
             seed: random()?,
             snapshot: stored.image,
             // A snapshot is always synced, so it can be ahead of an unsynced log.
@@ -160,6 +162,8 @@ impl Node {
         };
         let replica =
             open(&startup, model).with_context(|| format!("in {}", data_dir.display()))?;
+        // Only now is it known that any data in the directory fits this identity.
+        config.identity.store(&disk, data_dir).context(Failed("store the node's identity"))?;
         let record =
             || Recorder::create(&data_dir.join("recordings"), &config.profile, model, &startup);
         let recorder = config.record_inputs.then(record).transpose()?;
@@ -410,8 +414,8 @@ fn open_lock_service(config: &NodeConfig) -> Result<Option<Rc<LockService>>> {
     Ok(Some(Rc::new(LockService::new(*kind, urls.clone(), &config.cluster, holder, ttl)?)))
 }
 
-/// Identifies a cluster in the files of its nodes and on their connections.
-pub(crate) fn cluster_id(name: &str) -> u64 {
+/// Stands for the name of a cluster in the log and the snapshot of its nodes.
+pub(crate) fn cluster_hash(name: &str) -> u64 {
     fnv1a(name.as_bytes())
 }
 

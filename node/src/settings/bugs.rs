@@ -43,6 +43,9 @@ pub enum Bug {
     FeedSkipsGap,
     DropHintEarly,
     CountAnswerTwice,
+    CopyDespiteLocks,
+    AbortWithoutAsking,
+    ResendForwardedWrite,
 }
 
 /// The description of a bug.
@@ -61,7 +64,7 @@ pub struct BugSpec {
 }
 
 /// In the order of [`Bug`].
-pub const BUGS: [BugSpec; 32] = [
+pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::AcknowledgeBeforeFsync,
         name: "acknowledge-before-fsync",
@@ -303,6 +306,28 @@ pub const BUGS: [BugSpec; 32] = [
         place: "eventual/quorum.rs, count",
         anomaly: "stale-read",
     },
+    BugSpec {
+        bug: Bug::CopyDespiteLocks,
+        name: "copy-despite-locks",
+        meaning: "a move copies a range while a prepared transaction can still write to it",
+        place: "sharded/migration.rs, next_chunk",
+        anomaly: "wrong-total",
+    },
+    BugSpec {
+        bug: Bug::AbortWithoutAsking,
+        name: "abort-without-asking",
+        meaning: "a participant that is in doubt aborts without asking whether the transaction has \
+                  committed",
+        place: "sharded/two_phase.rs, resolve_in_doubt",
+        anomaly: "wrong-total",
+    },
+    BugSpec {
+        bug: Bug::ResendForwardedWrite,
+        name: "resend-forwarded-write",
+        meaning: "a router whose connection breaks sends its open writes again, to another replica",
+        place: "sharded/forward.rs, on_link_lost",
+        anomaly: "duplicate",
+    },
 ];
 
 impl Bug {
@@ -311,12 +336,16 @@ impl Bug {
         BUGS[self as usize].name
     }
 
+    pub(super) fn needs_shards(self) -> bool {
+        BUGS[self as usize].place.starts_with("sharded/")
+    }
+
     /// The values of the switch `leaders` under which the bug's code runs.
     pub(super) fn leaders(self) -> &'static [&'static str] {
         match (self, BUGS[self as usize].place.split('/').next()) {
             (Bug::DropHintEarly | Bug::CountAnswerTwice, _) => &["none"],
             (_, Some("eventual")) => &["many", "none"],
-            (_, Some("single_leader")) => &["one"],
+            (_, Some("single_leader" | "sharded")) => &["one"],
             _ => &["one", "many", "none"],
         }
     }

@@ -46,7 +46,9 @@ pub fn prediction(
     let progress = match &model {
         Model::SingleLeader(settings) => fails_over(settings),
         Model::Sharded(settings) => {
-            fails_over(&settings.groups) && settings.in_doubt_timeout.is_some()
+            // A majority of the nodes need not contain a majority of a smaller group.
+            let is_everywhere = settings.group_size(nodes) == nodes;
+            is_everywhere && fails_over(&settings.groups) && settings.in_doubt_timeout.is_some()
         }
         Model::Eventual(settings) => match settings.leaders {
             Leaders::Many(_) => true,

@@ -208,6 +208,7 @@ pub struct Settings {
     pub completeness: bool,
     pub durable_vote: bool,
     pub log_matching: bool,
+    pub members_check: bool,
     pub commit_own_epoch: bool,
     pub fencing: bool,
     pub demote: Demote,

@@ -10,6 +10,18 @@ use super::{Bug, Bugs, ConfigError, Fsync, PROFILES, Prediction, SWITCHES, Setti
 pub(super) const LEADERS: &str = "leaders";
 pub(super) const LEADERS_VALUES: &str = "one, many, none";
 
+/// The switches that say where keys are placed and how they are stored.
+const FIXED: [&str; 8] = [
+    LEADERS,
+    "shards",
+    "replicas-per-shard",
+    "partitioning",
+    "splits",
+    "ownership-check",
+    "n",
+    "conflicts",
+];
+
 /// The settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Model {
@@ -62,6 +74,15 @@ impl Model {
         }
         if let Some(bug) = bugs.iter().find(|bug| !bug.leaders().contains(&model.leaders())) {
             return Err(model.foreign(format!("bug {}", bug.name()), bug.leaders()));
+        }
+        if let Some(bug) = bugs.iter().find(|bug| bug.needs_shards())
+            && !matches!(model, Model::Sharded(_))
+        {
+            return Err(ConfigError::Invalid {
+                what: format!("bug {}", bug.name()),
+                why: "this bug exists only with shards",
+                help: "use the profile sharded",
+            });
         }
         let bugs = bugs.iter().copied().fold(Bugs::NONE, Bugs::with);
         match &mut model {
@@ -163,11 +184,18 @@ impl Model {
         values.map(|(name, value)| (name.to_string(), value.into())).collect()
     }
 
+    /// The values that all nodes of a cluster must share for ever, such as `leaders=none n=3`.
+    pub(crate) fn fixed_values(&self) -> String {
+        let values = self.values();
+        let assignment = |name| Some(format!("{name}={}", values.get(name)?.as_str()?));
+        FIXED.into_iter().filter_map(assignment).collect::<Vec<_>>().join(" ")
+    }
+
     /// Checks the values against the numbers of all nodes.
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         match self {
             Model::SingleLeader(settings) => settings.check_cluster(nodes),
-            Model::Sharded(settings) => settings.groups.check_cluster(nodes),
+            Model::Sharded(settings) => settings.check_cluster(nodes),
             Model::Eventual(settings) => settings.check_cluster(nodes.len()),
         }
     }
@@ -243,16 +271,20 @@ mod tests {
             ("async", "leaders=none", "leaders=none, profile async: "),
             ("raft", "leaders=two", "leaders: expected one, many, none, got \"two\""),
             ("raft", "splits=m", "splits=m: this switch exists only with shards"),
-            ("riak", "shards=4", "shards=4: exists only with leaders=one, got leaders=none"),
+            (
+                "sloppy-counters",
+                "shards=4",
+                "shards=4: exists only with leaders=one, got leaders=none",
+            ),
             ("raft", "shards=0", "shards: expected a number from 1 to 64, got \"0\""),
             ("sharded", "splits=m", "partitioning=hash, splits=m: "),
-            ("cockroachdb", "splits=p,g", "partitioning=range, splits=p,g: "),
+            ("leased-ranges", "splits=p,g", "partitioning=range, splits=p,g: "),
             ("raft", "routing=redirect shards=2", "shards=2, routing=redirect: "),
-            ("riak", "conflicts=arrival", "conflicts=arrival: "),
-            ("riak", "r=4", "n=3, r=4, w=2: "),
-            ("riak", "w=0", "n=3, r=2, w=0: "),
-            ("riak", "n=4", "n=4: expected at most 3"),
-            ("riak", "heartbeat=1s", "heartbeat=1s, failure-timeout=500ms: "),
+            ("sloppy-counters", "conflicts=arrival", "conflicts=arrival: "),
+            ("sloppy-counters", "r=4", "n=3, r=4, w=2: "),
+            ("sloppy-counters", "w=0", "n=3, r=2, w=0: "),
+            ("sloppy-counters", "n=4", "n=4: expected at most 3"),
+            ("sloppy-counters", "heartbeat=1s", "heartbeat=1s, failure-timeout=500ms: "),
         ] {
             let refusal = resolve(profile, overrides, &[]).expect_err(overrides).to_string();
             assert!(refusal.starts_with(begin), "expected \"{begin}...\", got \"{refusal}\"");
@@ -261,11 +293,14 @@ mod tests {
 
     #[test]
     fn a_seeded_bug_of_another_model_is_refused() {
-        for (profile, bug) in
-            [("riak", Bug::VoteTwice), ("raft", Bug::FeedSkipsGap), ("couchdb", Bug::DropHintEarly)]
-        {
+        for (profile, bug) in [
+            ("sloppy-counters", Bug::VoteTwice),
+            ("raft", Bug::FeedSkipsGap),
+            ("couchdb", Bug::DropHintEarly),
+        ] {
             assert!(matches!(resolve(profile, "", &[bug]), Err(ConfigError::OtherModel { .. })));
         }
-        resolve("riak", "", &[Bug::SkipChecksum, Bug::DropHintEarly]).expect("both exist here");
+        resolve("sloppy-counters", "", &[Bug::SkipChecksum, Bug::DropHintEarly])
+            .expect("both exist here");
     }
 }

@@ -88,6 +88,7 @@ pub(super) fn raft() -> Settings {
         completeness: true,
         durable_vote: true,
         log_matching: true,
+        members_check: true,
         commit_own_epoch: true,
         fencing: true,
         demote: Demote::OnContact,

@@ -297,6 +297,12 @@ pub static SWITCHES: &[Switch] = &[
          leader's"
     ),
     on_off!(
+        "members-check",
+        members_check,
+        "whether a node refuses a restart, and any peer, with other initial members than at its \
+         first start"
+    ),
+    on_off!(
         "commit-own-epoch",
         commit_own_epoch,
         "whether a new leader commits entries of earlier epochs only together with an entry of its \

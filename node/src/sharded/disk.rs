@@ -4,12 +4,12 @@
 //! price is that the log can be purged only up to the oldest record that any group needs, and that
 //! every snapshot rewrites the images of all groups.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, Result, ensure};
 
-use super::tag::Layout;
+use super::tag::{tag, untag};
 use crate::replica::{Effect, Input, Job, Startup};
 use crate::state::GroupId;
 use crate::storage::wal::{Record, Token};
@@ -18,17 +18,16 @@ use crate::storage::wal::{Record, Token};
 const KIND_SHARDED: u8 = 0x80;
 
 /// The first byte of the snapshot. It differs from those of the other models.
-const IMAGE_VERSION: u8 = 0xc1;
+const IMAGE_VERSION: u8 = 0xc2;
 
 /// Groups that hold back the log are compacted at least after this many bytes.
 const PERIOD_BYTES: usize = 256 << 20;
 
-const OTHER_LAYOUT: &str = "the data was written with other values of shards, partitioning, splits \
-                            or ownership-check; help: start the node with the settings that it had";
+const OTHER_GROUPS: &str = "the data belongs to other groups than those of this node; help: start \
+                            the node with the members and settings that it had";
 
 pub(super) struct SharedDisk {
-    layout: Layout,
-    groups: Vec<GroupDisk>,
+    groups: BTreeMap<GroupId, GroupDisk>,
     /// The records of the current batch.
     gathered: Vec<Record>,
     /// The records in the log, counted as in [`Effect::Purge`], including the gathered ones.
@@ -66,11 +65,14 @@ struct Image {
 }
 
 impl SharedDisk {
-    /// Splits what was found on disk into one [`Startup`] per group, all with the node's seed.
-    pub(super) fn open(startup: &Startup, layout: Layout) -> Result<(Self, Vec<Startup>)> {
+    /// Splits what was found on disk into one [`Startup`] for each of the `hosted` groups. They have
+    /// the node's seed and no peers.
+    pub(super) fn open(
+        startup: &Startup,
+        hosted: &[GroupId],
+    ) -> Result<(Self, BTreeMap<GroupId, Startup>)> {
         let mut disk = SharedDisk {
-            layout,
-            groups: layout.groups().map(|_| GroupDisk::default()).collect(),
+            groups: hosted.iter().map(|group| (*group, GroupDisk::default())).collect(),
             gathered: Vec::new(),
             records: 0,
             purged: 0,
@@ -82,46 +84,55 @@ impl SharedDisk {
             period_start: 0,
             period_bytes: 0,
         };
-        let of_group = |_| Startup {
-            initial_peers: startup.initial_peers.clone(),
+        let empty = || Startup {
+            initial_peers: None,
             snapshot: None,
             records: Vec::new(),
             archived: 0,
             ..*startup
         };
-        let mut startups: Vec<Startup> = layout.groups().map(of_group).collect();
+        let mut startups: BTreeMap<_, _> = hosted.iter().map(|group| (*group, empty())).collect();
+
         for Record { kind, payload } in &startup.records {
+            ensure!(kind & KIND_SHARDED != 0, OTHER_GROUPS);
             let mut payload = payload.clone();
-            let group = layout.untag(&mut payload).filter(|_| kind & KIND_SHARDED != 0);
-            let group = group.context(OTHER_LAYOUT)?;
-            startups[group.index()].records.push(Record { kind: kind & !KIND_SHARDED, payload });
+            let group = untag(&mut payload).context(OTHER_GROUPS)?;
+            let own = startups.get_mut(&group).context(OTHER_GROUPS)?;
+            own.records.push(Record { kind: kind & !KIND_SHARDED, payload });
             disk.count(group, 1);
         }
-        let images = startup.snapshot.as_deref().map(|file| decode(file, layout)).transpose();
+
+        let images = startup.snapshot.as_deref().map(decode).transpose();
         for (group, stands_alone, bytes) in
             images.context("cannot read the file snapshot")?.unwrap_or_default()
         {
-            let own = &mut startups[group.index()];
+            let own = startups.get_mut(&group).context(OTHER_GROUPS)?;
             own.snapshot = Some(bytes.clone());
             own.snapshot_stands_alone |= stands_alone;
-            let (job, bytes) = (Job::new(Vec::new), Arc::new(OnceLock::from(bytes)));
-            disk.groups[group.index()].image = Some(Image { job, bytes, stands_alone });
+            let bytes = Arc::new(OnceLock::from(bytes));
+            disk.group(group).image = Some(Image { job: Job::new(Vec::new), bytes, stands_alone });
         }
         Ok((disk, startups))
     }
 
+    fn group(&mut self, group: GroupId) -> &mut GroupDisk {
+        self.groups.get_mut(&group).expect("only the groups of this node use its disk")
+    }
+
     fn count(&mut self, group: GroupId, records: u64) {
-        let own = &mut self.groups[group.index()];
-        own.batches.push_back((own.records, self.records));
-        own.records += records;
+        let before = self.records;
         self.records += records;
+
+        let own = self.group(group);
+        own.batches.push_back((own.records, before));
+        own.records += records;
     }
 
     pub(super) fn persist(&mut self, group: GroupId, records: Vec<Record>, token: Token) {
         self.count(group, records.len() as u64);
         self.unflushed.push_back((Token(self.submitted.0 + 1), group, token));
         for Record { kind, mut payload } in records {
-            self.layout.tag(group, &mut payload);
+            tag(group, &mut payload);
             self.period_bytes += payload.len();
             self.gathered.push(Record { kind: kind | KIND_SHARDED, payload });
         }
@@ -129,7 +140,7 @@ impl SharedDisk {
 
     /// The group's last batch always stays, because it repeats the records that must survive.
     pub(super) fn purge(&mut self, group: GroupId, records: u64) {
-        let batches = &mut self.groups[group.index()].batches;
+        let batches = &mut self.group(group).batches;
         let begun = batches.partition_point(|(before, _)| *before <= records);
         batches.drain(..begun.saturating_sub(1));
     }
@@ -142,9 +153,10 @@ impl SharedDisk {
         stands_alone: bool,
         blocks_log: bool,
     ) {
-        let own = &mut self.groups[group.index()];
+        let file = self.saves + 1;
+        let own = self.group(group);
         own.image = Some(Image { job, bytes: Arc::default(), stands_alone });
-        own.saving = Some((self.saves + 1, number));
+        own.saving = Some((file, number));
         self.unsaved = Some(blocks_log || self.unsaved == Some(true));
     }
 
@@ -153,9 +165,10 @@ impl SharedDisk {
         if let Some(blocks_log) = self.unsaved.take_if(|blocks| *blocks || self.saved == self.saves)
         {
             self.saves += 1;
-            let images: Vec<_> = self.groups.iter().map(|own| own.image.clone()).collect();
-            let layout = self.layout;
-            let image = Job::new(move || encode(&images, layout));
+            let images = self.groups.iter();
+            let images: Vec<_> =
+                images.filter_map(|(group, own)| Some((*group, own.image.clone()?))).collect();
+            let image = Job::new(move || encode(&images));
             effects.push(Effect::Save {
                 number: self.saves,
                 image,
@@ -169,7 +182,7 @@ impl SharedDisk {
         self.submitted.0 += 1;
         let records = std::mem::take(&mut self.gathered);
         effects.push(Effect::Persist { records, token: self.submitted });
-        let needed = self.groups.iter().filter_map(GroupDisk::first_needed).min();
+        let needed = self.groups.values().filter_map(GroupDisk::first_needed).min();
         if let Some(records) = needed.filter(|needed| *needed > self.purged) {
             self.purged = records;
             effects.push(Effect::Purge { records });
@@ -185,7 +198,7 @@ impl SharedDisk {
     /// The inputs that a saved file means for the groups.
     pub(super) fn on_saved(&mut self, file: u64) -> Vec<(GroupId, Input)> {
         self.saved = file;
-        let saved = self.layout.groups().zip(&mut self.groups).filter_map(|(group, own)| {
+        let saved = self.groups.iter_mut().filter_map(|(&group, own)| {
             let (_, number) = own.saving.take_if(|(first, _)| *first <= file)?;
             let bytes = own.image.as_ref()?.bytes.get().map_or(0, Vec::len) as u64;
             Some((group, Input::Saved { number, bytes }))
@@ -201,10 +214,8 @@ impl SharedDisk {
         }
         let start = std::mem::replace(&mut self.period_start, self.records);
         self.period_bytes = 0;
-        let lags = |group: &GroupId| {
-            self.groups[group.index()].first_needed().is_some_and(|first| first < start)
-        };
-        self.layout.groups().filter(lags).collect()
+        let lags = |own: &GroupDisk| own.first_needed().is_some_and(|first| first < start);
+        self.groups.iter().filter(|(_, own)| lags(own)).map(|(group, _)| *group).collect()
     }
 }
 
@@ -216,12 +227,12 @@ impl GroupDisk {
 
 /// The file is a version byte, the images, and the CRC32C of both. Each image is preceded by its
 /// length as a `u32`, and ends with its `stands_alone` flag and its tag. Numbers are little-endian.
-fn encode(images: &[Option<Image>], layout: Layout) -> Vec<u8> {
+fn encode(images: &[(GroupId, Image)]) -> Vec<u8> {
     let mut file = vec![IMAGE_VERSION];
-    for (group, image) in layout.groups().zip(images) {
-        let Some(Image { job, bytes, stands_alone }) = image else { continue };
-        let (bytes, mut end) = (bytes.get_or_init(|| job.run()), vec![u8::from(*stands_alone)]);
-        layout.tag(group, &mut end);
+    for (group, Image { job, bytes, stands_alone }) in images {
+        let bytes = bytes.get_or_init(|| job.run());
+        let mut end = vec![u8::from(*stands_alone)];
+        tag(*group, &mut end);
         file.extend(((bytes.len() + end.len()) as u32).to_le_bytes());
         file.extend_from_slice(bytes);
         file.extend(end);
@@ -230,10 +241,10 @@ fn encode(images: &[Option<Image>], layout: Layout) -> Vec<u8> {
     file
 }
 
-fn decode(file: &[u8], layout: Layout) -> Result<Vec<(GroupId, bool, Vec<u8>)>> {
+fn decode(file: &[u8]) -> Result<Vec<(GroupId, bool, Vec<u8>)>> {
     const DAMAGED: &str =
         "expected an intact snapshot, got other bytes; help: restore it from a copy";
-    ensure!(file.first() == Some(&IMAGE_VERSION), OTHER_LAYOUT);
+    ensure!(file.first() == Some(&IMAGE_VERSION), OTHER_GROUPS);
     let (summed, sum) = file.split_last_chunk().context(DAMAGED)?;
     ensure!(crc32c::crc32c(summed) == u32::from_le_bytes(*sum), DAMAGED);
     let (mut rest, mut images) = (summed.get(1..).context(DAMAGED)?, Vec::new());
@@ -241,7 +252,7 @@ fn decode(file: &[u8], layout: Layout) -> Result<Vec<(GroupId, bool, Vec<u8>)>> 
         let split = after.split_at_checked(u32::from_le_bytes(*length) as usize);
         let (image, after) = split.context(DAMAGED)?;
         let mut image = image.to_vec();
-        let group = layout.untag(&mut image).context(OTHER_LAYOUT)?;
+        let group = untag(&mut image).context(OTHER_GROUPS)?;
         images.push((group, image.pop() == Some(1), image));
         rest = after;
     }

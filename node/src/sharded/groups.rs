@@ -1,27 +1,29 @@
-//! The replicas of all groups on this node, which share its connections and its disk.
+//! The replicas that this node has, which share its connections and its disk.
 //!
 //! Only a group that got an input does any work in a batch.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use super::disk::SharedDisk;
-use super::tag::Layout;
+use super::tag::tag;
 use crate::replica::{Effect, Input, Replica, Severity, Startup};
 use crate::request::{Outcome, RequestId};
 use crate::settings::sharded::ShardedSettings;
 use crate::single_leader::SingleLeader;
-use crate::state::{GroupId, Shard};
+use crate::state::{Configuration, GroupId, Shard};
 use crate::types::{NodeId, Now, WallTime};
 
 pub(super) struct Groups {
-    layout: Layout,
-    members: Vec<Member>,
+    members: BTreeMap<GroupId, Member>,
     disk: SharedDisk,
     snapshot_entries: u64,
     wall: WallTime,
-    /// Frames of nodes with another layout.
+    /// Frames that belong to no group of this node.
     rejected: u64,
     pub(super) effects: Vec<Effect>,
 }
@@ -35,58 +37,71 @@ struct Member {
 }
 
 impl Groups {
-    pub(super) fn open(startup: &Startup, settings: &ShardedSettings) -> Result<Self> {
-        let layout = Layout::of(settings);
-        let (disk, startups) = SharedDisk::open(startup, layout)?;
+    /// `nodes` are all nodes of the cluster.
+    pub(super) fn open(
+        startup: &Startup,
+        settings: &ShardedSettings,
+        nodes: &[NodeId],
+    ) -> Result<Self> {
+        let is_hosted = |group: &GroupId| settings.members(*group, nodes).contains(&startup.me);
+        let hosted: Vec<GroupId> = settings.group_ids().filter(is_hosted).collect();
+        let (disk, startups) = SharedDisk::open(startup, &hosted)?;
+
         let mut seeds = Xoshiro256PlusPlus::seed_from_u64(startup.seed);
-        let open = |(group, startup): (GroupId, Startup)| {
-            let (startup, shard) =
-                (Startup { seed: seeds.random(), ..startup }, settings.initial_shard(group));
-            let replica = SingleLeader::open(&startup, &settings.groups, Some(shard));
+        let mut members = BTreeMap::new();
+        for (group, own) in startups {
+            let mut peers = settings.members(group, nodes);
+            peers.retain(|peer| *peer != startup.me);
+            let own = Startup { seed: seeds.random(), initial_peers: Some(peers), ..own };
+
+            let shard = settings.initial_shard(group);
+            let replica = SingleLeader::open(&own, &settings.groups, Some(shard));
             let replica = replica.with_context(|| format!("group {group}"))?;
-            Ok(Member { replica, is_touched: true, timer: Now::ZERO })
-        };
+            members.insert(group, Member { replica, is_touched: true, timer: Now::ZERO });
+        }
+
+        // The router also needs connections to the nodes of other groups.
+        let all = Configuration::initial(nodes.iter().copied());
         Ok(Groups {
-            layout,
-            members: layout.groups().zip(startups).map(open).collect::<Result<_>>()?,
+            members,
             disk,
             snapshot_entries: settings.groups.snapshot_entries,
             wall: WallTime::default(),
             rejected: 0,
-            effects: Vec::new(),
+            effects: vec![Effect::Members(Arc::new(all))],
         })
     }
 
-    pub(super) fn ids(&self) -> impl Iterator<Item = GroupId> + use<> {
-        self.layout.groups()
+    /// The groups of which this node has a replica.
+    pub(super) fn hosted(&self) -> impl Iterator<Item = GroupId> {
+        self.members.keys().copied()
     }
 
-    pub(super) fn replica(&self, group: GroupId) -> &SingleLeader {
-        &self.members[group.index()].replica
+    pub(super) fn replica(&self, group: GroupId) -> Option<&SingleLeader> {
+        self.members.get(&group).map(|member| &member.replica)
     }
 
-    /// The applied state of a group, which can be out of date.
+    /// The applied state of this node's replica of a group, which can be out of date.
     pub(super) fn shard(&self, group: GroupId) -> Option<&Shard> {
-        self.members.get(group.index())?.replica.state().shard()
+        self.replica(group)?.state().shard()
     }
 
-    /// Ignores a group that does not exist, which only a forged message can name.
+    /// Like [`Groups::shard`], but only if this node leads the group.
+    pub(super) fn led_shard(&self, group: GroupId) -> Option<&Shard> {
+        self.replica(group).filter(|replica| replica.is_leader())?.state().shard()
+    }
+
+    /// Ignores a group of which this node has no replica.
     pub(super) fn step_one(&mut self, now: Now, group: GroupId, input: Input) {
-        let Some(member) = self.members.get_mut(group.index()) else { return };
+        let Some(member) = self.members.get_mut(&group) else { return };
         member.replica.step(now, Input::Clock(self.wall));
         member.replica.step(now, input);
         member.is_touched = true;
     }
 
-    /// Passes any input except a client's request to the groups that it concerns.
+    /// Passes any input except a frame or a client's request to the groups that it concerns.
     pub(super) fn step(&mut self, now: Now, input: Input) {
         let inputs = match input {
-            Input::Frame { from, mut payload } => {
-                return match self.layout.untag(&mut payload) {
-                    Some(group) => self.step_one(now, group, Input::Frame { from, payload }),
-                    None => self.reject(from),
-                };
-            }
             Input::Clock(wall) => return self.wall = wall,
             Input::Flushed(token) => self.disk.on_flushed(token),
             Input::Saved { number, .. } => self.disk.on_saved(number),
@@ -94,24 +109,24 @@ impl Groups {
                 vec![(GroupId(number as u8), Input::Computed { number: number >> 8 })]
             }
             Input::Tick => {
-                let due = self.ids().filter(|group| self.replica(*group).next_timer() <= now);
-                due.map(|group| (group, Input::Tick)).collect()
+                let due = self.members.iter().filter(|(_, own)| own.replica.next_timer() <= now);
+                due.map(|(group, _)| (*group, Input::Tick)).collect()
             }
             // Each group counts its receipts from a random number, so only one knows a receipt.
             Input::Unsent(_) | Input::LinkLost(_) | Input::Closed(_) => {
-                self.ids().map(|group| (group, input.clone())).collect()
+                self.hosted().map(|group| (group, input.clone())).collect()
             }
-            Input::Request { .. } | Input::Lock { .. } => Vec::new(),
+            Input::Frame { .. } | Input::Request { .. } | Input::Lock { .. } => Vec::new(),
         };
         inputs.into_iter().for_each(|(group, input)| self.step_one(now, group, input));
     }
 
-    fn reject(&mut self, from: NodeId) {
+    /// Logs only now and then, so that a stranger cannot fill the disk.
+    pub(super) fn reject(&mut self, from: NodeId) {
         self.rejected += 1;
         if self.rejected.is_power_of_two() {
             let line = format!(
-                "REJECTED a message from {from} ({} so far): it belongs to no group of this node; \
-                 help: give all nodes the same shards, partitioning, splits and ownership-check",
+                "REJECTED a message from {from} ({} so far): it belongs to no group of this node",
                 self.rejected
             );
             self.effects.push(Effect::Log(Severity::Error, line));
@@ -125,12 +140,15 @@ impl Groups {
         now: Now,
         replies: &mut Vec<(RequestId, Outcome)>,
     ) -> Vec<GroupId> {
-        let touched = self.ids().filter(|group| self.members[group.index()].is_touched);
-        let touched: Vec<GroupId> = touched.collect();
-        for &group in &touched {
-            let member = &mut self.members[group.index()];
-            let effects = member.replica.finish(now);
-            (member.is_touched, member.timer) = (false, member.replica.next_timer());
+        let mut finished = Vec::new();
+        for (group, member) in self.members.iter_mut().filter(|(_, member)| member.is_touched) {
+            finished.push((*group, member.replica.finish(now)));
+            member.is_touched = false;
+            member.timer = member.replica.next_timer();
+        }
+
+        let touched = finished.iter().map(|(group, _)| *group).collect();
+        for (group, effects) in finished {
             effects.into_iter().for_each(|effect| self.translate(group, effect, replies));
         }
         touched
@@ -150,7 +168,7 @@ impl Groups {
                 return self.disk.save(group, number, image, stands_alone, blocks_log);
             }
             Effect::Send { to, mut payload, receipt, .. } => {
-                self.layout.tag(group, &mut payload);
+                tag(group, &mut payload);
                 // The heartbeat of one group must not replace that of another.
                 Effect::Send { to, payload, replaceable: false, receipt }
             }
@@ -161,8 +179,6 @@ impl Groups {
                 Effect::Compute { number: number.map(|own| own << 8 | u64::from(group.0)), job }
             }
             Effect::Log(severity, line) => Effect::Log(severity, format!("{group}: {line}")),
-            // All groups have the same members.
-            Effect::Members(_) if group == GroupId(0) => effect,
             Effect::Members(_) | Effect::Lock { .. } => return,
         };
         self.effects.push(effect);
@@ -173,9 +189,9 @@ impl Groups {
     pub(super) fn compact_laggards(&mut self) {
         let entries =
             |member: &Member| self.snapshot_entries.max(member.replica.state().len() as u64);
-        let period = self.members.iter().map(entries).fold(0, u64::saturating_add);
+        let period = self.members.values().map(entries).fold(0, u64::saturating_add);
         for group in self.disk.laggards(period.saturating_mul(2)) {
-            let member = &mut self.members[group.index()];
+            let member = self.members.get_mut(&group).expect("the disk has the same groups");
             member.replica.compact();
             member.is_touched = true;
         }
@@ -187,6 +203,6 @@ impl Groups {
     }
 
     pub(super) fn next_timer(&self) -> Now {
-        self.members.iter().map(|member| member.timer).fold(Now::MAX, Now::min)
+        self.members.values().map(|member| member.timer).fold(Now::MAX, Now::min)
     }
 }

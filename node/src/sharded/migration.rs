@@ -4,6 +4,8 @@
 //! 2. `Install` copies it to the target in chunks. With the last chunk the target owns it.
 //! 3. `Drop` ends the source's ownership, and deletes its copy in chunks.
 //!
+//! A target that is full refuses the move for good, and `Cancel` unfreezes the range at the source.
+//!
 //! The source's leader drives the move from its replicated state, so its successor continues it.
 //! Every step can be repeated.
 
@@ -12,7 +14,8 @@ use std::sync::Arc;
 use super::task::{RETRY_PAUSE, Task, unknown};
 use crate::replica::{Effect, Severity};
 use crate::request::{Failure, FailureKind, Outcome};
-use crate::state::{Answer, Chunk, GroupId, Move, MoveStage, Range, ShardCommand};
+use crate::settings::Bug;
+use crate::state::{Answer, Chunk, GroupId, Move, MoveStage, Range, Refusal, ShardCommand};
 use crate::types::Now;
 
 /// An operator's request: moves each part of a range from its owner, and waits until `to` has all.
@@ -24,7 +27,12 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
     while task.now() < deadline {
         let group = task.host().map.owner(&range.start);
         let command = ShardCommand::Move { range: range.clone(), to, freezes };
-        if let Some(Answer::Owner(placement)) = task.propose(group, command).await.answer() {
+        let outcome = task.propose(group, command).await;
+        if is_full(&outcome) {
+            return outcome;
+        }
+
+        if let Some(Answer::Owner(placement)) = outcome.answer() {
             task.host().map.assign(&placement.range, placement.group);
             if group == to && placement.group == to {
                 match placement.range.end.clone().filter(|end| range.ends_after(end)) {
@@ -53,37 +61,65 @@ fn check(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
     }
 }
 
+fn is_full(outcome: &Outcome) -> bool {
+    outcome.answer() == Some(&Answer::Refused(Refusal::QuotaExceeded))
+}
+
 /// At the source's leader: drives its move until that has ended or this node no longer leads.
 pub(super) async fn drive(task: Task, source: GroupId) {
-    let current = || {
-        let groups = &task.host().groups;
-        groups.shard(source)?.moving().filter(|_| groups.replica(source).is_leader()).cloned()
-    };
+    let current = || task.host().groups.led_shard(source)?.moving().cloned();
     let Some(Move { number, range, to, .. }) = current() else { return };
-    let log = |line| task.host().groups.effects.push(Effect::Log(Severity::Info, line));
-    log(format!("{source}: moves {range} to {to}"));
+    let line = format!("{source}: moves {range} to {to}");
+    task.host().groups.effects.push(Effect::Log(Severity::Info, line));
+
     // The key at which the next chunk starts; `None` when the target has all.
     let mut from = Some(Arc::<str>::default());
     while let Some(moving) = current().filter(|moving| moving.number == number) {
-        let is_copying = matches!(moving.stage, MoveStage::Copying { .. });
-        let has_advanced = if let Some(start) = from.clone().filter(|_| is_copying) {
-            let chunk = task.host().groups.replica(source).state().chunk_to_copy(number, &start);
-            let Some(Chunk { entries, next }) = chunk else {
-                task.sleep(RETRY_PAUSE).await;
-                continue;
-            };
-            let (range, is_last) = (range.clone(), next.is_none());
-            let install = ShardCommand::Install { source, number, range, entries, is_last };
-            let is_installed = task.propose(to, install).await.is_written();
-            if is_installed {
-                from = next;
+        let has_advanced = match moving.stage {
+            MoveStage::Copying { .. } if from.is_some() => {
+                copy_chunk(&task, source, &moving, &mut from).await
             }
-            is_installed
-        } else {
-            task.propose(source, ShardCommand::Drop { number }).await.is_written()
+            _ => task.propose(source, ShardCommand::Drop { number }).await.is_written(),
         };
         if !has_advanced {
             task.sleep(RETRY_PAUSE).await;
         }
     }
+}
+
+/// Copies the chunk that starts at `from` and advances `from`, or cancels the move if its target is
+/// full. Returns whether it did either.
+async fn copy_chunk(
+    task: &Task,
+    source: GroupId,
+    moving: &Move,
+    from: &mut Option<Arc<str>>,
+) -> bool {
+    let chunk = from.as_ref().and_then(|from| next_chunk(task, source, moving, from));
+    let Some(Chunk { entries, next }) = chunk else { return false };
+
+    let Move { number, range, to, .. } = moving.clone();
+    let install = ShardCommand::Install { source, number, range, entries, is_last: next.is_none() };
+    let outcome = task.propose(to, install).await;
+
+    if is_full(&outcome) {
+        return task.propose(source, ShardCommand::Cancel { number }).await.is_written();
+    }
+    if outcome.is_written() {
+        *from = next;
+    }
+    outcome.is_written()
+}
+
+/// Returns `None` while a transaction that was prepared before the freeze has locks in the range.
+fn next_chunk(task: &Task, source: GroupId, moving: &Move, from: &Arc<str>) -> Option<Chunk> {
+    let host = task.host();
+    let state = host.groups.replica(source)?.state();
+    let shard = state.shard()?;
+
+    let is_locked = shard.frozen().is_some_and(|range| shard.has_locks_in(range));
+    if is_locked && !task.settings.groups.bugs.has(Bug::CopyDespiteLocks) {
+        return None;
+    }
+    state.chunk_to_copy(moving.number, from)
 }

@@ -1,13 +1,16 @@
 //! Shards: several single-leader groups in each process, each of which owns some ranges of the keys.
 //! `docs/sharded-store.md` describes the switches.
 //!
-//! Every node has a replica of every group (`groups.rs`), and all of them share one log
-//! (`disk.rs`). There is no service for the shard map: the replicated state of each group says what
-//! it owns (`state/shard/`). Whatever involves more than one group is a task (`task.rs`): routing a
-//! request (`router.rs`), moving a range (`migration.rs`), and two-phase commit (`two_phase.rs`).
+//! A node has a replica of some or all groups (`groups.rs`), which share one log (`disk.rs`), and
+//! forwards requests for the others (`forward.rs`). There is no service for the shard map: the
+//! replicated state of each group says what it owns (`state/shard/`). Whatever involves more than one
+//! group is a task (`task.rs`): routing a request (`router.rs`), a list (`list.rs`), moving a range
+//! (`migration.rs`), and two-phase commit (`two_phase.rs`).
 
 mod disk;
+mod forward;
 mod groups;
+mod list;
 mod migration;
 mod router;
 mod status;
@@ -19,14 +22,16 @@ mod two_phase;
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
+use crate::codec;
 use crate::replica::{Effect, Input, Replica, Startup, Status};
 use crate::settings::sharded::ShardedSettings;
 use crate::state::{GroupId, TransactionId};
-use crate::types::Now;
+use crate::types::{NodeId, Now};
+use forward::{Forwards, Message};
 use groups::Groups;
 use task::{Host, Task, TaskId, Tasks, Waits};
 
@@ -44,10 +49,18 @@ pub(crate) struct Sharded {
 impl Sharded {
     /// Creates the replica at time zero. Fails if the data is damaged or has other shards.
     pub(crate) fn open(startup: &Startup, settings: &ShardedSettings) -> Result<Self> {
+        let mut nodes = startup.initial_peers.clone().context("the members cannot change")?;
+        nodes.push(startup.me);
+        nodes.sort_unstable();
+        let members = settings.group_ids().map(|group| settings.members(group, &nodes)).collect();
+
         let mut random = Xoshiro256PlusPlus::seed_from_u64(!startup.seed);
         let host = Host {
             now: Now::ZERO,
-            groups: Groups::open(startup, settings)?,
+            groups: Groups::open(startup, settings, &nodes)?,
+            nodes,
+            forwards: Forwards::new(members, random.random(), settings.groups.bugs),
+            lists: 0,
             map: settings.initial_map(),
             last_transaction: TransactionId { coordinator: random.random(), number: 0 },
             random,
@@ -61,12 +74,13 @@ impl Sharded {
     /// Starts the tasks that the state of a group demands from its leader.
     fn start_leader_tasks(&mut self, group: GroupId) {
         let host = self.tasks.host.borrow();
-        let shard = host.groups.shard(group).filter(|_| host.groups.replica(group).is_leader());
-        let Some(shard) = shard else { return };
+        let Some(shard) = host.groups.led_shard(group) else { return };
         let is_moving = shard.moving().is_some();
-        let timeout = self.in_doubt_timeout.filter(|_| !shard.prepared().is_empty());
+        let timeout = if shard.prepared().is_empty() { None } else { self.in_doubt_timeout };
+        let last_waiting = shard.last_waiting_writer();
         let decided: Vec<TransactionId> = shard.decisions().keys().copied().collect();
         drop(host);
+
         if is_moving {
             self.tasks.spawn(TaskId::Migration(group), |task| migration::drive(task, group));
         }
@@ -74,8 +88,33 @@ impl Sharded {
             let resolve = |task| two_phase::resolve_in_doubt(task, group, timeout);
             self.tasks.spawn(TaskId::InDoubt(group), resolve);
         }
+        if let Some(upto) = last_waiting {
+            let expire = |task| two_phase::expire_waiting_writers(task, group, upto);
+            self.tasks.spawn(TaskId::WaitingWriters(group), expire);
+        }
         for id in decided {
             self.tasks.spawn(TaskId::Delivery(id), |task| two_phase::deliver(task, group, id));
+        }
+    }
+
+    fn on_frame(&mut self, now: Now, from: NodeId, mut payload: Vec<u8>) {
+        let mut host = self.tasks.host.borrow_mut();
+        let message = match tag::untag(&mut payload) {
+            Some(group) if host.groups.replica(group).is_some() => {
+                return host.groups.step_one(now, group, Input::Frame { from, payload });
+            }
+            Some(tag::ROUTER) if host.nodes.contains(&from) => codec::decode(&payload),
+            _ => None,
+        };
+
+        match message {
+            Some(Message::Call(call)) => {
+                drop(host);
+                let id = TaskId::Forwarded(from, call.number);
+                self.tasks.spawn(id, |task| forward::serve(task, from, call));
+            }
+            Some(Message::Response { number, outcome }) => host.on_response(from, number, outcome),
+            None => host.groups.reject(from),
         }
     }
 }
@@ -87,6 +126,7 @@ async fn housekeeping(task: Task) {
             task.sleep(EXPIRE_EVERY).await;
             let host = &mut *task.host();
             host.waits.expire_calls(host.now);
+            host.forwards.expire(host.now);
             host.groups.compact_laggards();
         }
     }
@@ -94,15 +134,24 @@ async fn housekeeping(task: Task) {
 
 impl Replica for Sharded {
     fn step(&mut self, now: Now, input: Input) {
-        if let Input::Request { id, request, deadline } = input {
-            let serve = |task| router::serve(task, id, request, deadline);
-            return self.tasks.spawn(TaskId::Client(id), serve);
+        match input {
+            Input::Request { id, request, deadline } => {
+                let serve = |task| router::serve(task, id, request, deadline);
+                self.tasks.spawn(TaskId::Client(id), serve);
+            }
+            Input::Frame { from, payload } => self.on_frame(now, from, payload),
+            input => {
+                let mut host = self.tasks.host.borrow_mut();
+                host.now = now;
+                match input {
+                    Input::Tick => host.waits.on_tick(now),
+                    Input::Unsent(receipt) => host.on_unsent(receipt),
+                    Input::LinkLost(node) => host.on_link_lost(node),
+                    _ => {}
+                }
+                host.groups.step(now, input);
+            }
         }
-        let mut host = self.tasks.host.borrow_mut();
-        if matches!(input, Input::Tick) {
-            host.waits.on_tick(now);
-        }
-        host.groups.step(now, input);
     }
 
     /// The reply of one group can make a task call another, so they take turns until both rest.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::task::{Host, Task};
-use super::{migration, two_phase};
+use super::{list, migration, two_phase};
 use crate::replica::Effect;
 use crate::request::{Failure, FailureKind, Outcome, Request, RequestId};
 use crate::state::{
@@ -43,7 +43,7 @@ async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
     match request {
         Request::Promote => return Box::pin(promote(task, deadline)).await,
         Request::ReadLocal(Query::Owner { key }) => {
-            let placement = task.host().owner(task.settings.partitioning, key);
+            let placement = Box::pin(find_owner(task, key, deadline)).await;
             return Outcome::Answered(Answer::Owner(Box::new(placement)));
         }
         Request::Write(Change { command: Command::Shard(command), .. }) => {
@@ -117,8 +117,7 @@ async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
         Request::Read(query) | Request::ReadLocal(query) | Request::ReadBounded { query, .. } => {
             match query {
                 Query::List { prefix } => {
-                    let is_local = matches!(request, Request::ReadLocal(_));
-                    return Box::pin(two_phase::list(task, prefix, is_local, deadline)).await;
+                    return Box::pin(list::list(task, request, prefix, deadline)).await;
                 }
                 Query::Get { key } => Some(key),
                 _ => None,
@@ -130,10 +129,34 @@ async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
     task.call(group, request.clone(), deadline).await
 }
 
-/// Makes this node a candidate in every group.
+/// The owner of a key as far as the replicas know. It needs no leader.
+async fn find_owner(task: &Task, key: &Arc<str>, deadline: Now) -> Placement {
+    let position = task.settings.partitioning.position(key);
+    if let Some(placement) = task.host().own_claim(&position) {
+        return placement;
+    }
+
+    // A replica that does not answer must leave time to answer from the router's map.
+    let deadline = deadline - deadline.saturating_sub(task.now()) / 2;
+    for _ in 0..task.settings.shards {
+        let group = task.host().map.owner(&position);
+        let query = Request::ReadLocal(Query::Owner { key: Arc::clone(key) });
+        let outcome = task.call(group, query, deadline).await;
+        let Some(Answer::Owner(placement)) = outcome.answer() else { break };
+
+        task.host().map.assign(&placement.range, placement.group);
+        if placement.group == group {
+            break;
+        }
+    }
+    task.host().map.placement(&position)
+}
+
+/// Makes this node a candidate in each of its groups.
 async fn promote(task: &Task, deadline: Now) -> Outcome {
-    let groups = task.host().groups.ids();
-    let calls: Vec<_> = groups.map(|group| task.call(group, Request::Promote, deadline)).collect();
+    let groups: Vec<GroupId> = task.host().groups.hosted().collect();
+    let calls: Vec<_> =
+        groups.into_iter().map(|group| task.call(group, Request::Promote, deadline)).collect();
     for call in calls {
         if let failed @ Outcome::Failed(_) = call.await {
             return failed;
@@ -145,21 +168,20 @@ async fn promote(task: &Task, deadline: Now) -> Outcome {
 impl Host {
     /// Updates the map from this node's own replicas, which spares most requests a correction.
     pub(super) fn refresh_map(&mut self) {
-        for group in self.groups.ids() {
+        for group in self.groups.hosted() {
             for range in self.groups.shard(group).into_iter().flat_map(|shard| shard.ranges()) {
                 self.map.assign(&range, group);
             }
         }
     }
 
-    /// The owner of a key as far as this node's replicas know. It needs no leader.
-    fn owner(&self, partitioning: Partitioning, key: &str) -> Placement {
-        let position = partitioning.position(key);
+    /// The range around a position, if a replica of this node says that its group owns it.
+    fn own_claim(&self, position: &str) -> Option<Placement> {
         let claim = |group| {
-            let placement = self.groups.shard(group)?.map().placement(&position);
+            let placement = self.groups.shard(group)?.map().placement(position);
             (placement.group == group).then_some(placement)
         };
-        self.groups.ids().find_map(claim).unwrap_or_else(|| self.map.placement(&position))
+        self.groups.hosted().find_map(claim)
     }
 
     fn split(&self, partitioning: Partitioning, scope: Scope) -> BTreeMap<GroupId, Scope> {

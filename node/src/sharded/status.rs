@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::task::Host;
 use crate::replica::{Metric, Replica, Status};
 use crate::state::{GroupId, Move, MoveStage, Range};
+use crate::types::NodeId;
 
 /// The fields of a single leader's status that each group shows.
 const FIELDS: [&str; 9] =
@@ -12,14 +13,14 @@ const FIELDS: [&str; 9] =
 
 impl Host {
     pub(super) fn status(&self) -> Status {
-        let (mut replicas, mut members) = (Vec::new(), Value::Null);
+        let mut replicas = Vec::new();
         let mut metrics: Vec<Metric> = Vec::new();
-        for group in self.groups.ids() {
-            let mut status = self.groups.replica(group).status();
+        for group in self.groups.hosted() {
+            let own = self.groups.replica(group).expect("the group is hosted");
+            let mut status = own.status();
             let mut replica = self.shard_fields(group);
             FIELDS.into_iter().for_each(|field| replica[field] = status.fields[field].take());
             replicas.push(replica);
-            members = json!({ "members": status.members["members"].take() });
             for metric in status.metrics {
                 let labeled = metric.samples.into_iter().map(|(labels, value)| {
                     let rest =
@@ -32,6 +33,10 @@ impl Host {
                 }
             }
         }
+
+        let member =
+            |node: &NodeId| json!({ "node": node.to_string(), "voter": true, "peer": null });
+        let members = json!({ "members": self.nodes.iter().map(member).collect::<Value>() });
         Status { fields: json!({ "replicas": replicas }), members, metrics }
     }
 
@@ -47,7 +52,7 @@ impl Host {
         };
         json!({
             "group": group.to_string(),
-            "keys": self.groups.replica(group).state().len(),
+            "keys": self.groups.replica(group).map(|replica| replica.state().len()),
             "ranges": shard.map(|one| one.ranges().map(|range| bounds(&range)).collect::<Value>()),
             "moving": shard.and_then(|one| one.moving()).map(moving),
             "prepared": shard.map(|one| one.prepared().len()),

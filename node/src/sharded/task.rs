@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use rand_xoshiro::Xoshiro256PlusPlus;
 
+use super::forward::{Forward, Forwards};
 use super::groups::Groups;
 use crate::replica::Input;
 use crate::request::{Failure, FailureKind, Outcome, Request, RequestId};
 use crate::settings::sharded::ShardedSettings;
 use crate::state::{Answer, Command, GroupId, ShardCommand, ShardMap, TransactionId};
-use crate::types::Now;
+use crate::types::{NodeId, Now};
 
 /// How long a task that serves no client waits for a group.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,16 +31,24 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TaskId {
     Client(RequestId),
+    /// The call of another node's router, by its number there.
+    Forwarded(NodeId, u64),
     Migration(GroupId),
     Delivery(TransactionId),
     InDoubt(GroupId),
+    WaitingWriters(GroupId),
     Housekeeping,
 }
 
 /// What the tasks of a node share.
 pub(super) struct Host {
     pub(super) now: Now,
+    /// All nodes of the cluster, in ascending order.
+    pub(super) nodes: Vec<NodeId>,
     pub(super) groups: Groups,
+    pub(super) forwards: Forwards,
+    /// The number of lists across groups that are being read.
+    pub(super) lists: usize,
     /// The router's cache of the shard map.
     pub(super) map: ShardMap,
     pub(super) random: Xoshiro256PlusPlus,
@@ -112,14 +121,20 @@ impl Task {
         self.host().now
     }
 
-    /// Sends a request to this node's replica of a group, which forwards it to its leader. It is
-    /// sent at once, so several calls run in parallel, and the result need not be awaited.
+    /// Sends a request to a replica of a group, which forwards it to its leader. It is sent at once,
+    /// so several calls run in parallel, and the result need not be awaited.
     pub(super) fn call(&self, group: GroupId, request: Request, deadline: Now) -> Reply {
-        let (outcome, host) = (Rc::new(Cell::new(None)), &mut *self.host());
+        let host = &mut *self.host();
+        let outcome = Rc::new(Cell::new(None));
         let id = host.waits.next_call;
         host.waits.next_call += 1;
         host.waits.calls.insert(id, Call { task: self.id, deadline, outcome: Rc::clone(&outcome) });
-        host.groups.step_one(host.now, group, Input::Request { id, request, deadline });
+
+        if host.groups.replica(group).is_some() {
+            host.groups.step_one(host.now, group, Input::Request { id, request, deadline });
+        } else {
+            host.forward(Forward { call: id, group, request, deadline, asked: Vec::new() });
+        }
         Reply(outcome)
     }
 

@@ -21,9 +21,10 @@ use std::time::Duration;
 use super::router::BUSY;
 use super::task::{RETRY_PAUSE, Reply, Task, unknown};
 use crate::request::{Failure, FailureKind, Outcome, Request};
+use crate::settings::Bug;
 use crate::state::{
-    Answer, Command, GroupId, LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query, Refusal, Scope,
-    ShardCommand, Transaction, TransactionId, Writes,
+    Answer, Command, GroupId, Query, Refusal, Scope, ShardCommand, Transaction, TransactionId,
+    Writes,
 };
 use crate::types::Now;
 
@@ -31,8 +32,11 @@ use crate::types::Now;
 /// locks first, so the next transaction often finds the other participants still locked.
 const PREPARE_ROUNDS: usize = 4;
 
-type Scopes = BTreeMap<GroupId, Scope>;
-type Entries = BTreeMap<Arc<str>, Arc<str>>;
+/// How long readers at least yield to a refused writer: more than the router's longest pause.
+const WRITER_PATIENCE: Duration = Duration::from_millis(150);
+
+pub(super) type Scopes = BTreeMap<GroupId, Scope>;
+pub(super) type Entries = BTreeMap<Arc<str>, Arc<str>>;
 
 /// One attempt of a transaction whose keys are in several groups.
 pub(super) async fn transact(
@@ -54,33 +58,8 @@ pub(super) async fn transact(
     coordinate(task, scopes, evaluate, deadline).await
 }
 
-/// One attempt to read all keys with a prefix. It involves every group.
-pub(super) async fn list(task: &Task, prefix: &Arc<str>, is_local: bool, deadline: Now) -> Outcome {
-    let scope = Scope { prefix: Some(Arc::clone(prefix)), ..Scope::default() };
-    let scopes: Scopes = task.host().groups.ids().map(|group| (group, scope.clone())).collect();
-    let evaluate = |entries: Entries| {
-        let bytes: usize = entries.iter().map(|(key, value)| key.len() + value.len()).sum();
-        if entries.len() > LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
-            return (Answer::Refused(Refusal::TooLarge), Writes::new());
-        }
-        (Answer::Entries(entries.into_iter().collect()), Writes::new())
-    };
-    if is_local || !task.settings.locks_reads {
-        let read = if is_local { Request::ReadLocal } else { Request::Read };
-        return scatter_gather(task, scopes, read, evaluate, deadline).await;
-    }
-    // The attempt would fail, and its locks in the other groups would delay the end of the move.
-    let is_frozen = |group: &GroupId| {
-        task.host().groups.shard(*group).is_some_and(|one| one.frozen().is_some())
-    };
-    if scopes.keys().any(is_frozen) {
-        return BUSY;
-    }
-    coordinate(task, scopes, evaluate, deadline).await
-}
-
 /// Reads each group at another moment, so the result can hold one half of a transaction.
-async fn scatter_gather(
+pub(super) async fn scatter_gather(
     task: &Task,
     scopes: Scopes,
     read: fn(Query) -> Request,
@@ -120,7 +99,7 @@ fn is_busy(outcome: &Outcome) -> bool {
     outcome.answer() == BUSY.answer()
 }
 
-async fn coordinate(
+pub(super) async fn coordinate(
     task: &Task,
     scopes: Scopes,
     evaluate: impl FnOnce(Entries) -> (Answer, Writes),
@@ -265,10 +244,25 @@ pub(super) async fn resolve_in_doubt(task: Task, group: GroupId, timeout: Durati
     let before = prepared();
     task.sleep(timeout).await;
     let in_doubt = prepared().into_iter().filter(|(id, _)| before.contains_key(id));
-    let ask = |(id, anchor)| (id, anchor, task.propose(anchor, ShardCommand::Abort { id }));
-    for (id, anchor, call) in in_doubt.map(ask).collect::<Vec<_>>() {
-        if call.await.is_written() && anchor != group {
+    let skips_anchor = task.settings.groups.bugs.has(Bug::AbortWithoutAsking);
+    let ask = |(id, anchor)| {
+        let asked = if skips_anchor { group } else { anchor };
+        (id, asked, task.propose(asked, ShardCommand::Abort { id }))
+    };
+    for (id, asked, call) in in_doubt.map(ask).collect::<Vec<_>>() {
+        if call.await.is_written() && asked != group {
             drop(task.propose(group, ShardCommand::Abort { id }));
         }
+    }
+}
+
+/// At a group's leader: lets readers pass the writers that were refused up to an index and have not
+/// come again.
+pub(super) async fn expire_waiting_writers(task: Task, group: GroupId, upto: u64) {
+    task.sleep(WRITER_PATIENCE).await;
+
+    let still_waits = task.host().groups.shard(group).and_then(|one| one.last_waiting_writer());
+    if still_waits.is_some() {
+        task.propose(group, ShardCommand::ExpireWaiting { upto }).await;
     }
 }

@@ -10,11 +10,12 @@ use splitbrain_workloads::operation::{
     ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Value,
 };
 use splitbrain_workloads::seed::Seed;
-use splitbrain_workloads::workload::{Generator, WorkloadSpec, written_keys};
+use splitbrain_workloads::workload::{Generator, written_keys};
 
+use super::workload::Setup;
 use crate::request::{self, FailureKind, MergeableRequest, Request, RequestId};
 use crate::state::{self, Answer, Command, Comparison, Query, Relation};
-use crate::types::Now;
+use crate::types::{self, Now};
 
 /// Each client stays at one node.
 const CLIENTS_PER_NODE: usize = 2;
@@ -26,13 +27,16 @@ pub(super) struct Clients {
     operations: Vec<Operation>,
     waiting: BTreeSet<RequestId>,
     events: u64,
+    /// Whether a damaged frame can turn an answer into one of another kind.
+    expects_damage: bool,
 }
 
 impl Clients {
-    pub(super) fn new(workload: &WorkloadSpec, nodes: u16, seed: Seed) -> Self {
+    pub(super) fn new(setup: &Setup) -> Self {
         Clients {
-            header: Header::new(workload.kind(), nodes),
-            generator: workload.generator(seed),
+            header: Header::new(setup.workload.kind(), setup.nodes),
+            generator: setup.workload.generator(Seed(setup.seed)),
+            expects_damage: setup.damages_frames,
             operations: Vec::new(),
             waiting: BTreeSet::new(),
             events: 0,
@@ -53,19 +57,20 @@ impl Clients {
     }
 
     /// Starts a client's next operation. Returns its node and request.
-    pub(super) fn invoke(&mut self, client: usize, now: Now) -> Option<(usize, RequestId)> {
-        let (node, op) = (client / CLIENTS_PER_NODE, self.generator.next(ClientId(client as u32))?);
+    pub(super) fn invoke(&mut self, client: usize, now: Now) -> Option<(types::NodeId, RequestId)> {
+        let node = types::NodeId((client / CLIENTS_PER_NODE) as u16 + 1);
+        let op = self.generator.next(ClientId(client as u32))?;
         Some((node, self.record(client, node, op, false, now)))
     }
 
-    pub(super) fn invoke_final(&mut self, node: usize, op: Op, now: Now) -> RequestId {
+    pub(super) fn invoke_final(&mut self, node: types::NodeId, op: Op, now: Now) -> RequestId {
         self.record(self.count(), node, op, true, now)
     }
 
     fn record(
         &mut self,
         client: usize,
-        node: usize,
+        node: types::NodeId,
         op: Op,
         is_final: bool,
         now: Now,
@@ -74,7 +79,7 @@ impl Clients {
         self.operations.push(Operation {
             id: OperationId(id),
             client: ClientId(client as u32),
-            node: Some(NodeId(node as u16 + 1)),
+            node: Some(NodeId(node.0)),
             op,
             is_final,
             via: None,
@@ -91,9 +96,8 @@ impl Clients {
         self.waiting.contains(&id)
     }
 
-    pub(super) fn waiting_at(&self, node: usize) -> Vec<RequestId> {
-        let is_there =
-            |id: &RequestId| self.operations[*id as usize].node == Some(NodeId(node as u16 + 1));
+    pub(super) fn waiting_at(&self, node: types::NodeId) -> Vec<RequestId> {
+        let is_there = |id: &RequestId| self.operations[*id as usize].node == Some(NodeId(node.0));
         self.waiting.iter().copied().filter(is_there).collect()
     }
 
@@ -159,7 +163,11 @@ impl Clients {
             Some(request::Outcome::Answered(Answer::Refused(_))) => {
                 Outcome::Fail(Reason::new("refused"))
             }
-            Some(request::Outcome::Answered(answer)) => Outcome::Ok(reply(op, answer)),
+            Some(request::Outcome::Answered(answer)) => match reply(op, answer) {
+                Ok(reply) => Outcome::Ok(reply),
+                Err(_) if self.expects_damage => Outcome::Info(Reason::new("damaged")),
+                Err(answer) => panic!("{answer:?} is no answer to {op}"),
+            },
             Some(request::Outcome::Failed(failure)) if failure.kind == FailureKind::NoReplica => {
                 Outcome::Fail(Reason::new(Reason::NO_REPLICA))
             }
@@ -213,8 +221,9 @@ fn step(step: &Step) -> state::Operation {
     }
 }
 
-fn reply(op: &Op, answer: Answer) -> Reply {
-    match (op, answer) {
+/// Returns the answer as the error if it does not fit the operation.
+fn reply(op: &Op, answer: Answer) -> Result<Reply, Answer> {
+    Ok(match (op, answer) {
         (Op::Transaction(transaction), Answer::Transacted { succeeded, results }) => {
             let results = transaction.side(succeeded).iter().zip(results).map(|pair| match pair {
                 (Step::Read(_), Answer::Value(text)) => StepReply::Read(text.as_ref().map(value)),
@@ -238,6 +247,6 @@ fn reply(op: &Op, answer: Answer) -> Reply {
             let (values, context) = (values.iter().map(value).collect(), context.to_string());
             Reply::Siblings(Box::new(Siblings { values, context }))
         }
-        (_, answer) => panic!("{answer:?} is no answer to {op}"),
-    }
+        (_, answer) => return Err(answer),
+    })
 }

@@ -19,7 +19,7 @@ use crate::state::{Change, Shard, State};
 use crate::types::{Gtid, LeaderId, Now};
 
 pub(crate) struct SingleLeader {
-    core: Core,
+    pub(super) core: Core,
     purge_points: PurgePoints,
     /// Entries that earlier processes have archived.
     archived: u64,
@@ -89,7 +89,7 @@ impl Replica for SingleLeader {
 }
 
 impl SingleLeader {
-    fn encode(&mut self, action: Action) -> Option<Effect> {
+    pub(super) fn encode(&mut self, action: Action) -> Option<Effect> {
         Some(match action {
             Action::Send { to, message } => {
                 let (replaceable, receipt) = match &message {
@@ -137,8 +137,9 @@ struct PurgePoints {
 }
 
 impl PurgePoints {
-    /// Only whole segments are deleted, and one holds thousands of records.
-    const SAMPLE_EVERY: u64 = 256;
+    /// Only whole segments are deleted, and one holds thousands of records. A simulated run has
+    /// only a few hundred.
+    const SAMPLE_EVERY: u64 = if cfg!(test) { 4 } else { 256 };
 
     fn count(&mut self, record: &WalRecord) {
         if let WalRecord::Entry(entry) = record {

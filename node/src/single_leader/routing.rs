@@ -244,7 +244,10 @@ impl Context {
 
     /// Reads the applied state. If a list is too large, replies with an error and returns `None`.
     pub(crate) fn read_or_refuse(&mut self, caller: Caller, query: &Query) -> Option<Answer> {
-        let is_list = matches!(query, Query::List { .. });
+        let is_list = match query {
+            Query::Scope(scope) => scope.listing.is_some(),
+            query => matches!(query, Query::List { .. }),
+        };
         if is_list && self.listed >= LISTED_BYTES_MAX {
             let message = "too many large lists are read at once; help: try again later";
             self.refuse(caller, FailureKind::Overloaded, message);

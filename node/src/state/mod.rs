@@ -37,8 +37,8 @@ pub(crate) use pages::{HeapSize, Pages};
 pub(crate) use resource::ResourceWrite;
 pub use shard::Partitioning;
 pub(crate) use shard::{
-    Chunk, GroupId, Move, MoveStage, Placement, Range, Scope, Shard, ShardCommand, ShardMap,
-    TransactionId, Writes,
+    Chunk, GroupId, Listing, Move, MoveStage, Placement, Range, Scope, Shard, ShardCommand,
+    ShardMap, TransactionId, Writes,
 };
 pub(crate) use statement::{ApplyContext, Expression, Row, Statement};
 pub(crate) use validate::TRANSACTION_BYTES_MAX;
@@ -139,15 +139,14 @@ impl State {
         command: Command,
         context: &mut ApplyContext<'_>,
     ) -> Answer {
-        if let Some(refusal) = self.shard().and_then(|shard| shard.refuse_command(&command)) {
+        let refusal = self.shard.as_mut().and_then(|shard| shard.refuse_command(index, &command));
+        if let Some(refusal) = refusal {
             return refusal;
         }
+
+        let is_full = self.values.bytes() + self.resources.bytes() >= QUOTA_BYTES;
         match command {
-            _ if self.values.bytes() + self.resources.bytes() >= QUOTA_BYTES
-                && command.may_add_data() =>
-            {
-                Answer::Refused(Refusal::QuotaExceeded)
-            }
+            _ if is_full && command.may_add_data() => Answer::Refused(Refusal::QuotaExceeded),
             Command::Lock(command) => self.locks.carry_out(index, command),
             Command::Resource(write) => self.resources.write(write),
             Command::Configuration(configuration) => {
@@ -155,7 +154,7 @@ impl State {
                 Answer::Written
             }
             Command::Shard(command) => match &mut self.shard {
-                Some(shard) => shard.carry_out(&mut self.values, index, *command),
+                Some(shard) => shard.carry_out(&mut self.values, index, *command, is_full),
                 None => Answer::Refused(Refusal::NotPrepared),
             },
             command => carry_out(&mut self.values, command, context),
@@ -189,8 +188,8 @@ impl State {
 
     /// Returns `None` if a list would exceed [`LIST_ENTRIES_MAX`] or [`LIST_BYTES_MAX`].
     pub(crate) fn read(&self, query: &Query) -> Option<Answer> {
-        if let Some(refusal) = self.shard().and_then(|shard| shard.refuse_query(query)) {
-            return Some(refusal);
+        if let Some(answer) = self.shard().and_then(|shard| shard.intercept_query(query)) {
+            return Some(answer);
         }
         match query {
             Query::Get { key } => Some(Answer::Value(self.values.get(key).cloned())),

@@ -27,7 +27,7 @@ pub(crate) const FRAME_BYTES_MAX: usize = 16 << 20;
 pub(super) const HELLO_BYTES_MAX: usize = 128;
 
 /// The version of frames and messages. Nodes of different versions refuse each other.
-pub(crate) const PROTOCOL_VERSION: u16 = 9;
+pub(crate) const PROTOCOL_VERSION: u16 = 10;
 
 /// The size in which a payload is read. The first piece does not count against the budget, so
 /// heartbeats and small writes never wait for it.
@@ -38,12 +38,21 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAGIC: [u8; 8] = *b"SPLITNET";
 
+/// Hashes of what all nodes of a cluster have in common; see `server/identity.rs`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClusterId {
+    pub(crate) name: u64,
+    pub(crate) model: u64,
+    /// The initial members. `None` matches any: a node that was added later does not know them.
+    pub(crate) members: Option<u64>,
+}
+
 /// The first frame of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     magic: [u8; 8],
     version: u16,
-    pub(crate) cluster: u64,
+    pub(crate) cluster: ClusterId,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     /// The sender's address for clients, used in redirects.
@@ -54,7 +63,12 @@ pub(crate) struct Hello {
 
 impl Hello {
     /// The receiver is set by [`Hello::addressed_to`].
-    pub(crate) fn of(cluster: u64, from: NodeId, clients: SocketAddr, peers: SocketAddr) -> Self {
+    pub(crate) fn of(
+        cluster: ClusterId,
+        from: NodeId,
+        clients: SocketAddr,
+        peers: SocketAddr,
+    ) -> Self {
         let to = NodeId::default();
         Hello { magic: MAGIC, version: PROTOCOL_VERSION, cluster, from, to, clients, peers }
     }
@@ -63,15 +77,21 @@ impl Hello {
         Hello { to, ..self }
     }
 
-    pub(super) fn check(&self, cluster: u64, me: NodeId) -> Result<(), FrameError> {
+    pub(super) fn check(&self, cluster: ClusterId, me: NodeId) -> Result<(), FrameError> {
         if self.magic != MAGIC {
             return Err(FrameError::Magic);
         }
         if self.version != PROTOCOL_VERSION {
             return Err(FrameError::Version { got: self.version });
         }
-        if self.cluster != cluster {
-            return Err(FrameError::Cluster { expected: cluster, got: self.cluster });
+        if self.cluster.name != cluster.name {
+            return Err(FrameError::Cluster { expected: cluster.name, got: self.cluster.name });
+        }
+        if self.cluster.model != cluster.model {
+            return Err(FrameError::Model { from: self.from });
+        }
+        if self.cluster.members.zip(cluster.members).is_some_and(|(theirs, ours)| theirs != ours) {
+            return Err(FrameError::Members { from: self.from });
         }
         if self.to != me {
             return Err(FrameError::Addressee { me, got: self.to });
@@ -98,6 +118,16 @@ pub(crate) enum FrameError {
     Version { got: u16 },
     #[error("hello: expected a node of cluster {expected:016x}, got {got:016x}")]
     Cluster { expected: u64, got: u64 },
+    #[error(
+        "hello: {from} was created with another replication model; help: compare the files \
+         `identity` in the two data directories"
+    )]
+    Model { from: NodeId },
+    #[error(
+        "hello: {from} was created with other initial members; help: compare the files `identity` \
+         in the two data directories; each node must name all others with --peer"
+    )]
+    Members { from: NodeId },
     #[error(
         "hello: this is {me}, but the other node wanted to reach {got}; help: check the --peer \
          addresses of that node"
@@ -190,17 +220,24 @@ mod tests {
     #[test]
     fn a_hello_for_another_node_cluster_or_version_is_refused() {
         let clients = SocketAddr::from(([0xff; 16], 7001));
-        let hello = Hello { to: NodeId(2), ..Hello::of(7, NodeId(1), clients, clients) };
+        let cluster = ClusterId { name: u64::MAX, model: u64::MAX, members: Some(u64::MAX) };
         let last = NodeId(u16::MAX);
-        let longest = Hello { to: last, ..Hello::of(u64::MAX, last, clients, clients) };
-        assert!(encode(&longest).len() - HEADER_BYTES <= HELLO_BYTES_MAX);
-        assert!(hello.check(7, NodeId(2)).is_ok());
-        assert!(matches!(hello.check(8, NodeId(2)), Err(FrameError::Cluster { .. })));
-        assert!(matches!(hello.check(7, NodeId(3)), Err(FrameError::Addressee { .. })));
+        let hello = Hello::of(cluster, last, clients, clients).addressed_to(last);
+        assert!(encode(&hello).len() - HEADER_BYTES <= HELLO_BYTES_MAX);
+
+        let at = |own| hello.check(own, last);
+        assert!(at(cluster).is_ok());
+        assert!(at(ClusterId { members: None, ..cluster }).is_ok());
+        assert!(matches!(at(ClusterId { name: 8, ..cluster }), Err(FrameError::Cluster { .. })));
+        assert!(matches!(at(ClusterId { model: 8, ..cluster }), Err(FrameError::Model { .. })));
+        let others = ClusterId { members: Some(8), ..cluster };
+        assert!(matches!(at(others), Err(FrameError::Members { .. })));
+        assert!(matches!(hello.check(cluster, NodeId(3)), Err(FrameError::Addressee { .. })));
+
         let stranger = Hello { magic: *b"GET / HT", ..hello };
-        assert!(matches!(stranger.check(7, NodeId(2)), Err(FrameError::Magic)));
+        assert!(matches!(stranger.check(cluster, last), Err(FrameError::Magic)));
         let older = Hello { version: 1, ..hello };
-        assert!(matches!(older.check(7, NodeId(2)), Err(FrameError::Version { got: 1 })));
+        assert!(matches!(older.check(cluster, last), Err(FrameError::Version { got: 1 })));
     }
 
     proptest! {

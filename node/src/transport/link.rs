@@ -330,6 +330,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
+    use crate::transport::ClusterId;
 
     /// A peer that accepts connections and sends nothing.
     struct SilentPeer {
@@ -346,7 +347,8 @@ mod tests {
             let (inbox, inputs) = mpsc::channel(64);
             let liveness = Arc::<Liveness>::default();
             let peer = Peer { node: NodeId(2), address };
-            let hello = Hello::of(1, NodeId(1), address, address).addressed_to(NodeId(2));
+            let hello = Hello::of(ClusterId::default(), NodeId(1), address, address)
+                .addressed_to(NodeId(2));
             let link = Link::start(hello, peer, Arc::default(), inbox, Arc::clone(&liveness));
             SilentPeer { listener, liveness, link, _inputs: inputs }
         }

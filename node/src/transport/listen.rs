@@ -14,7 +14,9 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::frame::{FRAME_BYTES_MAX, FrameError, HELLO_BYTES_MAX, Hello, decode_hello, read};
-use super::{AdvertisedAddresses, Event, HelloAddresses, Inbox, Liveness, LivenessTable};
+use super::{
+    AdvertisedAddresses, ClusterId, Event, HelloAddresses, Inbox, Liveness, LivenessTable,
+};
 use crate::types::NodeId;
 
 /// A connection without a hello is closed after this time.
@@ -36,7 +38,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The state that all incoming connections share.
 struct Listener {
-    cluster: u64,
+    cluster: ClusterId,
     me: NodeId,
     inbox: Inbox,
     advertised: Arc<AdvertisedAddresses>,
@@ -54,7 +56,7 @@ struct Connection {
 /// Accepts connections from peers and passes their frames on, until the inbox is closed.
 pub(crate) async fn listen(
     socket: TcpListener,
-    cluster: u64,
+    cluster: ClusterId,
     me: NodeId,
     inbox: Inbox,
     advertised: Arc<AdvertisedAddresses>,

@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-pub(crate) use frame::Hello;
+pub(crate) use frame::{ClusterId, Hello};
 pub(crate) use link::Link;
 pub(crate) use links::{AddressBook, LinkStates, Links};
 pub(crate) use listen::listen;

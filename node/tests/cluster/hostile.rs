@@ -15,10 +15,10 @@ fn frame(payload: &[u8]) -> Vec<u8> {
 
 /// Opens a connection to the peer port of n1 in the name of another node.
 fn connect_as(cluster: &Cluster, from: u16) -> TcpStream {
-    // FNV-1a of the cluster's name, "test".
-    let (version, name) = (9_u16, 0xf9e6_e6ef_197c_2b25_u64);
+    // FNV-1a of the cluster's name, "test", and of its model, "leaders=one"; and no members.
+    let id = (0xf9e6_e6ef_197c_2b25_u64, 0x84e2_283c_75c9_e8ec_u64, None::<u64>);
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
-    let hello = (*b"SPLITNET", version, name, from, 1_u16, address, address);
+    let hello = (*b"SPLITNET", 10_u16, id, from, 1_u16, address, address);
     let mut stream = TcpStream::connect((cluster.address.as_str(), 22001)).expect("n1 listens");
     let hello = postcard::to_allocvec(&hello).expect("it encodes");
     stream.write_all(&frame(&hello)).expect("the hello is sent");

@@ -11,6 +11,9 @@ set:
     values: [as-local]
     about: >-
       session reads and bounded reads are sent as local reads, without a position or a maximum age
+  restart:
+    values: [without-peers]
+    about: the operator restarts a node without `--peer`, and corrects that only if the node refuses
   segment-bytes: { about: "the size of the files of the log, if not 16 MiB" }
   spares:
     values: ["1", "2"]
@@ -212,6 +215,10 @@ when:
             - { POST: /shards/move, body: { start: "", end: a000, to: g2 } }
             - { POST: /shards/move, body: { start: e000, to: g1 } }
           observe: { GET: /shards/owner/r4 }
+        # For partitioning=range.
+        move-registers:
+          steps: [{ POST: /shards/move, body: { start: r, end: s, to: g1 } }]
+          observe: { GET: /shards/owner/r4 }
       voters: null
       learners: null
       promote: null
@@ -225,15 +232,15 @@ when:
   profile:
     sharded: *shards
     redis-cluster: *shards
-    cockroachdb: *shards
+    leased-ranges: *shards
     multi-leader: *many
     leaderless: *none
     couchdb: *many
     mysql-circular: *many
     cassandra-one: *none
     cassandra-quorum: *none
-    dynamo: *none
-    riak: *none
+    sloppy-siblings: *none
+    sloppy-counters: *none
   writes:
     timed-statements:
       http:
@@ -243,6 +250,32 @@ when:
           body: { statement: "set {key} = {value} where now() < {deadline-us}", value: null }
           # The statement was evaluated after the client's deadline, so nothing was written.
           fails: [{ status: 200, /value: "" }]
+  restart:
+    without-peers:
+      run: >-
+        sh {folder}/forgetful-operator.sh {splitbrain} node --id {node} --cluster {cluster} --data-dir {data}
+        --client-listen {client} --peer-listen={peer} --profile {profile} [--set={set}...]
+        [--peer={others.node}={others.dial}...]
+      files:
+        forgetful-operator.sh: |
+          # Starts the node whose command line is in the arguments. At a restart the operator forgets `--peer`
+          # and `--peer-listen`, and corrects that only if the node refuses to start.
+
+          start_without_peers() (
+            for argument; do
+              shift
+              case $argument in --peer*) ;; *) set -- "$@" "$argument" ;; esac
+            done
+            exec "$@"
+          )
+
+          if [ -e "$(dirname "$0")/started" ]; then
+            start_without_peers "$@"
+            code=$?
+            [ $code = 2 ] || exit $code
+          fi
+          touch "$(dirname "$0")/started"
+          exec "$@"
   weak-reads: { as-local: { consistency: { session: local, bounded: local } } }
   routing: { redirect: { redirect: /leader } }
   election:

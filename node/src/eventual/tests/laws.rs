@@ -72,9 +72,10 @@ fn records(switches: &str, steps: &[(usize, u64, Step)]) -> (Vec<Arc<Record>>, B
             Step::Pull { from } => Err(held(&nodes[from])),
             Step::Put { read_at } => {
                 let found = read_at.and_then(|other| held(&nodes[other]));
-                let (values, context) = found.map(|record| record.siblings()).unwrap_or_default();
+                let (values, context) =
+                    found.map(|record| record.siblings(KEY)).unwrap_or_default();
                 read.extend(values);
-                let context = VersionVector::from_context(&context);
+                let context = VersionVector::from_context(&context, KEY);
                 Ok(Update::Put { value: Some(number.to_string().into()), context })
             }
             Step::Delete => Ok(Update::Put { value: None, context: None }),
@@ -111,7 +112,7 @@ proptest! {
     fn the_siblings_are_exactly_the_values_that_no_writer_had_read(steps in steps(put())) {
         let (records, read) = records("conflicts=siblings", &steps);
         let all = records.into_iter().reduce(|all, record| merge(&all, &record));
-        let remaining: BTreeSet<_> = all.iter().flat_map(|all| all.siblings().0).collect();
+        let remaining: BTreeSet<_> = all.iter().flat_map(|all| all.siblings(KEY).0).collect();
         let puts = steps.iter().enumerate().filter(|(_, (.., step))| matches!(step, Step::Put { .. }));
         let written: BTreeSet<Arc<str>> = puts.map(|(number, _)| number.to_string().into()).collect();
         prop_assert_eq!(remaining, &written - &read);

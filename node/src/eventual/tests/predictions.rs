@@ -8,7 +8,6 @@ use super::scenario::{Findings, Load, Scenario, settings};
 use crate::long_tests::cases;
 use crate::settings::eventual::{Cause, Conflicts, EventualSettings, Leaders, Timestamps};
 use crate::settings::{Anomaly, BUGS, Bug, Model, Prediction};
-use crate::simulation::World;
 
 const FAULTS: [Cause; 4] = [Cause::Concurrency, Cause::Outage, Cause::Clock, Cause::LostDisk];
 
@@ -99,8 +98,8 @@ fn overlapping_quorums_are_regular_but_not_linearizable_without_both_phases_of_a
 fn under_skew_only_a_hybrid_clock_keeps_a_write_that_has_seen_the_old_value() {
     let loses = |line: &str, seed| {
         let scenario = Scenario::new(settings(line, &[]), 4, Load::Register, Cause::Clock, seed);
-        let (mut history, mut findings) =
-            (World::run(&mut scenario.clone()).history, Findings::default());
+        let mut history = scenario.simulate().history;
+        let mut findings = Findings::default();
         scenario.judge(&mut history, Some("eventual=any-concurrent"), &mut findings);
         findings.anomalies.first().map(|(_, why)| format!("{scenario}\n  {why}"))
     };
@@ -146,14 +145,15 @@ fn the_predicted_anomalies_of_every_profile_and_protection_occur() {
         "raft leaders=many timestamps=hybrid",
         "cassandra-quorum anti-entropy=off",
         "cassandra-quorum anti-entropy=on tombstone-grace=300ms",
-        "riak w=1 hinted-handoff=off",
+        "sloppy-counters w=1 hinted-handoff=off",
     ];
     let last_switch = |line: &'static str| line.rsplit([' ', '=']).nth(1);
     let mut missing = Vec::new();
     for (line, switch) in profiles.chain(switches.map(|line| (line.to_string(), last_switch(line))))
     {
         let settings = settings(&line, &[]);
-        let nodes = if line.starts_with("riak") || line == "dynamo" { 5 } else { 3 };
+        let nodes =
+            if line.starts_with("sloppy-counters") || line == "sloppy-siblings" { 5 } else { 3 };
         let mut predictions = settings.predict(nodes);
         predictions.retain(|(_, one)| switch.is_none_or(|switch| one.switches.contains(&switch)));
         predictions.retain(|(_, one)| !is_unconfirmed(&settings, one));
@@ -181,10 +181,10 @@ fn the_predicted_anomalies_of_every_profile_and_protection_occur() {
 fn every_seeded_bug_causes_its_anomaly_where_none_is_predicted() {
     let rows = [
         (Bug::ReplyBeforeFsync, "couchdb", 3, Load::Siblings, Cause::Outage),
-        (Bug::ReuseWriterId, "riak", 3, Load::Siblings, Cause::LostDisk),
+        (Bug::ReuseWriterId, "sloppy-counters", 3, Load::Siblings, Cause::LostDisk),
         (Bug::MergeDropsSibling, "couchdb", 3, Load::Siblings, Cause::Concurrency),
         (Bug::FeedSkipsGap, "couchdb feeds=ring", 3, Load::Register, Cause::Outage),
-        (Bug::DropHintEarly, "riak n=2 r=1 w=1", 5, Load::Siblings, Cause::Outage),
+        (Bug::DropHintEarly, "sloppy-counters n=2 r=1 w=1", 5, Load::Siblings, Cause::Outage),
         (Bug::CountAnswerTwice, ABD, 3, Load::Register, Cause::Concurrency),
     ];
     let all = BUGS.iter().filter(|row| row.place.starts_with("eventual/"));
@@ -206,14 +206,14 @@ fn every_seeded_bug_causes_its_anomaly_where_none_is_predicted() {
 #[test]
 fn damaged_frames_stop_no_node() {
     for seed in 0..cases(40) {
-        World::run(&mut Scenario { damages_frames: true, ..random_scenario(seed) });
+        Scenario { damages_frames: true, ..random_scenario(seed) }.simulate();
     }
 }
 
 #[test]
 fn the_same_seed_gives_the_same_history() {
     for scenario in (0..3).map(random_scenario) {
-        let history = || World::run(&mut scenario.clone()).history;
+        let history = || scenario.simulate().history;
         assert!(history() == history(), "{scenario}");
     }
 }

@@ -9,10 +9,12 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::eventual::Engine;
+use crate::eventual::message::{Frame, Message};
 use crate::replica::Startup;
 use crate::settings::eventual::{Cause, Conflicts, Counters, EventualSettings, Leaders};
-use crate::settings::{Anomaly, Bug, Model, Prediction};
-use crate::simulation::{Finished, Setup, Simulated, World};
+use crate::settings::{Anomaly, Bug, Fsync, Model, Prediction};
+use crate::simulation::Simulated;
+use crate::simulation::workload::{self, Finished, Setup};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
@@ -71,7 +73,7 @@ pub(super) struct Findings {
     pub(super) undecided: Option<String>,
 }
 
-/// A profile with switches, such as `riak w=1`, and with timers that fit the short runs.
+/// A profile with switches, such as `sloppy-counters w=1`, and with timers that fit the short runs.
 pub(super) fn settings(line: &str, bugs: &[Bug]) -> EventualSettings {
     let (profile, switches) = line.split_once(' ').unwrap_or((line, ""));
     let switches =
@@ -128,9 +130,18 @@ impl Scenario {
         })
     }
 
+    pub(super) fn simulate(&self) -> Finished {
+        let Scenario { nodes, faults, damages_frames, seed, .. } = *self;
+        let drift = if faults == Cause::Clock { 18 } else { 0 };
+        let workload = self.load.spec();
+
+        let setup = Setup { nodes, workload, faults, drift, damages_frames, seed, pace: 1 };
+        workload::run(self.settings, setup, &mut ())
+    }
+
     /// Judges the history from the weakest level to the strongest.
     pub(super) fn run(&self) -> Findings {
-        let Finished { mut history, statuses, .. } = World::run(&mut self.clone());
+        let Finished { mut history, statuses, .. } = self.simulate();
         // No hint and no unconfirmed change is left.
         let is_at_rest = statuses.iter().all(|status| {
             let feeds = status["feeds"].as_array().expect("a list");
@@ -205,17 +216,21 @@ impl Scenario {
     }
 }
 
-impl Simulated for Scenario {
+impl Simulated for EventualSettings {
     type Replica = Engine;
 
-    fn setup(&self) -> Setup {
-        let Scenario { nodes, faults, damages_frames, seed, .. } = *self;
-        let (workload, fsync) = (self.load.spec(), self.settings.fsync);
-        Setup { nodes, workload, faults, fsync, damages_frames, seed, pace: 1, has_operator: false }
+    fn open(&self, startup: &Startup) -> Engine {
+        Engine::open(startup, self).expect("its own data")
     }
 
-    fn open(&self, startup: &Startup) -> Engine {
-        Engine::open(startup, &self.settings).expect("its own data")
+    fn fsync(&self) -> Fsync {
+        self.fsync
+    }
+
+    /// A replica would execute a repeated `Write` again.
+    fn may_repeat(&self, payload: &[u8], _has_receipt: bool) -> bool {
+        let is_write = |message: &Message| matches!(message, Message::Write { .. });
+        Frame::decode(payload, self).is_some_and(|frame| !frame.messages.iter().any(is_write))
     }
 }
 

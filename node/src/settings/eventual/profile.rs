@@ -47,16 +47,15 @@ pub(in crate::settings) const PROFILES: [Profile<EventualSettings>; 8] = [
         row: || cassandra(2),
     },
     Profile {
-        name: "dynamo",
-        meaning: "like Amazon's Dynamo of 2007: sloppy quorums of two of three replicas, hinted \
-                  handoff, and siblings that the client merges",
-        row: dynamo,
+        name: "sloppy-siblings",
+        meaning: "sloppy quorums of two of three replicas, hinted handoff, and siblings that the \
+                  client merges",
+        row: sloppy_siblings,
     },
     Profile {
-        name: "riak",
-        meaning: "like Riak with allow_mult: as dynamo, and with counters that merge concurrent \
-                  additions",
-        row: || EventualSettings { counters: Counters::Crdt, ..dynamo() },
+        name: "sloppy-counters",
+        meaning: "as sloppy-siblings, and with counters that merge concurrent additions",
+        row: || EventualSettings { counters: Counters::Crdt, ..sloppy_siblings() },
     },
 ];
 
@@ -123,7 +122,7 @@ fn cassandra(quorum: u16) -> EventualSettings {
     }
 }
 
-fn dynamo() -> EventualSettings {
+fn sloppy_siblings() -> EventualSettings {
     EventualSettings {
         leaders: Leaders::None(Leaderless { sloppy_quorum: true, ..QUORUMS }),
         conflicts: Conflicts::Siblings,

@@ -14,7 +14,7 @@ use crate::state::{GroupId, KEY_BYTES_MAX, Shard, ShardMap};
 pub(super) use profile::PROFILES;
 pub(super) use switch::{SHARDED, SHARDS};
 
-/// Every node has a replica of every group, and each group sends its own heartbeats.
+/// Each group sends its own heartbeats.
 const SHARDS_MAX: u8 = 64;
 
 /// The values of all switches. The table in `switch.rs` describes each field.
@@ -24,6 +24,8 @@ pub struct ShardedSettings {
     /// The settings of every group.
     pub groups: Settings,
     pub shards: u8,
+    /// `None` is `replicas-per-shard=all`.
+    pub replicas_per_shard: Option<u16>,
     pub partitioning: Partitioning,
     /// Empty for `splits=even`.
     pub splits: Vec<String>,
@@ -47,6 +49,7 @@ impl ShardedSettings {
         ShardedSettings {
             groups,
             shards: 4,
+            replicas_per_shard: None,
             partitioning: Partitioning::Hash,
             splits: Vec::new(),
             checks_ownership: true,
@@ -57,6 +60,44 @@ impl ShardedSettings {
             in_doubt_timeout: Some(Duration::from_millis(500)),
             locks_reads: true,
         }
+    }
+
+    /// The number of replicas of each group in a cluster of this size.
+    pub(in crate::settings) fn group_size(&self, nodes: u16) -> u16 {
+        self.replicas_per_shard.map_or(nodes, |replicas| replicas.min(nodes))
+    }
+
+    /// The nodes that have a replica of a group, in ascending order. Each group takes the nodes after
+    /// those of the previous one, and the first node comes again after the last.
+    pub(crate) fn members<N: Copy + Ord>(&self, group: GroupId, nodes: &[N]) -> Vec<N> {
+        let size = usize::from(self.group_size(nodes.len() as u16));
+        let mut nodes = nodes.to_vec();
+        nodes.sort_unstable();
+
+        let ring = nodes.into_iter().cycle();
+        let mut members: Vec<N> = ring.skip(group.index() * size).take(size).collect();
+        members.sort_unstable();
+        members
+    }
+
+    pub(crate) fn group_ids(&self) -> impl Iterator<Item = GroupId> + use<> {
+        (0..self.shards).map(GroupId)
+    }
+
+    /// Checks the values against the numbers of all nodes.
+    pub(super) fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
+        if let Some(replicas) = self.replicas_per_shard
+            && usize::from(replicas) > nodes.len()
+        {
+            return Err(ConfigError::Invalid {
+                what: format!("replicas-per-shard={replicas}, {} nodes", nodes.len()),
+                why: "a node has at most one replica of a group",
+                help: "add nodes, or set replicas-per-shard=all",
+            });
+        }
+
+        let check = |group| self.groups.check_cluster(&self.members(group, nodes));
+        self.group_ids().try_for_each(check)
     }
 
     /// The shard map of a new cluster.

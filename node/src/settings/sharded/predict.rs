@@ -7,7 +7,7 @@ use crate::settings::{Anomaly, Prediction, predict};
 impl ShardedSettings {
     /// The anomalies that a cluster of this size may show; empty if the settings are safe.
     pub fn predict(&self, nodes: u16) -> Vec<Prediction> {
-        let mut found = predict(&self.groups, nodes);
+        let mut found = predict(&self.groups, self.group_size(nodes));
         // Idempotency keys are refused.
         found.retain(|one| one.anomaly != Anomaly::Duplicate);
         if self.shards == 1 {

@@ -1,5 +1,4 @@
-//! The profiles with shards. `docs/sharded-store.md` says where each differs from the store that it
-//! imitates.
+//! The profiles with shards. `docs/sharded-store.md` compares them.
 
 use super::{Partitioning, ShardedSettings};
 use crate::settings::profile::raft;
@@ -19,10 +18,10 @@ pub(in crate::settings) const PROFILES: [Profile<ShardedSettings>; 3] = [
         row: redis_cluster,
     },
     Profile {
-        name: "cockroachdb",
-        meaning: "like CockroachDB: ranges of keys, each a Raft group that reads under a lease, and \
-                  transactions across them with a replicated transaction record",
-        row: cockroachdb,
+        name: "leased-ranges",
+        meaning: "ranges of keys, each a Raft group that reads under a lease, and transactions \
+                  across them with a replicated decision",
+        row: leased_ranges,
     },
 ];
 
@@ -44,7 +43,7 @@ fn redis_cluster() -> ShardedSettings {
 }
 
 /// The split points divide the accounts, lists and registers of the workloads.
-fn cockroachdb() -> ShardedSettings {
+fn leased_ranges() -> ShardedSettings {
     ShardedSettings {
         partitioning: Partitioning::Range,
         splits: ["a4", "l2", "r2"].map(String::from).into(),

@@ -19,6 +19,22 @@ pub(in crate::settings) static SHARDED: &[Switch<ShardedSettings>] = &[
             Some(())
         },
     },
+    Switch {
+        name: "replicas-per-shard",
+        meaning: "number of nodes that have a replica of each group; the other nodes forward its \
+                  requests",
+        values: "all, or a number from 1",
+        read: |settings| {
+            settings.replicas_per_shard.map_or("all".into(), |count| count.to_string())
+        },
+        write: |settings, text| {
+            settings.replicas_per_shard = match text {
+                "all" => None,
+                number => Some(number.parse().ok().filter(|count| *count > 0)?),
+            };
+            Some(())
+        },
+    },
     words!(
         "partitioning", partitioning,
         "what the shards are ranges of: the hash slots of the keys (hash), or the keys themselves \

@@ -8,23 +8,26 @@ use std::collections::BTreeSet;
 
 use splitbrain_workloads::verdict::AnomalyKind;
 
-use super::Sharded;
 use crate::long_tests::cases;
-use crate::replica::{Effect, Replica, Startup};
-use crate::settings::Anomaly;
 use crate::settings::eventual::Cause;
-use crate::types::{NodeId, Now};
+use crate::settings::{Anomaly, BUGS, Bug, Bugs};
 use scenario::{Load, Scenario, settings};
 
 const RANGES: &str = "sharded shards=3 partitioning=range splits=a3,a6,l2,r3,s/0000000040";
 
+const SUBSETS: &str = "sharded shards=3 replicas-per-shard=3";
+
+const RANGES_ON_SUBSETS: &str = "leased-ranges replicas-per-shard=3 splits=a4,l2,r2,s/0000000040";
+
 #[test]
 fn with_all_protections_no_key_has_two_owners_and_the_checkers_find_nothing() {
     let (mut moves, mut successes, mut failures) = (0, 0, Vec::new());
-    let runs = cases(120);
+    let runs = cases(180);
     for seed in 0..runs {
-        let line = ["sharded", RANGES, "cockroachdb", "sharded shards=2"][seed as usize / 5 % 4];
-        let faults = [Cause::Outage, Cause::LostDisk, Cause::Concurrency][seed as usize % 3];
+        let lines =
+            [SUBSETS, RANGES, RANGES_ON_SUBSETS, "sharded", "leased-ranges", "sharded shards=2"];
+        let line = lines[seed as usize % lines.len()];
+        let faults = [Cause::Outage, Cause::LostDisk, Cause::Concurrency][seed as usize / 6 % 3];
         let scenario = Scenario::new(line, Load::ALL[seed as usize % 5], faults, seed);
         assert_eq!(scenario.settings.predict(3), []);
         let findings = scenario.run();
@@ -105,18 +108,35 @@ fn idle_groups_do_not_keep_the_log_from_being_purged() {
 }
 
 #[test]
-fn the_data_of_another_shard_map_is_refused() {
-    let startup = Startup { me: NodeId(1), initial_peers: Some(Vec::new()), ..Startup::default() };
-    let effects = Sharded::open(&startup, &settings("sharded")).unwrap().finish(Now::ZERO);
-    let records = effects.into_iter().flat_map(|effect| match effect {
-        Effect::Persist { records, .. } => records,
-        _ => Vec::new(),
-    });
-    let startup = Startup { records: records.collect(), ..startup };
-    assert!(Sharded::open(&startup, &settings("sharded")).is_ok());
-    for line in ["sharded shards=5", "sharded partitioning=range", "sharded splits=1000"] {
-        let error = Sharded::open(&startup, &settings(line)).err().expect(line).to_string();
-        assert!(error.starts_with("the data was written with other values of shards"), "{error}");
+fn every_seeded_bug_causes_its_anomaly() {
+    let rows = [
+        (Bug::CopyDespiteLocks, "sharded", Load::Bank, Cause::Concurrency),
+        (Bug::AbortWithoutAsking, "sharded", Load::Bank, Cause::Outage),
+        (Bug::ResendForwardedWrite, SUBSETS, Load::Transactions, Cause::Outage),
+    ];
+    let all = BUGS.iter().filter(|row| row.place.starts_with("sharded/"));
+    assert!(all.clone().map(|row| row.bug).eq(rows.map(|(bug, ..)| bug)));
+
+    for ((bug, line, load, faults), row) in rows.into_iter().zip(all) {
+        let shows = |seed: &u64| {
+            let mut scenario = Scenario::new(line, load, faults, *seed);
+            scenario.settings.groups.bugs = Bugs::NONE.with(bug);
+            scenario.run().kinds.iter().any(|kind| serde_json::json!(kind) == row.anomaly)
+        };
+        let seed = (0..200).find(shows);
+        let seed = seed.unwrap_or_else(|| panic!("{} is not found in 200 runs", row.name));
+
+        let control = Scenario::new(line, load, faults, seed).run();
+        assert_eq!(control.problem(), None, "{}, seed {seed}", row.name);
+    }
+}
+
+#[test]
+fn damaged_frames_stop_no_node() {
+    for seed in 0..cases(40) {
+        let load = [Load::Bank, Load::Set][seed as usize % 2];
+        let scenario = Scenario::new(SUBSETS, load, Cause::Outage, seed);
+        Scenario { damages_frames: true, ..scenario }.simulate();
     }
 }
 

@@ -12,11 +12,12 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use crate::replica::Startup;
 use crate::request::Request;
-use crate::settings::Model;
 use crate::settings::eventual::Cause;
 use crate::settings::sharded::{Partitioning, ShardedSettings};
+use crate::settings::{Fsync, Model};
 use crate::sharded::Sharded;
-use crate::simulation::{Finished, Setup, Simulated, World};
+use crate::simulation::Simulated;
+use crate::simulation::workload::{self, Extension, Finished, Setup};
 use crate::state::{Command, GroupId, Range, Shard, ShardCommand};
 
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +65,7 @@ pub(super) struct Scenario {
     pub(super) load: Load,
     pub(super) faults: Cause,
     pub(super) moves_ranges: bool,
+    pub(super) damages_frames: bool,
     pub(super) seed: u64,
     /// For each group, the latest state that any node has applied, and its index.
     pub(super) latest: BTreeMap<GroupId, (u64, Shard)>,
@@ -92,20 +94,35 @@ impl Findings {
 
 impl Scenario {
     pub(super) fn new(line: &str, load: Load, faults: Cause, seed: u64) -> Self {
-        let (latest, findings) = Default::default();
         Scenario {
             settings: settings(line),
             load,
             faults,
             moves_ranges: true,
+            damages_frames: false,
             seed,
-            latest,
-            findings,
+            latest: BTreeMap::new(),
+            findings: Findings::default(),
         }
     }
 
+    pub(super) fn simulate(&mut self) -> Finished {
+        let setup = Setup {
+            // Of five nodes, each lacks a replica of some group.
+            nodes: if self.settings.replicas_per_shard.is_some() { 5 } else { 3 },
+            workload: serde_json::from_value(self.load.spec()).expect("a workload"),
+            faults: self.faults,
+            // The margin of a lease covers a sixth between two clocks.
+            drift: if self.faults == Cause::Concurrency { 0 } else { 7 },
+            damages_frames: self.damages_frames,
+            seed: self.seed,
+            pace: 4,
+        };
+        workload::run(self.settings.clone(), setup, self)
+    }
+
     pub(super) fn run(mut self) -> Findings {
-        let Finished { history, statuses, longest_log } = World::run(&mut self);
+        let Finished { history, statuses, longest_log } = self.simulate();
         let replicas =
             statuses.iter().flat_map(|node| node["replicas"].as_array().expect("a list"));
         let mut busy = replicas.filter(|one| {
@@ -145,27 +162,24 @@ impl Scenario {
     }
 }
 
-impl Simulated for Scenario {
+impl Simulated for ShardedSettings {
     type Replica = Sharded;
 
-    fn setup(&self) -> Setup {
-        Setup {
-            nodes: 3,
-            workload: serde_json::from_value(self.load.spec()).expect("a workload"),
-            faults: self.faults,
-            fsync: self.settings.groups.fsync,
-            damages_frames: false,
-            seed: self.seed,
-            pace: 4,
-            has_operator: self.moves_ranges,
-        }
-    }
-
     fn open(&self, startup: &Startup) -> Sharded {
-        Sharded::open(startup, &self.settings).expect("its own data")
+        Sharded::open(startup, self).expect("its own data")
     }
 
+    fn fsync(&self) -> Fsync {
+        self.groups.fsync
+    }
+}
+
+impl Extension<Sharded> for Scenario {
     fn operate(&self, random: &mut Xoshiro256PlusPlus) -> Option<Request> {
+        if !self.moves_ranges {
+            return None;
+        }
+
         let bounds = match self.settings.partitioning {
             Partitioning::Hash => ["", "2000", "4000", "7000", "8000", "9000", "c000", "e000"],
             Partitioning::Range => ["", "a2", "a5", "l1", "l3", "r2", "r5", "s/0000000060"],
@@ -181,8 +195,8 @@ impl Simulated for Scenario {
     fn inspect(&mut self, replica: &Sharded) {
         let groups = &replica.tasks.host.borrow().groups;
         let mut has_changed = false;
-        for group in groups.ids() {
-            let state = groups.replica(group).state();
+        for group in groups.hosted() {
+            let state = groups.replica(group).expect("it is hosted").state();
             let (applied, shard) = (state.applied(), state.shard().expect("a group is a shard"));
             let known = self.latest.get(&group);
             if known.is_none_or(|(latest, _)| applied > *latest) {

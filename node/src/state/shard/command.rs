@@ -26,8 +26,16 @@ pub(crate) struct Scope {
     pub(crate) reads: BTreeSet<Arc<str>>,
     /// Keys that may be written.
     pub(crate) writes: BTreeSet<Arc<str>>,
-    /// All keys with this prefix are read, including those that do not exist yet.
-    pub(crate) prefix: Option<Arc<str>>,
+    pub(crate) listing: Option<Listing>,
+}
+
+/// One group's part of a list: it reads all keys with a prefix, including those that do not exist yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Listing {
+    pub(crate) prefix: Arc<str>,
+    /// The positions that the router expects here. The group refuses unless it owns all of them, so
+    /// an outdated map cannot make a list incomplete.
+    pub(crate) ranges: Vec<Range>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +64,10 @@ pub(crate) enum ShardCommand {
     Abort { id: TransactionId },
     /// At the anchor group: every participant has committed.
     Forget { id: TransactionId },
+    /// At the source: the target has refused a move, so the range stays here.
+    Cancel { number: u64 },
+    /// Forgets the waiting writers that were last refused at or before this index.
+    ExpireWaiting { upto: u64 },
 }
 
 impl Scope {
@@ -63,8 +75,23 @@ impl Scope {
         self.reads.iter().chain(&self.writes)
     }
 
+    /// Whether the scope needs a shared lock on a key.
+    pub(super) fn is_read(&self, key: &str) -> bool {
+        let is_listed = |listing: &Listing| key.starts_with(&*listing.prefix);
+        self.reads.contains(key) || self.listing.as_ref().is_some_and(is_listed)
+    }
+
+    pub(super) fn listed_ranges(&self) -> impl Iterator<Item = &Range> {
+        self.listing.iter().flat_map(|listing| &listing.ranges)
+    }
+
     pub(in crate::state) fn validate(&self) -> Result<(), String> {
-        check_entries(self.keys().chain(&self.prefix).map(|key| (key, None)))
+        let prefix = self.listing.iter().map(|listing| &listing.prefix);
+        check_entries(self.keys().chain(prefix).map(|key| (key, None)))?;
+
+        // The end of a prefix can be a byte longer than the longest key.
+        let bounds = self.listed_ranges().flat_map(|range| range.end.iter().chain([&range.start]));
+        check_size(bounds.map(|bound| bound.len() + 1).sum())
     }
 }
 
@@ -81,17 +108,16 @@ impl ShardCommand {
             ShardCommand::Commit { writes, .. } => check_writes(writes.iter()),
             ShardCommand::Drop { .. }
             | ShardCommand::Abort { .. }
-            | ShardCommand::Forget { .. } => Ok(()),
+            | ShardCommand::Forget { .. }
+            | ShardCommand::Cancel { .. }
+            | ShardCommand::ExpireWaiting { .. } => Ok(()),
         }
     }
 
-    /// A prepared transaction must be able to commit, so the quota applies to its first phase.
+    /// A prepared transaction must be able to commit, so the quota applies to its first phase. An
+    /// `Install` checks the quota by itself, because it must then end its move.
     pub(in crate::state) fn may_add_data(&self) -> bool {
-        match self {
-            ShardCommand::Install { .. } => true,
-            ShardCommand::Prepare { scope, .. } => !scope.writes.is_empty(),
-            _ => false,
-        }
+        matches!(self, ShardCommand::Prepare { scope, .. } if !scope.writes.is_empty())
     }
 }
 
@@ -116,6 +142,10 @@ fn check_entries<'a>(
         check_key(key).and(check_value(value))?;
         bytes += key.len() + value.len();
     }
+    check_size(bytes)
+}
+
+fn check_size(bytes: usize) -> Result<(), String> {
     let too_large = || format!("expected at most {TRANSACTION_BYTES_MAX} bytes, got {bytes}");
     (bytes <= TRANSACTION_BYTES_MAX).then_some(()).ok_or_else(too_large)
 }

@@ -55,12 +55,21 @@ impl Partitioning {
         if self == Partitioning::Range {
             return Cow::Borrowed(key);
         }
-        let tag = key.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
-        let hashed = tag.map(|(tag, _)| tag).filter(|tag| !tag.is_empty()).unwrap_or(key);
+        let hashed = hash_tag(key).unwrap_or(key);
         // The last byte barely changes the high bits of FNV, so they are mixed (Fibonacci hashing).
         let slot = fnv1a(hashed.as_bytes()).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
         let digit = |shift: u32| char::from(b"0123456789abcdef"[(slot >> shift) as usize & 15]);
         Cow::Owned([12, 8, 4, 0].into_iter().map(digit).collect())
+    }
+
+    /// The positions that a key with this prefix can have.
+    pub(crate) fn positions_of_prefix(self, prefix: &str) -> Range {
+        let start: Arc<str> = match self {
+            Partitioning::Range => prefix.into(),
+            Partitioning::Hash if hash_tag(prefix).is_some() => self.position(prefix).into(),
+            Partitioning::Hash => Arc::default(),
+        };
+        Range { end: end_of_prefix(&start), start }
     }
 
     /// Whether a range can start or end here.
@@ -68,6 +77,24 @@ impl Partitioning {
         let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         self == Partitioning::Range || (matches!(bound.len(), 0 | 4) && bound.bytes().all(is_digit))
     }
+}
+
+fn hash_tag(key: &str) -> Option<&str> {
+    let (_, rest) = key.split_once('{')?;
+    let (tag, _) = rest.split_once('}')?;
+    (!tag.is_empty()).then_some(tag)
+}
+
+/// The least text that is greater than all texts with this prefix, if there is one.
+fn end_of_prefix(prefix: &str) -> Option<Arc<str>> {
+    let mut end = prefix.to_string();
+    while let Some(last) = end.pop() {
+        if let Some(next) = (last..=char::MAX).nth(1) {
+            end.push(next);
+            return Some(end.into());
+        }
+    }
+    None
 }
 
 /// The positions from `start` up to but excluding `end`.
@@ -89,6 +116,15 @@ impl Range {
 
     pub(super) fn overlaps(&self, other: &Range) -> bool {
         self.ends_after(&other.start) && other.ends_after(&self.start)
+    }
+
+    /// The positions that are in both ranges, if there are any.
+    pub(crate) fn intersection(&self, other: &Range) -> Option<Range> {
+        let start = Arc::clone((&self.start).max(&other.start));
+        let end = self.end.iter().chain(&other.end).min().cloned();
+
+        let common = Range { start, end };
+        common.ends_after(&common.start).then_some(common)
     }
 }
 
@@ -186,6 +222,23 @@ mod tests {
             }
         }
     }
+
+    proptest! {
+        #[test]
+        fn every_key_has_one_of_the_positions_of_its_prefixes(
+            prefix in prop::collection::vec(prop::sample::select(LETTERS), 0..5),
+            rest in prop::collection::vec(prop::sample::select(LETTERS), 0..4),
+        ) {
+            let key: String = prefix.iter().chain(&rest).collect();
+            let prefix: String = prefix.into_iter().collect();
+            for partitioning in [Partitioning::Hash, Partitioning::Range] {
+                let positions = partitioning.positions_of_prefix(&prefix);
+                prop_assert!(positions.contains(&partitioning.position(&key)));
+            }
+        }
+    }
+
+    const LETTERS: &[char] = &['a', '{', '}', '\u{d7ff}', char::MAX];
 
     #[test]
     fn similar_keys_spread_over_the_slots_unless_they_share_a_hash_tag() {

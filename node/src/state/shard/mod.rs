@@ -7,17 +7,21 @@
 mod command;
 mod map;
 mod moves;
+#[cfg(test)]
+mod tests;
 mod transactions;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use command::{Scope, ShardCommand, TransactionId, Writes};
+pub(crate) use command::{Listing, Scope, ShardCommand, TransactionId, Writes};
 pub use map::Partitioning;
 pub(crate) use map::{GroupId, Placement, Range, ShardMap};
 pub(crate) use moves::{Chunk, Move, MoveStage};
+use moves::{EndedMove, Installation};
 pub(crate) use transactions::Prepared;
 
 use super::watch::Values;
@@ -36,8 +40,12 @@ pub(crate) struct Shard {
     /// this one, or its first owner.
     map: ShardMap,
     moving: Option<Move>,
-    /// For each source, the number of the last move that has ended here.
-    installed: BTreeMap<GroupId, u64>,
+    /// A move that its target has refused, until the operator has learned that.
+    cancelled: Option<Move>,
+    /// For each source, the last move that has ended here.
+    ended: BTreeMap<GroupId, EndedMove>,
+    /// The keys of the writers that wait for shared locks, with the index of their last refusal.
+    waiting: BTreeMap<Arc<str>, u64>,
     prepared: BTreeMap<TransactionId, Prepared>,
     /// The committed transactions of which this is the anchor, with the writes of the other groups.
     decisions: BTreeMap<TransactionId, BTreeMap<GroupId, Writes>>,
@@ -50,9 +58,18 @@ impl Shard {
         map: ShardMap,
         checks_ownership: bool,
     ) -> Self {
-        let (installed, prepared, decisions) = Default::default();
-        let moving = None;
-        Shard { group, partitioning, checks_ownership, map, moving, installed, prepared, decisions }
+        Shard {
+            group,
+            partitioning,
+            checks_ownership,
+            map,
+            moving: None,
+            cancelled: None,
+            ended: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            prepared: BTreeMap::new(),
+            decisions: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn map(&self) -> &ShardMap {
@@ -76,18 +93,45 @@ impl Shard {
         &self.decisions
     }
 
-    /// The answer to a command that this group must not execute now.
-    pub(super) fn refuse_command(&self, command: &Command) -> Option<Answer> {
-        match command {
-            Command::Transaction(transaction) => self.refuse_scope(&transaction.scope()),
-            command => self.refuse_key(command.key()?, true),
+    /// The answer to the command at `index`, if this group must not execute it now.
+    pub(super) fn refuse_command(&mut self, index: u64, command: &Command) -> Option<Answer> {
+        let (refusal, written) = match command {
+            Command::Transaction(transaction) => {
+                let scope = transaction.scope();
+                (self.refuse_scope(&scope), scope.writes)
+            }
+            command => {
+                let key = command.key()?;
+                (self.refuse_key(key, true), [Arc::clone(key)].into())
+            }
+        };
+
+        match refusal {
+            Some(_) => self.start_waiting(index, &written),
+            None => self.stop_waiting(&written),
+        }
+        refusal
+    }
+
+    /// The answer to a query that the group's values alone do not answer.
+    pub(super) fn intercept_query(&self, query: &Query) -> Option<Answer> {
+        match query {
+            Query::Get { key } => self.refuse_key(key, false),
+            Query::List { prefix } => {
+                let refusal = self.refuse_range(&self.partitioning.positions_of_prefix(prefix));
+                refusal.or_else(|| self.is_prefix_locked(prefix).then_some(BUSY))
+            }
+            Query::Owner { key } => Some(self.owner_of(&self.partitioning.position(key))),
+            _ => None,
         }
     }
 
-    pub(super) fn refuse_query(&self, query: &Query) -> Option<Answer> {
-        match query {
-            Query::Get { key } => self.refuse_key(key, false),
-            _ => None,
+    /// Refuses unless this group serves every position of a range.
+    fn refuse_range(&self, range: &Range) -> Option<Answer> {
+        let mut placements = self.map.placements();
+        match placements.find(|one| one.group != self.group && one.range.overlaps(range)) {
+            Some(foreign) => Some(Answer::Owner(Box::new(foreign))),
+            None => self.is_frozen_in(range).then_some(BUSY),
         }
     }
 
@@ -118,14 +162,23 @@ impl Shard {
         if let Some(refusal) = scope.keys().find_map(|key| self.refuse_foreign(key)) {
             return refusal;
         }
+        if let Some(refusal) = scope.listed_ranges().find_map(|range| self.refuse_range(range)) {
+            return refusal;
+        }
+
         let named = scope.keys().filter_map(|key| Some((key, values.get(key)?)));
-        let listed = scope.prefix.iter().flat_map(|prefix| {
+        let listed = scope.listing.iter().flat_map(|Listing { prefix, .. }| {
             values.iter_from(prefix).take_while(move |(key, _)| key.starts_with(&**prefix))
         });
         // During a move, a group holds keys that it does not own.
-        let owns = |key: &str| self.map.owner(&self.partitioning.position(key)) == self.group;
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        for (key, value) in named.chain(listed.filter(|(key, _)| owns(key))) {
+        let is_expected = |key: &str| {
+            let position = self.partitioning.position(key);
+            scope.listed_ranges().any(|range| range.contains(&position))
+        };
+
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        for (key, value) in named.chain(listed.filter(|(key, _)| is_expected(key))) {
             bytes += key.len() + value.len();
             if entries.len() == LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
                 return Answer::Refused(Refusal::TooLarge);
@@ -135,20 +188,28 @@ impl Shard {
         Answer::Entries(entries)
     }
 
+    /// `is_full` says whether the group has reached its quota.
     pub(super) fn carry_out(
         &mut self,
         values: &mut Values,
         index: u64,
         command: ShardCommand,
+        is_full: bool,
     ) -> Answer {
         match command {
             ShardCommand::Move { range, to, freezes } => self.start_move(index, range, to, freezes),
             ShardCommand::Install { source, number, range, entries, is_last } => {
-                self.install(values, (source, number), &range, entries, is_last)
+                let installation = Installation { source, number, range, entries, is_last };
+                self.install(values, installation, is_full)
             }
             ShardCommand::Drop { number } => self.drop_chunk(values, number),
+            ShardCommand::Cancel { number } => self.cancel_move(number),
+            ShardCommand::ExpireWaiting { upto } => {
+                self.waiting.retain(|_, refused| *refused > upto);
+                Answer::Written
+            }
             ShardCommand::Prepare { id, anchor, scope } => {
-                self.prepare(values, id, Prepared { anchor, scope })
+                self.prepare(values, index, id, Prepared { anchor, scope })
             }
             ShardCommand::Decide { id, writes } => self.decide(values, id, writes),
             ShardCommand::Commit { id, writes } => self.commit(values, id, writes),

@@ -8,15 +8,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{BUSY, GroupId, Partitioning, Range, Shard};
-use crate::state::Answer;
 use crate::state::watch::Values;
+use crate::state::{Answer, Refusal};
 
 /// A chunk ends at any of these limits, so that other entries of the two groups wait only briefly.
 const CHUNK_KEYS: usize = 500;
 const CHUNK_BYTES: usize = 256 << 10;
 const CHUNK_SCANNED_KEYS: usize = 4000;
 
-/// A move at its source. A group moves one range at a time, and never cancels a move.
+/// A move at its source. A group moves one range at a time, and cancels a move only if its
+/// target has refused it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Move {
     /// The index of the entry that started it.
@@ -34,6 +35,24 @@ pub(crate) enum MoveStage {
     Dropping { next: Arc<str> },
 }
 
+/// How the last move from a source has ended at its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct EndedMove {
+    number: u64,
+    is_refused: bool,
+}
+
+/// The fields of [`ShardCommand::Install`](super::ShardCommand::Install).
+pub(super) struct Installation {
+    pub(super) source: GroupId,
+    pub(super) number: u64,
+    pub(super) range: Range,
+    pub(super) entries: Vec<(Arc<str>, Arc<str>)>,
+    pub(super) is_last: bool,
+}
+
+const FULL: Answer = Answer::Refused(Refusal::QuotaExceeded);
+
 /// Some keys of a range with their values, and the key at which the next chunk starts.
 #[derive(Debug, Default)]
 pub(crate) struct Chunk {
@@ -48,6 +67,10 @@ impl Shard {
         (moving.stage == MoveStage::Copying { is_frozen: true }).then_some(&moving.range)
     }
 
+    pub(crate) fn is_frozen_in(&self, range: &Range) -> bool {
+        self.frozen().is_some_and(|frozen| frozen.overlaps(range))
+    }
+
     pub(super) fn start_move(
         &mut self,
         number: u64,
@@ -55,6 +78,12 @@ impl Shard {
         to: GroupId,
         is_frozen: bool,
     ) -> Answer {
+        // The operator repeats the command until the move has ended, and must learn that it failed.
+        let is_same = |cancelled: &mut Move| cancelled.to == to && cancelled.range.overlaps(&range);
+        if self.cancelled.take_if(is_same).is_some() {
+            return FULL;
+        }
+
         let own = self.map.placement(&range.start);
         let is_leaving = self.moving.as_ref().is_some_and(|one| one.range.overlaps(&range));
         if !is_leaving && (own.group != self.group || to == self.group) {
@@ -67,8 +96,7 @@ impl Shard {
         BUSY
     }
 
-    /// The chunk of a move that starts at a key. Returns `None` if that move is not being copied, or
-    /// if a transaction that was prepared before the freeze still has locks in the range.
+    /// The chunk of a move that starts at a key. Returns `None` if that move is not being copied.
     pub(in crate::state) fn chunk_to_copy(
         &self,
         values: &Values,
@@ -76,8 +104,7 @@ impl Shard {
         from: &Arc<str>,
     ) -> Option<Chunk> {
         let Move { range, stage, .. } = self.moving.as_ref().filter(|one| one.number == number)?;
-        let MoveStage::Copying { is_frozen } = *stage else { return None };
-        (!is_frozen || !self.has_locks_in(range)).then(|| self.chunk(values, range, from))
+        matches!(stage, MoveStage::Copying { .. }).then(|| self.chunk(values, range, from))
     }
 
     fn chunk(&self, values: &Values, range: &Range, from: &Arc<str>) -> Chunk {
@@ -99,30 +126,57 @@ impl Shard {
         Chunk { entries, next: None }
     }
 
+    /// `is_full` says whether the group has reached its quota.
     pub(super) fn install(
         &mut self,
         values: &mut Values,
-        (source, number): (GroupId, u64),
-        range: &Range,
-        entries: Vec<(Arc<str>, Arc<str>)>,
-        is_last: bool,
+        installation: Installation,
+        is_full: bool,
     ) -> Answer {
+        let Installation { source, number, range, entries, is_last } = installation;
+
         // A chunk that arrives late, or again from a new leader, must not overwrite newer values.
-        if self.installed.get(&source).is_some_and(|last| number <= *last) {
-            return Answer::Written;
+        if let Some(ended) = self.ended.get(&source).filter(|ended| number <= ended.number) {
+            return if ended.is_refused { FULL } else { Answer::Written };
         }
-        // The range may be coming back before its old keys are deleted. And a list that has read
-        // this group, but not yet the source, would miss the range.
-        let is_leaving = self.moving.as_ref().is_some_and(|one| one.range.overlaps(range));
-        if is_leaving || (is_last && self.has_locks_in(range)) {
+        // The range may be coming back before its old keys are deleted.
+        if self.moving.as_ref().is_some_and(|own| own.range.overlaps(&range)) {
             return BUSY;
         }
+
+        if is_full {
+            self.ended.insert(source, EndedMove { number, is_refused: true });
+            self.delete_copy(values, &range);
+            return FULL;
+        }
+
         for (key, value) in entries {
             values.insert(key, value);
         }
         if is_last {
-            self.installed.insert(source, number);
-            self.map.assign(range, self.group);
+            self.ended.insert(source, EndedMove { number, is_refused: false });
+            self.map.assign(&range, self.group);
+        }
+        Answer::Written
+    }
+
+    /// Deletes what a refused move has installed. A later move would otherwise revive deleted keys.
+    fn delete_copy(&self, values: &mut Values, range: &Range) {
+        let mut from = Some(Arc::default());
+        while let Some(start) = from {
+            let Chunk { entries, next } = self.chunk(values, range, &start);
+            for (key, _) in entries {
+                values.remove(&key);
+            }
+            from = next;
+        }
+    }
+
+    pub(super) fn cancel_move(&mut self, number: u64) -> Answer {
+        let is_copied =
+            |own: &mut Move| own.number == number && matches!(own.stage, MoveStage::Copying { .. });
+        if let Some(moving) = self.moving.take_if(is_copied) {
+            self.cancelled = Some(moving);
         }
         Answer::Written
     }

@@ -31,35 +31,51 @@ impl Shard {
         self.prepared.values().map(|prepared| &prepared.scope)
     }
 
+    pub(super) fn has_shared_lock(&self, key: &str) -> bool {
+        self.scopes().any(|scope| scope.is_read(key))
+    }
+
     pub(super) fn is_locked(&self, key: &str, for_write: bool) -> bool {
-        self.scopes().any(|Scope { reads, writes, prefix }| {
-            let is_listed = || prefix.as_deref().is_some_and(|prefix| key.starts_with(prefix));
-            writes.contains(key) || (for_write && (reads.contains(key) || is_listed()))
+        self.scopes().any(|scope| scope.writes.contains(key))
+            || (for_write && self.has_shared_lock(key))
+    }
+
+    /// Whether a prepared transaction has locked a position of a range.
+    pub(crate) fn has_locks_in(&self, range: &Range) -> bool {
+        let is_inside = |key: &Arc<str>| range.contains(&self.partitioning.position(key));
+        self.scopes().any(|scope| {
+            scope.listed_ranges().any(|listed| listed.overlaps(range))
+                || scope.keys().any(is_inside)
         })
     }
 
-    /// A lock on a prefix counts for every range.
-    pub(super) fn has_locks_in(&self, range: &Range) -> bool {
-        let is_inside = |key: &Arc<str>| range.contains(&self.partitioning.position(key));
-        self.scopes().any(|scope| scope.prefix.is_some() || scope.keys().any(is_inside))
+    /// Whether a prepared transaction may write a key with this prefix.
+    pub(super) fn is_prefix_locked(&self, prefix: &str) -> bool {
+        self.scopes().flat_map(|scope| &scope.writes).any(|key| key.starts_with(prefix))
     }
 
-    fn can_lock_prefix(&self, prefix: &str) -> bool {
-        let mut written = self.scopes().flat_map(|scope| &scope.writes);
-        self.frozen().is_none() && !written.any(|key| key.starts_with(prefix))
-    }
-
-    pub(super) fn prepare(&mut self, values: &Values, id: TransactionId, new: Prepared) -> Answer {
-        if let Some(refusal) = self.refuse_scope(&new.scope) {
+    pub(super) fn prepare(
+        &mut self,
+        values: &Values,
+        index: u64,
+        id: TransactionId,
+        new: Prepared,
+    ) -> Answer {
+        let scope = &new.scope;
+        if let Some(refusal) = self.refuse_scope(scope) {
+            self.start_waiting(index, &scope.writes);
             return refusal;
         }
-        if self.prepared.len() + self.decisions.len() >= TRANSACTIONS_MAX
-            || new.scope.prefix.as_deref().is_some_and(|prefix| !self.can_lock_prefix(prefix))
-        {
+
+        let is_full = self.prepared.len() + self.decisions.len() >= TRANSACTIONS_MAX;
+        let meets_writer = scope.listing.iter().any(|one| self.is_prefix_locked(&one.prefix));
+        if is_full || meets_writer || self.must_yield(scope) {
             return BUSY;
         }
-        let answer = self.read(values, &new.scope);
+
+        let answer = self.read(values, scope);
         if matches!(answer, Answer::Entries(_)) {
+            self.stop_waiting(&scope.writes);
             self.prepared.insert(id, new);
         }
         answer

@@ -1,7 +1,7 @@
 //! Simulations in which an operator keeps adding and removing members, during crashes, failed syncs
 //! and lost disks.
 
-use super::world::{ScheduleParameters, Wipes, World};
+use super::schedule::{Schedule, ScheduleParameters, Wipes};
 use super::{CAUGHT_WITHIN, Tally, prove_each, schedules, settings};
 
 fn changing(seed: u64) -> ScheduleParameters {
@@ -106,7 +106,7 @@ fn a_member_that_votes_at_once_with_an_empty_disk_loses_acknowledged_writes() {
     let settings = settings("raft", &[]);
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
         let parameters = changing(seed).with_wipes(Wipes::Unnoticed);
-        let verdict = World::new(seed, settings.clone(), parameters).run();
+        let verdict = Schedule::new(seed, settings.clone(), parameters).run();
         verdict.safety.is_err_and(|violation| violation.contains("lost"))
     });
     assert!(caught, "no schedule lost an acknowledged write");

@@ -1,20 +1,20 @@
 //! Deterministic simulation: thousands of seeded schedules with lost, delayed, reordered and
 //! duplicated messages, partitions, pauses and crashes.
 //!
-//! The cores are the real ones; time, network, disks and clients are simulated ([`world`]). After
-//! each step the [`safety`] checks the invariants of the Raft paper (figure 3) and every answer. A
+//! The replicas are the real ones, in the world of `crate::simulation`. After each
+//! batch the [`safety`] checks the invariants of the Raft paper (figure 3) and every answer. A
 //! failing seed is run again with its schedule printed. With a protection off, the simulation must
 //! find the anomaly that the protection prevents.
 
 mod members;
 mod random_settings;
 mod safety;
+mod schedule;
 mod seeded_bugs;
-mod world;
 
 use crate::long_tests::cases as schedules;
 use crate::settings::{Settings, predict};
-use world::{ScheduleParameters, Wipes, World};
+use schedule::{Schedule, ScheduleParameters, Wipes};
 
 /// Runs the seeds, and panics with the schedule of the first that fails.
 fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
@@ -33,7 +33,7 @@ fn prove_in_threes(settings: &Settings, seeds: std::ops::Range<u64>) {
     assert!(tally.acknowledged > 5 * count, "only {} in {count} schedules", tally.acknowledged);
 }
 
-/// The sums of the fields of `world::Verdict`, which show that the schedules were not vacuous.
+/// The sums of the fields of `schedule::Verdict`, which show that the schedules were not vacuous.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     acknowledged: u64,
@@ -56,10 +56,10 @@ fn prove_each(
     for seed in seeds {
         let predicted = predict(settings, parameters(seed).nodes());
         assert_eq!(predicted, [], "what is held to every promise is predicted to keep it");
-        let verdict = World::new(seed, settings.clone(), parameters(seed)).run();
+        let verdict = Schedule::new(seed, settings.clone(), parameters(seed)).run();
         if let Err(violation) = verdict.safety {
-            let again = World::new(seed, settings.clone(), parameters(seed)).traced().run();
-            let schedule = again.schedule.join("\n");
+            let again = Schedule::new(seed, settings.clone(), parameters(seed)).traced().run();
+            let schedule = again.trace.join("\n");
             panic!("{settings:?}\nseed {seed}: {violation}\n{schedule}");
         }
         tally.acknowledged += verdict.acknowledged as u64;
@@ -111,10 +111,11 @@ fn a_lock_has_one_holder_at_a_time_and_every_holder_a_greater_token() {
     for seed in 0..schedules(400) {
         let settings = settings("raft", &["snapshot-entries=50"]);
         let parameters = ScheduleParameters::of(seed);
-        let verdict = World::new(seed, settings.clone(), parameters).with_lock_clients().run();
+        let verdict = Schedule::new(seed, settings.clone(), parameters).with_lock_clients().run();
         if let Err(violation) = verdict.safety {
-            let again = World::new(seed, settings, parameters).with_lock_clients().traced().run();
-            panic!("seed {seed}: {violation}\n{}", again.schedule.join("\n"));
+            let again =
+                Schedule::new(seed, settings, parameters).with_lock_clients().traced().run();
+            panic!("seed {seed}: {violation}\n{}", again.trace.join("\n"));
         }
         grants += verdict.grants;
     }
@@ -126,7 +127,7 @@ fn the_async_profile_converges_with_frequent_snapshots() {
     let mut installed = 0;
     for seed in 0..schedules(300) {
         let settings = settings("async", &["snapshot-entries=5"]);
-        let verdict = World::new(seed, settings, ScheduleParameters::of(seed)).run();
+        let verdict = Schedule::new(seed, settings, ScheduleParameters::of(seed)).run();
         assert!(verdict.converged, "seed {seed}: the replicas differ at the end");
         installed += verdict.installed;
     }
@@ -157,7 +158,7 @@ fn a_node_that_votes_at_once_with_an_empty_disk_loses_acknowledged_writes() {
     let settings = settings("raft", &[]);
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
         let parameters = ScheduleParameters::of(seed).with_wipes(Wipes::Unnoticed);
-        let verdict = World::new(seed, settings.clone(), parameters).run();
+        let verdict = Schedule::new(seed, settings.clone(), parameters).run();
         verdict.safety.is_err_and(|violation| violation.contains("lost"))
     });
     assert!(caught, "no schedule lost an acknowledged write");
@@ -175,11 +176,12 @@ fn replicas_converge_when_followers_lose_the_ends_of_their_logs() {
         let settings = settings("raft", overrides);
         let mut lost = 0;
         for seed in 0..300 {
-            let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+            let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             if !verdict.converged {
-                let again =
-                    World::new(seed, settings.clone(), ScheduleParameters::of(seed)).traced().run();
-                panic!("{overrides:?} seed {seed}: they differ\n{}", again.schedule.join("\n"));
+                let again = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed))
+                    .traced()
+                    .run();
+                panic!("{overrides:?} seed {seed}: they differ\n{}", again.trace.join("\n"));
             }
             lost += verdict.lost_ends;
         }
@@ -199,7 +201,7 @@ fn other_settings_converge_when_disks_are_lost() {
         let settings = settings(profile, overrides);
         for seed in 0..schedules(100) {
             let parameters = ScheduleParameters::of(seed).with_wipes(Wipes::OneAtATime);
-            let verdict = World::new(seed, settings.clone(), parameters).run();
+            let verdict = Schedule::new(seed, settings.clone(), parameters).run();
             assert!(verdict.converged, "{overrides:?} seed {seed}: the replicas differ at the end");
         }
     }
@@ -271,7 +273,8 @@ fn the_async_profile_loses_acknowledged_writes() {
     let async_profile = settings("async", &[]);
     let lossy = (0..100)
         .filter(|seed| {
-            World::new(*seed, async_profile.clone(), ScheduleParameters::of(*seed)).run().lost > 0
+            Schedule::new(*seed, async_profile.clone(), ScheduleParameters::of(*seed)).run().lost
+                > 0
         })
         .count();
     assert!(lossy > 10, "acknowledged writes were lost in {lossy} of 100 schedules only");
@@ -280,7 +283,8 @@ fn the_async_profile_loses_acknowledged_writes() {
 #[test]
 fn the_async_profile_ends_with_all_replicas_equal() {
     for seed in 0..schedules(200) {
-        let verdict = World::new(seed, settings("async", &[]), ScheduleParameters::of(seed)).run();
+        let verdict =
+            Schedule::new(seed, settings("async", &[]), ScheduleParameters::of(seed)).run();
         assert!(verdict.converged, "seed {seed}: the replicas differ at the end");
     }
 }
@@ -393,7 +397,7 @@ fn manual_election_is_safe_while_it_waits_for_an_operator() {
         let mut acknowledged = 0;
         for seed in 0..schedules(200) {
             let parameters = ScheduleParameters::of(seed);
-            let verdict = World::new(seed, settings.clone(), parameters).run();
+            let verdict = Schedule::new(seed, settings.clone(), parameters).run();
             acknowledged += verdict.acknowledged;
             if let Err(violation) = verdict.safety {
                 assert!(
@@ -414,7 +418,7 @@ fn every_election_without_a_majority_ends_with_all_replicas_equal() {
     for method in &METHODS[2..6] {
         let settings = settings("async", &[method]);
         for seed in 0..schedules(100) {
-            let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+            let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             assert!(verdict.converged, "{method} seed {seed}: the replicas differ at the end");
         }
     }
@@ -448,7 +452,7 @@ fn every_profile_of_a_real_system_shows_its_predicted_anomaly() {
     ] {
         let settings = settings(profile, overrides);
         let shown = (0..500).any(|seed| {
-            let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+            let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
             let violation = verdict.safety.err().map(|found| found.text).unwrap_or_default();
             violation.contains(expected) || (expected == "lost" && verdict.lost > 0)
         });
@@ -467,7 +471,7 @@ fn are_caught(switches: &[&str], expected: &str) {
     let settings = settings("raft", switches);
     assert!(!predict(&settings, 3).is_empty(), "{switches:?}: nothing was predicted");
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let verdict = World::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
+        let verdict = Schedule::new(seed, settings.clone(), ScheduleParameters::of(seed)).run();
         verdict.safety.is_err_and(|violation| violation.contains(expected))
     });
     assert!(caught, "{switches:?}: no schedule broke the promise of {expected}");
@@ -536,7 +540,7 @@ fn a_lease_without_a_margin_serves_stale_reads_when_clocks_drift() {
     let settings = slow_leases("0ms");
     assert!(!predict(&settings, 3).is_empty(), "nothing was predicted");
     let caught = (0..CAUGHT_WITHIN).any(|seed| {
-        let verdict = World::new(seed, settings.clone(), quiet_and_drifting(seed)).run();
+        let verdict = Schedule::new(seed, settings.clone(), quiet_and_drifting(seed)).run();
         verdict.safety.is_err_and(|violation| violation.contains("stale read"))
     });
     assert!(caught, "no schedule showed a stale read");
@@ -564,7 +568,7 @@ fn bounded_and_session_reads_at_followers_keep_their_guarantees() {
 fn a_forward_that_a_link_delivers_twice_is_done_twice_unless_it_has_a_key() {
     let found = (0..200).filter_map(|seed| {
         let parameters = ScheduleParameters::of(seed).with_doubled_forwards();
-        World::new(seed, settings("raft", &[]), parameters).run().safety.err()
+        Schedule::new(seed, settings("raft", &[]), parameters).run().safety.err()
     });
     let found: Vec<String> = found.map(|violation| violation.text).collect();
     assert!(found.iter().any(|what| what.contains("was put before: applied twice")), "{found:?}");
@@ -582,8 +586,8 @@ fn without_idempotency_a_write_that_is_sent_again_is_done_again() {
 }
 
 /// Runs a schedule whose clients also send statements.
-fn with_statements(overrides: &[&str], seed: u64) -> world::Verdict {
-    World::new(seed, settings("raft", overrides), ScheduleParameters::of(seed))
+fn with_statements(overrides: &[&str], seed: u64) -> schedule::Verdict {
+    Schedule::new(seed, settings("raft", overrides), ScheduleParameters::of(seed))
         .with_statements()
         .run()
 }

@@ -7,8 +7,8 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
 use super::safety::Kind;
+use super::schedule::{Schedule, ScheduleParameters, Wipes};
 use super::schedules;
-use super::world::{ScheduleParameters, Wipes, World};
 use crate::settings::{
     Anomaly, Demote, Election, Fsync, PROFILES, Replication, SWITCHES, Settings, Switch, predict,
 };
@@ -123,9 +123,9 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
     given.unwrap_or(0..schedules(count))
 }
 
-fn world(seed: u64, settings: &Settings, parameters: ScheduleParameters) -> World {
-    let world = World::new(seed, settings.clone(), parameters);
-    if seeds(0).count() == 1 { world.traced() } else { world }
+fn schedule(seed: u64, settings: &Settings, parameters: ScheduleParameters) -> Schedule {
+    let schedule = Schedule::new(seed, settings.clone(), parameters);
+    if seeds(0).count() == 1 { schedule.traced() } else { schedule }
 }
 
 #[test]
@@ -133,12 +133,12 @@ fn random_settings_cause_no_panic_and_only_predicted_anomalies() {
     let (mut failures, mut acknowledged, mut strict) = (Vec::new(), 0, 0);
     for seed in seeds(3000) {
         let (settings, parameters, text) = draw(seed);
-        let verdict = world(seed, &settings, parameters).run();
+        let verdict = schedule(seed, &settings, parameters).run();
         acknowledged += verdict.acknowledged;
         strict += usize::from(!is_allowed(Kind::LostWrite, &settings, parameters));
         let mut found = verdict.violations.iter();
         if let Some(violation) = found.find(|one| !is_allowed(one.kind, &settings, parameters)) {
-            failures.push(format!("{violation}\n  {text}\n{}", verdict.schedule.join("\n")));
+            failures.push(format!("{violation}\n  {text}\n{}", verdict.trace.join("\n")));
         }
     }
     assert!(failures.is_empty(), "{} schedules failed:\n{}", failures.len(), failures.concat());
@@ -152,10 +152,10 @@ fn forged_frames_cause_no_panic_in_any_role() {
     let (mut failures, mut forged) = (Vec::new(), BTreeSet::new());
     for seed in seeds(3000) {
         let (settings, parameters, text) = draw(seed);
-        let verdict = world(seed, &settings, parameters).with_forger().run();
+        let verdict = schedule(seed, &settings, parameters).with_forger().run();
         forged.extend(verdict.forged);
         if let Some(violation) = verdict.violations.iter().find(|one| one.kind == Kind::Panic) {
-            failures.push(format!("{violation}\n  {text}\n{}", verdict.schedule.join("\n")));
+            failures.push(format!("{violation}\n  {text}\n{}", verdict.trace.join("\n")));
         }
     }
     assert!(failures.is_empty(), "{} schedules failed:\n{}", failures.len(), failures.concat());

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{ScheduleParameters, Wipes, World, quiet_and_drifting, settings, slow_leases};
+use super::{Schedule, ScheduleParameters, Wipes, quiet_and_drifting, settings, slow_leases};
 use crate::settings::Settings;
 use crate::single_leader::tests::*;
 
@@ -23,9 +23,9 @@ fn is_found_among(
     settings.bugs = Bugs::NONE.with(bug);
     let mut others = Vec::new();
     let found = (0..within).find(|seed| {
-        let world = World::new(*seed, settings.clone(), parameters(*seed));
+        let schedule = Schedule::new(*seed, settings.clone(), parameters(*seed));
         // A buggy core may fail one of its own assertions first, which does not count.
-        let verdict = catch_unwind(AssertUnwindSafe(|| world.run()));
+        let verdict = catch_unwind(AssertUnwindSafe(|| schedule.run()));
         match verdict.map(|verdict| verdict.safety) {
             Ok(Err(shown)) if shown.contains(violation) => true,
             Ok(Err(shown)) => {
@@ -74,7 +74,7 @@ fn an_election_by_half_of_the_votes_is_found() {
 fn overlapping_changes_of_members_are_found() {
     let (bug, settings) = (Bug::ChangeTwiceAtOnce, settings("raft", &[]));
     let parameters = |seed| ScheduleParameters::of(seed).with_changes_of_members();
-    is_found_among(bug, settings, parameters, 1000, "lost");
+    is_found_among(bug, settings, parameters, 1000, "committed");
 }
 
 #[test]

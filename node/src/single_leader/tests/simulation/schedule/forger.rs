@@ -5,41 +5,47 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::RngExt;
+use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-use super::super::safety::Violation;
-use super::{Event, LOAD, World};
+use super::{Event, LOAD, Schedule};
 use crate::codec;
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Change, Command, Configuration, LockCommand, Member, Query};
 
-impl World {
+impl Schedule {
     /// Adds the attacker. Forged messages can destroy data, so only panics count as violations.
     pub(in super::super) fn with_forger(mut self) -> Self {
         self.forged = Some(Default::default());
-        let start = self.random.random_range(0..1500);
-        self.at(Duration::from_millis(start), Event::Forge);
+        let start = self.world.random.random_range(0..1500);
+        self.world.after(Duration::from_millis(start), Event::Forge);
         self
     }
 
-    pub(super) fn forge(&mut self) -> Result<(), Violation> {
-        if self.now >= LOAD {
-            return Ok(());
+    pub(super) fn forge(&mut self) {
+        if self.world.now() >= LOAD {
+            return;
         }
         // The long pauses let the cluster elect a leader again.
-        let pause = [1, 1, 1, 1, 1, 1, 5, 5, 20, 150][self.random.random_range(0..10)];
-        self.at(self.now + Duration::from_millis(pause), Event::Forge);
-        let to = self.any_node();
-        let Some(core) = &self.nodes[&to].core else { return Ok(()) };
-        let mut forger = MessageFuzzer { random: &mut self.random, core };
+        let pause = [1, 1, 1, 1, 1, 1, 5, 5, 20, 150][self.world.random.random_range(0..10)];
+        self.world.after(Duration::from_millis(pause), Event::Forge);
+
+        let to = self.world.any_node();
+        let mut random = Xoshiro256PlusPlus::from_rng(&mut self.world.random);
+        let Some(core) = self.core(to) else { return };
+        // Building a status must not panic either, but is too slow to do after every batch.
+        if random.random_ratio(1, 16) {
+            core.status(0);
+        }
+
+        let role = core.role_name();
+        let mut forger = MessageFuzzer { random: &mut random, core };
         let (from, message) = forger.message();
         let payload = forger.damage(codec::encode(&message));
         if let (Some(forged), Some(tag)) = (&mut self.forged, payload.first()) {
-            forged.insert((core.role_name(), *tag));
+            forged.insert((role, *tag));
         }
-        self.note(|| format!("FORGED {from}->{to} {:.400?}", codec::decode::<Message>(&payload)));
-        self.step(to, Input::Frame { from, payload })
+        self.world.input(to, Input::Frame { from, payload });
     }
 }
 

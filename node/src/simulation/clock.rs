@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::single_leader::tests::*;
+use crate::types::Now;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
@@ -32,6 +32,11 @@ impl Clock {
             return self.since + shown.saturating_sub(self.showed);
         }
         self.since + shown.saturating_sub(self.showed).div_f64(self.rate)
+    }
+
+    /// Sets the reading to zero, for a new process.
+    pub(super) fn restart(&mut self, at: Now) {
+        *self = Clock { since: at, showed: Duration::ZERO, rate: self.rate };
     }
 
     pub(super) fn change_rate(&mut self, at: Now, rate: f64) {

@@ -4,14 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rand::RngExt;
-
-use super::{Event, World};
+use super::{Event, Schedule};
+use crate::simulation::SERVICE;
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Command, LockCommand, State};
-
-/// Its address in the network. No node has this number.
-pub(super) const SERVICE: NodeId = NodeId(0);
 
 #[derive(Default)]
 pub(super) struct LockService {
@@ -54,33 +50,24 @@ impl LockService {
     }
 }
 
-impl World {
+impl Schedule {
     /// The request may be lost.
     pub(super) fn ask_lock_service(&mut self, from: NodeId, number: u64, ask: LockRequest) {
-        let boot_id = self.nodes[&from].boot_id;
-        self.pass((from, SERVICE), Event::LockAsked { from, boot_id, number, ask });
+        let process = self.world.process(from);
+        self.world.send_own(from, SERVICE, Event::LockAsked { from, process, number, ask });
     }
 
     /// The service responds at once, and the response may be lost.
-    pub(super) fn lock_asked(&mut self, from: NodeId, boot_id: u32, number: u64, ask: LockRequest) {
-        let holder = format!("{from}/{boot_id}");
-        let answer = self.lock_service.ask(self.now, &holder, self.settings.lock_ttl, ask);
-        self.note(|| format!("lock service: {holder} asks to {ask:?}: {answer:?}"));
-        self.pass((SERVICE, from), Event::LockAnswered { to: from, boot_id, number, answer });
-    }
+    pub(super) fn lock_asked(&mut self, from: NodeId, process: u32, number: u64, ask: LockRequest) {
+        let holder = format!("{from}/{process}");
+        let ttl = self.world.model.settings.lock_ttl;
+        let answer = self.lock_service.ask(self.world.now(), &holder, ttl, ask);
 
-    fn pass(&mut self, link: (NodeId, NodeId), event: Event) {
-        if self.cuts.contains(&link) {
-            if self.holds {
-                self.held_locks.push(event);
-            }
-            return;
-        }
-        if self.chance(self.parameters.loss) {
-            return;
-        }
-        let late = self.chance(2 * self.parameters.loss);
-        let micros = self.random.random_range(if late { 1_000..400_000 } else { 50..1_500 });
-        self.at(self.now + Duration::from_micros(micros), event);
+        self.world.note(|| format!("lock service: {holder} asks to {ask:?}: {answer:?}"));
+        self.world.send_own(
+            SERVICE,
+            from,
+            Event::LockAnswered { to: from, process, number, answer },
+        );
     }
 }

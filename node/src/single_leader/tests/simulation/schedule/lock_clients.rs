@@ -6,30 +6,30 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::super::safety::{ClientRequest, Operation, Violation};
-use super::{Event, LOAD, World};
+use super::{Event, LOAD, Schedule};
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Change, Command, LockAction, LockCommand};
 
 const LOCK_CLIENTS: u64 = 4;
 
-impl World {
+impl Schedule {
     pub(in super::super) fn with_lock_clients(mut self) -> Self {
         for client in 0..LOCK_CLIENTS {
-            self.at(Duration::from_millis(500 + client), Event::LockClient(client));
+            self.world.after(Duration::from_millis(500 + client), Event::LockClient(client));
         }
         self
     }
 
-    pub(super) fn lock_client(&mut self, client: u64) -> Result<(), Violation> {
-        if self.now >= LOAD {
-            return Ok(());
+    pub(super) fn lock_client(&mut self, client: u64) {
+        if self.world.now() >= LOAD {
+            return;
         }
-        let pause = Duration::from_millis(self.random.random_range(1..120));
-        self.at(self.now + pause, Event::LockClient(client));
-        let name: Arc<str> = Arc::from(["k", "l"][self.random.random_range(0..2)]);
+        let pause = Duration::from_millis(self.world.random.random_range(1..120));
+        self.world.after(pause, Event::LockClient(client));
+        let name: Arc<str> = Arc::from(["k", "l"][self.world.random.random_range(0..2)]);
         let holder: Arc<str> = Arc::from(format!("c{client}"));
         let known = self.tokens.get(&(Arc::clone(&name), Arc::clone(&holder))).copied();
-        let command = match (known, self.random.random_range(0..6)) {
+        let command = match (known, self.world.random.random_range(0..6)) {
             (Some(token), 0..3) => LockCommand::Renew { name, holder, token },
             (Some(token), 3) => {
                 self.safety.gives_up(&name, token);
@@ -37,11 +37,11 @@ impl World {
                 LockCommand::Release { name, holder, token }
             }
             _ => {
-                let ttl_ms = self.random.random_range(100..400);
+                let ttl_ms = self.world.random.random_range(100..400);
                 LockCommand::Acquire { name, holder, ttl_ms }
             }
         };
-        self.ask(ClientRequest::Write(Command::Lock(command).into()), 0)
+        self.ask(ClientRequest::Write(Command::Lock(command).into()), 0);
     }
 
     /// Passes a granted lock to the safety checker.
@@ -63,9 +63,9 @@ impl World {
         let Some(view) = held.as_ref().filter(|_| *act != LockAction::Release) else {
             return Ok(());
         };
-        self.note(|| format!("{node} grants {} {view:?}", command.name()));
+        self.world.note(|| format!("{node} grants {} {view:?}", command.name()));
         let (name, lock) = (command.name(), &view.lock);
         self.tokens.insert((Arc::clone(name), Arc::clone(&lock.holder)), lock.token);
-        self.safety.granted(name, lock, operation.begun, self.now)
+        self.safety.granted(name, lock, operation.begun, self.world.now())
     }
 }

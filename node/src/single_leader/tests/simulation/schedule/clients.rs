@@ -6,24 +6,25 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::super::safety::{ClientRequest, ONCE, Violation};
-use super::{CLIENT_PATIENCE, CLOCK, Event, LOAD, RETRIES_MAX, World};
+use super::{CLIENT_PATIENCE, Event, LOAD, RETRIES_MAX, Schedule};
+use crate::simulation::WALL_CLOCK;
 use crate::single_leader::tests::*;
 use crate::state::{Change, Command, Query};
 
-impl World {
-    pub(super) fn client(&mut self, client: u64) -> Result<(), Violation> {
-        if self.now >= LOAD {
-            return Ok(());
+impl Schedule {
+    pub(super) fn client(&mut self, client: u64) {
+        if self.world.now() >= LOAD {
+            return;
         }
-        let pause = Duration::from_millis(self.random.random_range(1..60));
-        self.at(self.now + pause, Event::Client(client));
+        let pause = Duration::from_millis(self.world.random.random_range(1..60));
+        self.world.after(pause, Event::Client(client));
         let number = self.next_request;
-        let key: Arc<str> = Arc::from(["a", "b", "c"][self.random.random_range(0..3)]);
+        let key: Arc<str> = Arc::from(["a", "b", "c"][self.world.random.random_range(0..3)]);
         let value: Arc<str> = Arc::from(number.to_string());
-        let asked = match self.random.random_range(0..6) {
+        let asked = match self.world.random.random_range(0..6) {
             0 | 1 => ClientRequest::Read(Query::Get { key }),
             2 => {
-                let expect = self.random.random_range(0..number.max(1)).to_string();
+                let expect = self.world.random.random_range(0..number.max(1)).to_string();
                 let expect = Some(Arc::from(expect));
                 ClientRequest::Write(Command::CompareAndSet { key, expect, value }.into())
             }
@@ -33,7 +34,9 @@ impl World {
             }
             _ if self.statements => {
                 let statement = match number % 5 {
-                    0 => format!("set stamp = now() where now() < {}", CLOCK + number * 40_000),
+                    0 => {
+                        format!("set stamp = now() where now() < {}", WALL_CLOCK + number * 40_000)
+                    }
                     1 => "set dice = rand()".to_string(),
                     2 => "set name = uuid()".to_string(),
                     3 => "set time = now()".to_string(),
@@ -50,33 +53,31 @@ impl World {
             }
             asked => asked,
         };
-        self.ask(asked, 0)
+        self.ask(asked, 0);
     }
 
     /// Turns a read into a bounded or a session read.
     fn read_anywhere(&mut self, query: Query) -> ClientRequest {
-        if self.random.random_range(0..2) == 0 {
-            let bound = [60, 120, 400][self.random.random_range(0..3)];
+        if self.world.random.random_range(0..2) == 0 {
+            let bound = [60, 120, 400][self.world.random.random_range(0..3)];
             return ClientRequest::Bounded(query, Duration::from_millis(bound));
         }
         let count = self.safety.acknowledged.len();
-        let number = self.random.random_range(0..count.max(1));
+        let number = self.world.random.random_range(0..count.max(1));
         match self.safety.acknowledged_entry(number) {
             Some(id) => ClientRequest::After(query, id),
             None => ClientRequest::Read(query),
         }
     }
 
-    pub(super) fn ask(&mut self, asked: ClientRequest, retries: u32) -> Result<(), Violation> {
-        let to = self.any_node();
+    pub(super) fn ask(&mut self, asked: ClientRequest, retries: u32) {
+        let to = self.world.any_node();
         let id = self.next_request;
         self.next_request += 1;
-        let node = &self.nodes[&to];
-        if node.core.is_none() {
+        if self.core(to).is_none() {
             self.try_again(asked, retries);
-            return Ok(());
+            return;
         }
-        let node_is_paused = node.paused_until > self.now;
         let request = match &asked {
             ClientRequest::Write(change) => Request::Write(change.clone()),
             ClientRequest::Read(query) => Request::Read(query.clone()),
@@ -93,19 +94,13 @@ impl World {
         if retries == 0 {
             // Some clients retry without waiting for the response.
             let hasty = asked.clone();
-            if self.random.random_range(0..4) == 0 {
+            if self.world.random.random_range(0..4) == 0 {
                 self.try_again(hasty, retries);
             }
         }
-        let operation = self.safety.begin(asked, retries, self.now);
+        let operation = self.safety.begin(asked, retries, self.world.now());
         self.open.insert(id, (operation, to));
-        let deadline = self.nodes[&to].clock.shows(self.now) + CLIENT_PATIENCE;
-        let input = Input::Request { id, request, deadline };
-        if node_is_paused {
-            self.at(self.now, Event::Notice { to, input });
-            return Ok(());
-        }
-        self.step(to, input)
+        self.world.request(to, id, request, CLIENT_PATIENCE);
     }
 
     /// Only writes with an idempotency key are retried.
@@ -113,8 +108,8 @@ impl World {
         if retries < RETRIES_MAX
             && matches!(&asked, ClientRequest::Write(Change { key: Some(_), .. }))
         {
-            let pause = Duration::from_millis(self.random.random_range(1..300));
-            self.at(self.now + pause, Event::Ask(asked, retries + 1));
+            let pause = Duration::from_millis(self.world.random.random_range(1..300));
+            self.world.after(pause, Event::Ask(asked, retries + 1));
         }
     }
 
@@ -124,14 +119,15 @@ impl World {
         match outcome {
             Outcome::Answered(_) => unreachable!("a single leader names its source"),
             Outcome::Done { answer, source } => {
-                self.note(|| format!("{node} answers {:?} {}", operation.request, source.index));
+                self.world
+                    .note(|| format!("{node} answers {:?} {}", operation.request, source.index));
                 let anywhere = matches!(
                     operation.request,
                     ClientRequest::Bounded(..) | ClientRequest::After(..)
                 );
                 self.read_at_followers +=
                     usize::from(anywhere && source.role == RoleName::Follower);
-                self.safety.answered(self.now, &operation, source.index, &answer)
+                self.safety.answered(self.world.now(), &operation, source.index, &answer)
             }
             Outcome::Failed(failure) => {
                 self.safety.failed(&operation, failure.definite);
