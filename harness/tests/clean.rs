@@ -428,6 +428,7 @@ fn cluster_up_serves_until_it_is_interrupted() {
     let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
         .args(["cluster", "up", "left.yaml", "--only", "second"])
         .current_dir(directory.path())
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
@@ -442,9 +443,9 @@ fn cluster_up_serves_until_it_is_interrupted() {
     let url = leader.and_then(|line| line.split_whitespace().nth(1)).expect("one leads");
     // The examples are the request sent below, and a read of the same key.
     let write = "-H 'content-type: application/json' -d '{\"value\":\"7\"}'";
-    let write = format!("  curl -X PUT {url}/kv/k {write}");
-    let read = format!("  curl '{url}/kv/k?consistency=linearizable'");
-    assert_eq!(to_try, ["", "Try it:", &write, &read]);
+    let write = format!("  curl -X PUT {url}/kv/example {write}");
+    let read = format!("  curl '{url}/kv/example?consistency=linearizable'");
+    assert_eq!(to_try, ["", "From another terminal:", &write, &read]);
     for line in &lines {
         let address = line.split_whitespace().nth(1).and_then(|url| url.strip_prefix("http://"));
         let put = "PUT /kv/k HTTP/1.1\r\nhost: n\r\nconnection: close\r\ncontent-length: 13\r\n\r\n\
@@ -468,6 +469,8 @@ fn cluster_up_serves_until_it_is_interrupted() {
     let seen = family(harness.id());
     assert!(seen.len() >= 3, "three nodes run");
     kill(Pid::from_raw(harness.id() as i32), Signal::SIGINT).unwrap();
+    // `wait` would close the pipe, which ends the command too.
+    let _commands = harness.stdin.take();
     assert_eq!(harness.wait().unwrap().code(), Some(130));
     all_end(&seen, "the end of the command");
 }

@@ -37,7 +37,7 @@ fn words(line: &str) -> Vec<String> {
     let line = line.split("  ").next().unwrap_or_default().split(" #").next().unwrap_or_default();
     let words =
         shlex::split(&without_variables(line)).unwrap_or_else(|| panic!("a quote is open: {line}"));
-    let ends = ["|", "||", "&&", ">", ">>"];
+    let ends = ["|", "||", "&&", ">", ">>", "<<END"];
     words.into_iter().take_while(|word| !ends.contains(&word.as_str())).collect()
 }
 
@@ -219,6 +219,23 @@ fn execute(page: &str) -> usize {
 fn the_tutorial_does_what_it_says() {
     let checked = execute(&fs::read_to_string(root().join("docs/tutorial.md")).unwrap());
     assert!(checked >= 3, "only {checked} outputs were compared");
+}
+
+#[test]
+fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
+    assert_eq!(execute(&fs::read_to_string(root().join("docs/by-hand.md")).unwrap()), 2);
+}
+
+/// The two tests of all pages check the commands of Splitbrain itself.
+#[test]
+fn every_concept_has_a_command() {
+    let page = fs::read_to_string(root().join("docs/concepts.md")).unwrap();
+    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| **"));
+
+    for row in rows.skip(1) {
+        let command = row.rsplit(" | `").next().and_then(|rest| rest.split('`').next()).unwrap();
+        assert!(command.starts_with("splitbrain ") || root().join(command).is_file(), "{row}");
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod alongside;
 mod architecture;
 mod audit;
 mod broken_stores;
+mod by_hand;
 mod bypass;
 mod check;
 mod ci;

@@ -6,6 +6,7 @@
 mod check;
 mod cluster;
 mod conform;
+mod database;
 mod driver;
 mod explain;
 mod explore;
@@ -91,9 +92,9 @@ Exit codes:
 
 /// The sections of `--help`. Each command that is not hidden must be in exactly one.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Test a store", &["run", "explore", "check"]),
+    ("Test a store", &["run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
-    ("Investigate a failure", &["report", "replay", "shrink", "cluster"]),
+    ("Investigate a failure", &["report", "replay", "shrink"]),
     ("Manage results", &["gate", "merge", "runs", "prune"]),
     ("Look up a name", &["list", "explain"]),
     ("Built-in store", &["node"]),
@@ -127,7 +128,7 @@ enum Command {
     Replay(replay::Args),
     /// Find the smallest plan that still fails like a recorded run
     Shrink(shrink::Args),
-    /// Start the cluster of a suite, to send it requests by hand, or print its commands
+    /// Start a store and break it by hand, or print the commands of its nodes
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Compare a run with earlier ones, and fail if it got worse
@@ -309,7 +310,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Report(args) => report::main(&args),
         Command::Replay(args) => replay::main(&args),
         Command::Shrink(args) => shrink::main(&args),
-        Command::Cluster(cluster::Command::Up(args)) => cluster::main(&args),
+        Command::Cluster(cluster::Command::Up(args)) => cluster::up::main(&args, verbose > 0),
         Command::Cluster(cluster::Command::Show(args)) => cluster::show(&args),
         Command::Gate(args) => gate::main(&args),
         Command::Merge(args) => merge::main(&args),

@@ -10,7 +10,7 @@ use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::Verdict;
 
 use super::output::Output;
-use super::{CommandResult, Failure, eprint, number, sources, with_pool};
+use super::{CommandResult, Failure, database, eprint, number, sources, with_pool};
 use crate::results::sparse::on_disk;
 use crate::run::batch::selection::{self, Part};
 use crate::run::batch::{Batch, Targets};
@@ -63,6 +63,8 @@ pub(super) struct Args {
     /// Its gates are not measured. A run's own `stop` key takes precedence
     #[arg(long, help_heading = "Run")]
     stop_on_violation: bool,
+    #[command(flatten)]
+    database: database::Args,
 }
 
 /// A suite that is planned and whose targets are usable.
@@ -80,6 +82,10 @@ struct PlannedSuite {
 }
 
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
+    if !args.database.urls.is_empty() {
+        return database::main(&args.database, &args.suite, args.seed, &args.output, verbose);
+    }
+
     with_pool(1, &|pool| {
         // Report the errors of all suites before the first cluster starts.
         let kinds = store::kinds()?;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::Seed;
@@ -54,21 +54,10 @@ impl SubjectArgs {
 
     /// Returns a suite with one run, whose workload is the first that the target supports.
     fn suite_of_target(&self, kinds: &KnownTargets) -> Result<Suite, Failure> {
-        let target = self.target.display().to_string();
-        let with = |workload| {
-            let run = json!({ "name": "explore", "workload": workload });
-            let suite = json!({ "suite": "explore", "target": target, "runs": [run] });
-            let suite = suite::parse("TARGET", &suite::write(&suite, &[]), kinds);
-            let error = |text| Failure::new(ExitCode::Usage, text);
-            self.adapt(suite.map_err(|why| error(why.render(style::stderr_color())))?, kinds)
-        };
-        with(json!({ "register": { "compare-and-sets": 0 } })).or_else(|error| {
-            let others = ["set", "append", "counter", "log", "queue", "lock", "bank"];
-            others.into_iter().find_map(|workload| with(json!(workload)).ok()).ok_or(error)
-        })
+        let run = json!({ "target": self.target.display().to_string() });
+        suite_with_any_workload("explore", &run, kinds, &|suite| self.adapt(suite, kinds))
     }
 
-    /// Applies `--set` and `--consistency`.
     fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
         suite
@@ -82,8 +71,36 @@ impl SubjectArgs {
     }
 }
 
+/// Returns a suite of one run with the keys of `run`, and with the first workload that its target
+/// supports after `adapt`. Registers come first.
+pub(super) fn suite_with_any_workload(
+    name: &str,
+    run: &Json,
+    kinds: &KnownTargets,
+    adapt: &dyn Fn(Suite) -> Result<Suite, Failure>,
+) -> Result<Suite, Failure> {
+    let with = |workload| {
+        let mut run = run.clone();
+        let target = run.as_object_mut().and_then(|keys| keys.remove("target"));
+        run["name"] = json!(name);
+        run["workload"] = workload;
+
+        let suite = json!({ "suite": name, "target": target, "runs": [run] });
+        let suite = suite::parse("TARGET", &suite::write(&suite, &[]), kinds);
+        adapt(
+            suite
+                .map_err(|why| Failure::new(ExitCode::Usage, why.render(style::stderr_color())))?,
+        )
+    };
+
+    with(json!({ "register": { "compare-and-sets": 0 } })).or_else(|error| {
+        let others = ["set", "append", "counter", "log", "queue", "lock", "bank"];
+        others.into_iter().find_map(|workload| with(json!(workload)).ok()).ok_or(error)
+    })
+}
+
 /// Returns whether `path` names a suite. A target wins over a shipped suite of the same name.
-fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
+pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     let name = path.display().to_string();
     if kinds.names().any(|known| known == name) {
         return false;

@@ -61,13 +61,12 @@ pub struct Injector {
 pub struct Injection {
     tasks: JoinSet<(FaultRecord, anyhow::Result<()>)>,
     over: watch::Sender<bool>,
-    failed: watch::Sender<bool>,
+    shared: Arc<SharedState>,
 }
 
 impl Injector {
     /// Starts executing `plan`. Its times count from now.
     pub fn start(self, plan: &FaultPlan) -> Injection {
-        let (over, is_over) = watch::channel(false);
         let shared = Arc::new(SharedState {
             began: self.clock.now(),
             reservations: Arc::default(),
@@ -77,7 +76,9 @@ impl Injector {
             failed: watch::Sender::new(false),
             injector: self,
         });
-        let mut tasks = JoinSet::new();
+
+        let mut injection =
+            Injection { tasks: JoinSet::new(), over: watch::Sender::new(false), shared };
         let mut turn = None;
         for fault in plan.faults.iter().cloned() {
             let (after, turn) = match fault.start {
@@ -88,31 +89,41 @@ impl Injector {
                 // A condition may hold at any time or never, so no other fault waits for this one.
                 Start::When { .. } => (None, watch::Sender::new(false)),
             };
-            let (rng, shared) = (plan.rng(fault.id), shared.clone());
-            let over = is_over.clone();
-            let before = ClusterStatus::default();
-            let (group, source) = (None, None);
-            tasks.spawn(
-                FaultTask {
-                    shared,
-                    over,
-                    fault,
-                    rng,
-                    group,
-                    source,
-                    client: None,
-                    before,
-                    after,
-                    turn,
-                }
-                .run(),
-            );
+            let rng = plan.rng(fault.id);
+            injection.spawn(fault, rng, after, turn);
         }
-        Injection { tasks, over, failed: shared.failed.clone() }
+        injection
     }
 }
 
 impl Injection {
+    /// Starts a fault that is not in the plan. No trigger can refer to it.
+    pub fn add(&mut self, fault: PlannedFault, rng: Stream) {
+        self.spawn(fault, rng, None, watch::Sender::new(false));
+    }
+
+    fn spawn(
+        &mut self,
+        fault: PlannedFault,
+        rng: Stream,
+        after: Option<watch::Receiver<bool>>,
+        turn: watch::Sender<bool>,
+    ) {
+        let task = FaultTask {
+            shared: self.shared.clone(),
+            over: self.over.subscribe(),
+            fault,
+            rng,
+            group: None,
+            source: None,
+            client: None,
+            before: ClusterStatus::default(),
+            after,
+            turn,
+        };
+        self.tasks.spawn(task.run());
+    }
+
     /// Returns a future that ends when every fault is healed, skipped or has failed.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         // Only the tasks have receivers.
@@ -122,7 +133,7 @@ impl Injection {
 
     /// Returns a future that ends when the target fails, as when a node does not come back.
     pub fn failed(&self) -> impl Future<Output = ()> + use<> {
-        let failed = self.failed.clone();
+        let failed = self.shared.failed.clone();
         async move { _ = failed.subscribe().wait_for(|failed| *failed).await }
     }
 
@@ -131,8 +142,14 @@ impl Injection {
     ///
     /// The second value is an error if the environment prevented an injection or a heal.
     pub async fn finish(mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
+        self.heal_all().await
+    }
+
+    /// Like [`Injection::finish`], but further faults can be added afterwards.
+    pub async fn heal_all(&mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
         self.over.send_replace(true);
-        let (mut records, mut result) = (Vec::new(), Ok(()));
+        let mut records = Vec::new();
+        let mut result = Ok(());
         while let Some(joined) = self.tasks.join_next().await {
             match joined {
                 Ok((record, done)) => {
@@ -142,6 +159,8 @@ impl Injection {
                 Err(crashed) => result = result.and(Err(crashed.into())),
             }
         }
+        self.over.send_replace(false);
+
         records.sort_by_key(|record| record.id);
         (records, result)
     }
@@ -287,6 +306,7 @@ impl FaultTask {
             on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },
             may_restart: fault.needs().resource().includes_processes(),
             promotes: fault.needs().has(Feature::Promote),
+            needs_client_evidence: fault.needs().client_evidence,
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
                 Start::When { .. } => None,

@@ -47,6 +47,8 @@ pub struct Needs {
     pub kills: bool,
     /// Whether the fault may give up a victim before its planned end.
     pub ends_early: bool,
+    /// Whether it has no evidence of its own, so that it counts only if clients notice it.
+    pub client_evidence: bool,
     /// The error that the fault gives the clocks.
     pub skew: Skew,
 }
@@ -171,7 +173,7 @@ impl Needs {
     /// because another selector can avoid it.
     fn unmet_by(&self, target: &Description) -> Option<String> {
         let mut features = self.features.iter().filter(|feature| **feature != Feature::Leader);
-        if self.has_peers && !target.addresses.is_empty() {
+        if self.has_peers && target.is_external() {
             let reason = "the links between its nodes do not pass splitbrain; use `scope: clients` or `command`";
             return Some(reason.to_string());
         }
@@ -185,9 +187,10 @@ impl Feature {
         let requires = |is_present: bool, keys: &str| {
             (!is_present).then(|| format!("its description has no {keys}"))
         };
-        let is_external = !target.addresses.is_empty();
+        let is_external = target.is_external();
         // Only then can the process that listens at a node's address be the node.
-        let is_here = target.addresses.iter().all(|address| address.ip().is_loopback());
+        let is_here = target.urls.is_empty()
+            && target.addresses.iter().all(|address| address.ip().is_loopback());
         match self {
             Feature::OwnProcesses | Feature::FileLayer if target.compose.is_some() => {
                 Some("its nodes are containers, and this needs local processes".to_string())

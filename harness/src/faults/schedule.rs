@@ -218,6 +218,22 @@ pub enum End {
 }
 
 impl PlannedFault {
+    /// Returns a fault that starts at a time and `lasts` for a time, without further rules.
+    pub fn at(id: FaultId, fault: AnyFault, at: Time, lasts: Time) -> PlannedFault {
+        PlannedFault {
+            id,
+            fault,
+            start: Start::At(at),
+            end: End::After(lasts),
+            before: None,
+            keep: None,
+            follow: None,
+            otherwise: None,
+            label: None,
+            drawn: false,
+        }
+    }
+
     /// Returns whether the fault begins on a change of role or epoch.
     pub fn awaits_role(&self) -> bool {
         self.start.trigger().is_some_and(|trigger| trigger.event.is_about_roles())

@@ -26,13 +26,23 @@ const CHUNK: usize = 1 << 20;
 /// Maps each encoding of each value that this process has read to the name of its variable.
 static SPELLINGS: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
+/// The variables that [`define`] has set. A process with threads cannot change its own environment.
+static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
+
+/// Gives `{env.NAME}` a value from the command line, and returns that name in braces.
+pub(crate) fn define(name: &str, value: &str) -> String {
+    DEFINED.write().expect("no writer panics").insert(name.to_string(), value.to_string());
+    format!("{{env.{name}}}")
+}
+
 /// Reads an environment variable, and masks its value from now on.
 ///
 /// # Errors
 ///
 /// When the variable is not set, or is not UTF-8.
 pub(crate) fn read(name: &str) -> Result<String, String> {
-    let value = std::env::var(name).map_err(|error| {
+    let defined = DEFINED.read().expect("no writer panics").get(name).cloned();
+    let value = defined.map_or_else(|| std::env::var(name), Ok).map_err(|error| {
         let what = match error {
             std::env::VarError::NotPresent => "is not set",
             std::env::VarError::NotUnicode(_) => "is not UTF-8",

@@ -82,7 +82,7 @@ impl ClientPool {
         Ok(())
     }
 
-    fn open_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+    pub(super) fn open_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
         let proxy = self.cluster.client_proxy(node)?;
         self.proxies.lock().expect("no holder of this lock panics").push(proxy.clone());
         Ok(proxy)

@@ -1,18 +1,12 @@
-//! Runs a cluster with the faults of a plan but without clients, for `cluster up` and `init`.
-//!
-//! Other programs, such as curl or a benchmark, use it through the proxies. It writes events and
-//! node logs like a run, and an empty history. Nothing is checked.
+//! The endpoints at which other programs, such as curl or a benchmark, use a cluster through the proxies.
+//! `cluster up` prints them, and `init` inspects the store through them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_reports::record::{Event, Phase};
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
-use super::batch::{Batch, Progress, listener};
-use super::pool::Aborted;
 use super::{Run, RunContext, begin};
 use crate::store::GroupId;
 use crate::store::description::Description;
@@ -35,28 +29,7 @@ pub struct Endpoint {
 /// A callback that gets the endpoints when the cluster is ready.
 pub type OnReady<'a> = Box<dyn FnOnce(&[Endpoint]) + 'a>;
 
-impl Batch<'_> {
-    /// Starts the cluster of `plan`, injects its faults, and stops it at the first signal.
-    pub fn serve(
-        &self,
-        plan: &PlannedRun,
-        progress: Arc<dyn Progress>,
-        on_ready: OnReady<'_>,
-    ) -> Result<anyhow::Result<()>, Aborted> {
-        let (target, record) = self.targets.of(plan);
-        progress.run_begins(1, 1, plan, record);
-        let context = RunContext {
-            target: target.clone(),
-            processes: self.pool.worker().clone(),
-            directory: self.directory.run(&plan.name),
-            listener: listener(progress),
-            interrupt: self.pool.signals.interrupt.subscribe(),
-        };
-        self.pool.block_on(serve(plan, context, on_ready))
-    }
-}
-
-/// Runs the cluster until it is interrupted. Fails if it does not become ready or a fault fails.
+/// Runs the cluster until it is interrupted. Fails if it does not become ready.
 pub(super) async fn serve(
     plan: &PlannedRun,
     context: RunContext,
@@ -79,18 +52,28 @@ impl Run<'_> {
             ready = self.await_ready() => ready?,
             _ = interrupt.wait_for(|stop| *stop) => return Ok(()),
         }
+
+        on_ready(&self.open_endpoints()?);
+        // The sender outlives this future.
+        interrupt.wait_for(|stop| *stop).await.ok();
+        Ok(())
+    }
+
+    /// Opens a proxy to each node, which any program may use.
+    pub(super) fn open_endpoints(&self) -> anyhow::Result<Vec<Endpoint>> {
         self.cluster.allow_unknown_clients();
         let leader = self.cluster.status().borrow().leader(GroupId::DEFAULT);
-        let mut proxies = Vec::new();
+
         let mut endpoints = Vec::new();
         for node in self.target.client_nodes() {
-            let proxy = self.cluster.client_proxy(node)?;
-            let (address, is_leader) = (proxy.addr(), leader == Some(node));
+            let address = self.clients.open_proxy(node)?.addr();
+            let is_leader = leader == Some(node);
             let examples = self.examples(node, address);
             endpoints.push(Endpoint { name: node.to_string(), address, is_leader, examples });
-            proxies.push(proxy);
         }
-        let (topology, description) = (self.cluster.topology(), self.target.description());
+
+        let topology = self.cluster.topology();
+        let description = self.target.description();
         let listening =
             topology.sidecars.iter().filter(|(_, sidecar)| description.listens(&sidecar.name));
         endpoints.extend(listening.map(|(process, sidecar)| Endpoint {
@@ -99,20 +82,7 @@ impl Run<'_> {
             is_leader: false,
             examples: Vec::new(),
         }));
-        self.events.emit(Event::Phase(Phase::Load));
-        let injection = self.inject();
-        on_ready(&endpoints);
-        // The sender outlives this future.
-        interrupt.wait_for(|stop| *stop).await.ok();
-        self.events.emit(Event::Phase(Phase::Heal));
-        let (faults, healed) = injection.finish().await;
-        healed?;
-        if let Some(failure) = faults.into_iter().find_map(|fault| fault.failure) {
-            anyhow::bail!(failure);
-        }
-        // The proxies had to stay open until the faults were healed.
-        drop(proxies);
-        Ok(())
+        Ok(endpoints)
     }
 
     fn examples(&self, node: NodeId, address: SocketAddr) -> Vec<String> {
@@ -135,7 +105,8 @@ impl Run<'_> {
             driver.map(|line| format!("{login}splitbrain driver test --node {address} -- {line}"));
         let client =
             self.target.client(&topology, address, &BTreeMap::new(), Duration::from_secs(1));
-        let key = Key::new("k");
+        // `check` knows only the operations of the prompt, so the examples use a key of their own.
+        let key = Key::new("example");
         let write = Op::Write { key: key.clone(), value: Value(7) };
         let read = Op::Read { key, consistency: Consistency::Linearizable };
         let curl = [write, read].into_iter().filter_map(|op| client.as_curl(&op));

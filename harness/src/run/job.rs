@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use splitbrain_reports::record::{RunRecord, RunResult, TargetRecord};
+use splitbrain_reports::record::{RunRecord, RunResult, RunSetup, TargetRecord};
 use tokio::sync::watch;
 
+use super::by_hand::Prompt;
 use super::evaluate::evaluate;
 use super::recording::Listener;
 use super::{RunContext, execute, setup};
@@ -27,6 +28,8 @@ pub struct Job {
     pub(super) listener: Listener,
     /// Whether to keep the nodes' data even if the run passes.
     pub(super) keep_data: bool,
+    /// See [`RunContext::prompt`].
+    pub(super) prompt: Option<Prompt>,
 }
 
 impl Job {
@@ -37,14 +40,21 @@ impl Job {
         processes: Arc<Processes>,
         interrupt: watch::Receiver<bool>,
     ) -> anyhow::Result<RunRecord> {
-        let Job { plan, target, target_record, directory, header, listener, keep_data } = self;
+        let Job { plan, target, target_record, directory, header, listener, keep_data, prompt } =
+            self;
         let path = directory.path().display();
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
         write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
 
-        let setup = setup(&plan, &target, target_record);
-        let context =
-            RunContext { target, processes, directory: directory.clone(), listener, interrupt };
+        let setup = RunSetup { by_hand: prompt.is_some(), ..setup(&plan, &target, target_record) };
+        let context = RunContext {
+            target,
+            processes,
+            directory: directory.clone(),
+            listener,
+            interrupt,
+            prompt,
+        };
         let executed = execute(&plan, setup.clone(), context).await;
         let judged = directory.clone();
         // The checkers are CPU-bound and would stall the clients of other runs.

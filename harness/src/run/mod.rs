@@ -12,6 +12,7 @@ mod after_faults;
 mod audit;
 pub(crate) mod backup;
 pub mod batch;
+pub mod by_hand;
 mod checks;
 mod clients;
 mod data_location;
@@ -49,6 +50,7 @@ use splitbrain_workloads::history::Header;
 use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
 
+use self::by_hand::{ByHand, Prompt};
 use self::clients::ClientPool;
 use self::recording::{Listener, Recording};
 pub use self::setup::setup;
@@ -74,6 +76,8 @@ pub struct RunContext {
     pub listener: Listener,
     /// Becomes true when the run must end early.
     pub interrupt: watch::Receiver<bool>,
+    /// The commands that take the place of the load, with `cluster up`.
+    pub prompt: Option<Prompt>,
 }
 
 /// Executes a run. All its processes are gone when this returns.
@@ -115,7 +119,7 @@ async fn begin<'a>(
     setup: Option<RunSetup>,
     context: RunContext,
 ) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
-    let RunContext { target, processes, directory, listener, interrupt } = context;
+    let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
     let (plan, further) = plans.split_first().expect("a run has a workload");
     let clock = Clock::start();
     space::enough(directory.path(), target.nodes())?;
@@ -180,12 +184,14 @@ async fn begin<'a>(
                 generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
                 readable_levels: Default::default(),
                 alongside: Vec::new(),
+                by_hand: None,
                 _ports: Vec::new(),
             }
         };
 
         let alongside = further.iter().zip(&recording.alongside).map(run_of).collect();
-        Run { alongside, _ports: ports, ..run_of((plan, &recording)) }
+        let by_hand = prompt.map(ByHand::new);
+        Run { alongside, by_hand, _ports: ports, ..run_of((plan, &recording)) }
     });
     Ok((recording, run))
 }
@@ -214,6 +220,8 @@ struct Run<'a> {
     readable_levels: parking_lot::Mutex<Option<audit::ReadableLevels>>,
     /// The other workloads on the same cluster. Empty except in the run that drives the phases.
     alongside: Vec<Run<'a>>,
+    /// `Some` if the user's commands take the place of the load.
+    by_hand: Option<ByHand>,
     _ports: Vec<fixed_ports::PortLock>,
 }
 

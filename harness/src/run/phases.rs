@@ -12,6 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 use tokio::sync::watch;
 
+use super::by_hand::{ByHand, End};
 use super::live_check::LiveCheck;
 use super::load::Load;
 use super::routing::Router;
@@ -35,9 +36,9 @@ const LOG_LINE_MAX: usize = 2_000;
 
 /// The state that must be wound up if an error cancels the phases.
 #[derive(Default)]
-struct CleanupState {
-    injection: Option<Injection>,
-    load: bool,
+pub(super) struct CleanupState {
+    pub injection: Option<Injection>,
+    pub load: bool,
 }
 
 impl Run<'_> {
@@ -92,10 +93,19 @@ impl Run<'_> {
         if self.plan.faults.iter().any(|planned| planned.fault.needs().has(Feature::Stalls)) {
             self.cluster.read_functions().await?;
         }
+
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
         let before = self.cluster.status().borrow().clone();
-        self.load(&live_check, unfinished).await?;
+        match &self.by_hand {
+            None => self.load(&live_check, unfinished).await?,
+            Some(by_hand) => {
+                if self.execute_commands(by_hand, unfinished).await? == End::Quit {
+                    return Ok(());
+                }
+            }
+        }
+
         self.events.emit(Event::Phase(Phase::CloseClients));
         for workload in self.workloads() {
             workload.clients.close_connections().await?;
@@ -307,7 +317,9 @@ impl Run<'_> {
 
     fn uses_links(&self) -> bool {
         let mut needs = self.plan.faults.iter().map(|planned| planned.fault.needs());
-        self.plan.regions.is_some() || needs.any(|needs| needs.links.is_some())
+        self.plan.regions.is_some()
+            || needs.any(|needs| needs.links.is_some())
+            || self.by_hand.as_ref().is_some_and(ByHand::uses_links)
     }
 
     /// Records the traffic that the network did not treat as a real one would, or did not carry.

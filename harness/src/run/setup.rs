@@ -40,6 +40,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         alongside: plan.alongside.iter().map(subdirectory).collect(),
         clients: first.clients,
         rate: first.rate.per_second(),
+        by_hand: false,
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(target.description().timeouts().settle),
         convergence_timeout: audit::convergence_timeout(plan, target),

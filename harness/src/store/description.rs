@@ -133,6 +133,8 @@ pub struct Description {
 
     /// The client addresses of an external cluster, which splitbrain does not start.
     pub addresses: Vec<SocketAddr>,
+    /// Instead of `addresses`: a connection string for each node, to which the driver connects directly.
+    pub urls: Vec<String>,
     /// The command that starts an external node.
     pub start: Option<String>,
     /// The command that kills an external node.
@@ -460,7 +462,12 @@ impl Description {
 
     /// Returns whether the nodes are processes that splitbrain itself starts.
     pub fn has_own_processes(&self) -> bool {
-        self.addresses.is_empty() && self.compose.is_none()
+        !self.is_external() && self.compose.is_none()
+    }
+
+    /// Returns whether another program has started the nodes.
+    pub fn is_external(&self) -> bool {
+        !self.addresses.is_empty() || !self.urls.is_empty()
     }
 
     /// Returns whether the status identifies the leader.
@@ -494,7 +501,8 @@ impl Description {
 
     /// Returns the default number of nodes, if the description implies one.
     pub fn size(&self) -> Option<u16> {
-        let addresses = u16::try_from(self.addresses.len().max(self.services.nodes().len())).ok();
+        let given = self.addresses.len().max(self.urls.len()).max(self.services.nodes().len());
+        let addresses = u16::try_from(given).ok();
         self.nodes.or(addresses.filter(|count| *count > 0)).or(node_kinds::size(&self.kinds))
     }
 

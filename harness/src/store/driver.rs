@@ -54,6 +54,8 @@ pub struct Driver {
     requests: tokio::sync::Mutex<pipe::Sender>,
     waiting: Mutex<HashMap<u64, oneshot::Sender<Json>>>,
     next: AtomicU64,
+    /// With `urls`: the connection string for each address that a request can name.
+    urls: Mutex<HashMap<SocketAddr, String>>,
     /// The number of consecutive requests that it did not answer in time.
     silences: AtomicU64,
     /// Its first protocol violation.
@@ -89,7 +91,10 @@ impl Driver {
         let from = open().open_receiver(&output).context("cannot open a pipe")?;
         // A shell would not look for the program in splitbrain's own directory.
         let program = program_of(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
-        let shell = ["sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
+        // A connection string can name a certificate by a path that is relative to the user's directory.
+        let cwd =
+            format!("SPLITBRAIN_CWD={}", std::env::current_dir().unwrap_or_default().display());
+        let shell = ["env", &cwd, "sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
         let argv = [&shell.map(str::to_string), &argv[1..]].concat();
         let process = launcher.spawn(&argv, &directory, &directory.join("driver.log")).await?;
         let pipes = [input, output];
@@ -110,6 +115,7 @@ impl Driver {
             requests: tokio::sync::Mutex::new(requests),
             waiting: Mutex::default(),
             next: AtomicU64::new(1),
+            urls: Mutex::default(),
             silences: AtomicU64::new(0),
             fault: Mutex::default(),
             reader: reader.abort_handle(),
@@ -131,6 +137,37 @@ impl Driver {
             by: None,
             seen: 0,
         })
+    }
+
+    /// Makes the driver connect to `url` for the requests that name `address`, which then only tells
+    /// its clients apart.
+    pub fn route(&self, address: SocketAddr, url: String) {
+        self.urls.lock().expect("no holder of this lock panics").insert(address, url);
+    }
+
+    /// Returns the connection string that [`Driver::route`] has set for an address.
+    pub fn url_of(&self, address: SocketAddr) -> Option<String> {
+        self.urls.lock().expect("no holder of this lock panics").get(&address).cloned()
+    }
+
+    /// Sends a request without parameters, such as `prepare`. The error is the driver's reason.
+    pub async fn carry_out(
+        &self,
+        address: SocketAddr,
+        what: &str,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
+            return Err(self
+                .fault()
+                .map_or("no answer".into(), |why| format!("the driver is broken: {why}")));
+        };
+        if answer["ok"] == true {
+            return Ok(());
+        }
+
+        let reason = answer["failed"].as_str().or(answer["unknown"].as_str());
+        Err(reason.map_or_else(|| excerpt(&answer.to_string()), secret::masked))
     }
 
     /// Returns the process ID, by which the proxies recognize the driver's connections.
@@ -202,6 +239,9 @@ impl Driver {
         let mut request = what;
         request["id"] = id.into();
         request["node"] = address.to_string().into();
+        if let Some(url) = self.url_of(address) {
+            request["url"] = url.into();
+        }
         request["timeout_ms"] = (limit.as_millis() as u64).into();
         let (caller, answer) = oneshot::channel();
         self.waiting.lock().expect("no holder of this lock panics").insert(id, caller);

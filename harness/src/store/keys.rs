@@ -58,7 +58,7 @@ pub(super) fn scope(path: &[&str]) -> Scope {
         ["version" | "check"] => Scope::BeforeCluster,
         ["disk"] => Scope::Constant(&["folder"]),
         ["run" | "first" | "spare" | "console" | "backup" | "driver"]
-        | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each", _]
+        | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each" | "urls", _]
         | ["tasks", _, "steps", _]
         | ["tasks", _, "observe"]
         | ["services" | "kinds", _, "run"] => Scope::Node(&[]),

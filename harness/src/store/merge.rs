@@ -41,7 +41,7 @@ fn merge_at(path: &[&str], value: &mut Json, patch: &Json) {
 /// Returns the mutually exclusive keys of the map at a path.
 fn alternatives(path: &[&str]) -> &'static [&'static str] {
     match path {
-        [] => &["run", "addresses", "compose"],
+        [] => &["run", "addresses", "urls", "compose"],
         ["ready" | "status" | "promote" | "add" | "remove" | "login"]
         | ["services", _, "ready"]
         | ["tasks", _, "observe"]

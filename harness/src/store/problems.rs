@@ -179,6 +179,13 @@ impl NameChecker<'_> {
                 format!("expected one address for each of {nodes} nodes, got {given}"),
             );
         }
+        let urls = self.description.urls.len();
+        if urls > 0 && (urls != usize::from(nodes) || given > 0 || driver.is_none()) {
+            let what = format!(
+                "expected one URL for each of {nodes} nodes, a `driver` and no `addresses`"
+            );
+            add(&["urls"], what);
+        }
         let is_apart = self.description.links == Links::Namespaces;
         if is_apart && given > 0 {
             add(&["links"], "nodes at given `addresses` cannot be put into namespaces".into());

@@ -14,6 +14,7 @@ mod advice;
 pub mod alternatives;
 pub mod checks;
 pub mod conformance;
+pub mod database;
 pub mod fault;
 pub mod gates;
 mod hosts;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use splitbrain_workloads::operation::Key;
 
 use super::facts::Facts;
+use crate::measure::failover;
 use crate::record::{Effect, Event, FaultRecord, OnData};
 
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
@@ -18,6 +19,18 @@ pub(super) fn withdraw_effects(run: &mut Facts<'_>) {
         {
             run.faults[index].effect = Effect::None(format!("{seen}, but {why}"));
         }
+    }
+}
+
+/// Replaces the evidence of each fault that has none of its own with what the clients noticed.
+pub(super) fn add_client_evidence(run: &mut Facts<'_>) {
+    let faults = run.faults.iter_mut();
+    for fault in faults.filter(|fault| fault.needs_client_evidence && fault.took_effect()) {
+        let noticed = fault.requested.and_then(|began| failover::noticed(run.history, began));
+        fault.effect = match noticed {
+            Some(sign) => Effect::Seen(sign),
+            None => Effect::None("no failover was seen: clients noticed nothing".to_string()),
+        };
     }
 }
 
@@ -57,6 +70,11 @@ fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
         _ => None,
     });
     let moved: BTreeSet<&Key> = moved.collect();
+
+    // The first workload may be a bystander of the move. Each further one is still held to this rule.
+    if !run.setup.alongside.is_empty() {
+        return moved.is_empty();
+    }
 
     let earlier =
         run.history.operations.iter().filter(|write| Some(write.invoked.at) < task.healed);

@@ -82,6 +82,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
     if run.is_interrupted && verdict == Verdict::Fail {
         verdict = audit::withdraw_failures(&mut judgements);
     }
+    missed_data::add_client_evidence(&mut run);
     // An anomaly shows that the faults reached the data, wherever that is.
     if verdict != Verdict::Fail {
         missed_data::withdraw_effects(&mut run);

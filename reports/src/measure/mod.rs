@@ -7,6 +7,7 @@ pub mod availability;
 pub mod cluster;
 pub mod convergence;
 pub mod coverage;
+pub mod failover;
 pub mod fault_coverage;
 pub mod group_timeline;
 pub mod groups;

@@ -57,6 +57,9 @@ pub struct FaultRecord {
     /// Whether it asks the store to promote another node to leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub promotes: bool,
+    /// Whether it has no evidence of its own, so that it counts only if clients noticed it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_client_evidence: bool,
     /// Its planned start, from the start of the load; `None` if it waits for a condition.
     pub planned: Option<Micros>,
     /// The result of its wait for `when` or `trigger`, if it has one.
@@ -125,6 +128,7 @@ impl FaultRecord {
             may_restart: false,
             from_mix: false,
             promotes: false,
+            needs_client_evidence: false,
             planned: None,
             start_wait: None,
             end_wait: None,

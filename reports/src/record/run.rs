@@ -34,6 +34,9 @@ pub struct RunRecord {
     pub clients: u16,
     /// Arrivals per second over all clients; `None` for a closed loop.
     pub rate: Option<u32>,
+    /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_hand: bool,
     /// The timeout of an operation.
     pub timeout: Micros,
     /// The duration of the load.
@@ -117,6 +120,7 @@ impl RunRecord {
             workload: setup.workload.describe(),
             clients: setup.clients,
             rate: setup.rate,
+            by_hand: setup.by_hand,
             timeout: setup.timeout,
             load: Micros(0),
             load_began: Micros(0),

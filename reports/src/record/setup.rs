@@ -51,6 +51,9 @@ pub struct RunSetup {
     pub clients: u16,
     /// Arrivals per second over all clients; `None` for a closed loop.
     pub rate: Option<u32>,
+    /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_hand: bool,
     /// The timeout of an operation.
     pub timeout: Micros,
     /// The time that the healed cluster has to settle.

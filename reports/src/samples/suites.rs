@@ -283,6 +283,7 @@ fn run(
         live_check: Default::default(),
         directory: spec.name.into(),
         subdirectory: None,
+        by_hand: false,
         alongside: Vec::new(),
     };
     (record, RunDetail { history, events })

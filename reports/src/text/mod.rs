@@ -12,6 +12,7 @@ mod checked;
 mod counterexample;
 mod coverage;
 mod crash_points;
+mod database;
 mod explore;
 mod failure_rate;
 mod faults;
@@ -46,6 +47,7 @@ use crate::measure::fault_coverage;
 use crate::record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
 pub use crash_points::{PointRow, SweepReport, Trial, TrialOutcome, sweep, sweep_step};
+pub use database::database_answer;
 pub use explore::{
     ExploreReport, ExploreStep, KeptRun, Obstacle, Offer, OfferedPart, PartCoverage, Waiver,
     explore, explore_step,

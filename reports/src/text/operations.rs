@@ -53,6 +53,10 @@ pub(super) fn by_node(run: &RunRecord, history: &History) -> Vec<String> {
 
 /// Describes the load: clients, rate, duration and timeout.
 pub(super) fn load(run: &RunRecord) -> String {
+    if run.by_hand {
+        return format!("by hand, for {}", units::duration(run.load));
+    }
+
     let pace = match run.rate {
         Some(rate) => format!("{}/s planned", units::count(rate.into())),
         None => "as fast as possible".to_string(),

@@ -1,5 +1,4 @@
-//! The `command` fault: a user's command breaks something, and another one heals it. An action
-//! that needs no heal is a `task`.
+//! The `command` fault: a user's command breaks something, and another one heals it.
 //!
 //! A failure of these commands is an error of the environment, never a finding about the store.
 
@@ -13,6 +12,7 @@ use splitbrain_reports::record::OnData;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
+use crate::config::Problem;
 use crate::faults::{
     Action, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault, Resource, Selector,
     Skip, VictimKinds,
@@ -34,9 +34,12 @@ pub struct Command {
     /// The command that injects the fault, run once for each victim.
     pub inject: String,
     /// The command that heals the fault, run once for each victim.
-    pub heal: String,
-    /// A command that succeeds only while the fault is active.
-    pub proof: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heal: Option<String>,
+    /// A command that succeeds only while the fault is active. Without it, the fault counts only if
+    /// clients notice a failover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<String>,
     /// Whether the commands may destroy synced data. The invariants are then not checked after them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub destroys_data: bool,
@@ -50,9 +53,10 @@ impl Fault for Command {
 
     fn needs(&self) -> Needs {
         let Command { inject, heal, proof, .. } = self.clone();
-        let commands = vec![("inject", inject), ("proof", proof), ("heal", heal)];
+        let lines = [("inject", Some(inject)), ("proof", proof), ("heal", heal)];
         Needs {
-            commands,
+            commands: lines.into_iter().filter_map(|(key, line)| Some((key, line?))).collect(),
+            client_evidence: self.proof.is_none(),
             data: self.destroys_data.then_some(OnData::DestroyedByCommand),
             victims: VictimKinds::Processes,
             holds: Resource::ProcessesAndDisk,
@@ -62,6 +66,15 @@ impl Fault for Command {
 
     fn describe(&self) -> String {
         format!("{} by `{}`", self.node, self.inject)
+    }
+
+    fn validate(&self, _nodes: u16) -> Vec<Problem> {
+        Problem::found(&[(
+            self.proof.is_some() && self.heal.is_none(),
+            &["proof"],
+            "a `proof` must fail again after the fault, which needs `heal`",
+            "add `heal`, or leave out `proof`",
+        )])
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -88,7 +101,7 @@ async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> any
 impl CommandAction {
     /// Runs `proof` for every victim, and records a failure as a contradiction.
     async fn prove(&mut self, ctx: &FaultContext<'_>, when: &str) -> anyhow::Result<()> {
-        let proof = &self.command.proof;
+        let Some(proof) = &self.command.proof else { return Ok(()) };
         for node in ctx.victims {
             let status = ctx.probe(*node, proof).await?;
             let failed = || format!("`{proof}` failed on {node} with exit code {status} {when}");
@@ -110,7 +123,7 @@ impl CommandAction {
         let healed = run(ctx, node, "heal", heal).await;
         healed.and(ctx.set_cleanup(node, None).await)?;
 
-        let proof = &self.command.proof;
+        let Some(proof) = &self.command.proof else { return Ok(()) };
         let deadline = tokio::time::Instant::now() + ctx.timeouts().settle;
         // A proof that failed to detect the fault cannot detect its end either.
         while self.contradiction.is_none() && ctx.probe(node, proof).await? == 0 {
@@ -126,16 +139,17 @@ impl CommandAction {
 #[async_trait]
 impl Action for CommandAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let proof = &self.command.proof;
         for node in ctx.victims {
-            if ctx.probe(*node, proof).await? == 0 {
+            if let Some(proof) = &self.command.proof
+                && ctx.probe(*node, proof).await? == 0
+            {
                 self.contradiction.get_or_insert(format!(
                     "`{proof}` already succeeded before the fault on {node}, so it proves nothing"
                 ));
             }
         }
         for node in ctx.victims {
-            ctx.set_cleanup(*node, Some(&self.command.heal)).await?;
+            ctx.set_cleanup(*node, self.command.heal.as_deref()).await?;
             self.injected.push(*node);
             run(ctx, *node, "inject", &self.command.inject).await?;
         }
@@ -143,7 +157,7 @@ impl Action for CommandAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let heal = self.command.heal.clone();
+        let Some(heal) = self.command.heal.clone() else { return Ok(()) };
         // Heal every victim even after an error.
         let mut healed = self.prove(ctx, "before the heal").await;
         for node in &self.injected {
@@ -156,12 +170,13 @@ impl Action for CommandAction {
     }
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
-        let proof = &self.command.proof;
-        match &self.contradiction {
-            Some(contradiction) => Err(contradiction.clone()),
-            None => Ok(format!(
+        match (&self.contradiction, &self.command.proof) {
+            (Some(contradiction), _) => Err(contradiction.clone()),
+            (None, Some(proof)) => Ok(format!(
                 "`{proof}` failed before the fault, succeeded during it and failed after the heal"
             )),
+            // The judge replaces this with what the clients noticed.
+            (None, None) => Ok("`inject` succeeded".to_string()),
         }
     }
 }

@@ -133,7 +133,10 @@ impl Run<'_> {
 
     /// Returns the members that serve clients and whose processes have not exited.
     async fn running_nodes(&self) -> Vec<NodeId> {
-        let exited = self.cluster.exited_nodes().await;
+        let mut exited = self.cluster.exited_nodes().await;
+        if self.may_lose_nodes() {
+            exited.extend(self.cluster.status().borrow().silent_nodes());
+        }
         self.target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
     }
 

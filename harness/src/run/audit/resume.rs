@@ -26,7 +26,8 @@ impl Run<'_> {
     /// more writes might repair it.
     pub(super) async fn needs_more_load(&self, settling: &Settling) -> anyhow::Result<bool> {
         let Some(faults) = self.time_of_faults() else { return Ok(false) };
-        let must_serve = self.plan.purpose == Purpose::Test && self.may_write();
+        let is_test = self.plan.purpose == Purpose::Test && self.by_hand.is_none();
+        let must_serve = is_test && self.may_write();
         if !must_serve || matches!(settling, Settling::Never { .. }) {
             return Ok(false);
         }

@@ -12,13 +12,16 @@ use tokio::time::timeout;
 use super::convergence_timeout;
 use crate::results::secret;
 use crate::run::Run;
+use crate::store::GroupId;
 use crate::testbed::status::{ClusterStatus, CommitIndices};
 
 impl Run<'_> {
     /// Waits for the cluster, and records the result. `before` is its status before the load.
     pub(super) async fn settle(&self, before: &ClusterStatus) -> Settling {
         let exited = self.cluster.exited_nodes().await;
-        let settling = if exited.is_empty() {
+        let settling = if self.may_lose_nodes() {
+            self.await_primary().await
+        } else if exited.is_empty() {
             self.await_settled(before).await
         } else {
             self.with_nodes_down(exited).await
@@ -26,6 +29,26 @@ impl Run<'_> {
 
         self.events.emit_own(Event::Settling(settling.clone()));
         settling
+    }
+
+    /// Returns whether a node need not come back. The operator's own failover can remove one for good.
+    pub(super) fn may_lose_nodes(&self) -> bool {
+        !self.target.description().urls.is_empty() && !self.plan.faults.is_empty()
+    }
+
+    /// Waits until the nodes that answer have one leader.
+    async fn await_primary(&self) -> Settling {
+        let began = Instant::now();
+        let has_primary = |status: &ClusterStatus| {
+            let recent = status.since(began);
+            recent.nodes().any(|node| recent.answers(node))
+                && recent.is_group_ready(GroupId::DEFAULT)
+        };
+
+        match self.await_stable(self.settle_timeout(), has_primary).await {
+            Some(_) => Settling::NoPositions,
+            None => self.unsettled(&CommitIndices::default()).await,
+        }
     }
 
     /// A cluster that lacks nodes cannot settle, so nothing is waited for but one status of the others. Those

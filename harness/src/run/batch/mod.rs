@@ -95,7 +95,16 @@ impl Batch<'_> {
         ];
         let (directory, keep_data) = (parent.run(&plan.name), self.keep_data);
         let listener = listener(Arc::new(()));
-        Job { plan, target, target_record: record, directory, header, listener, keep_data }
+        Job {
+            plan,
+            target,
+            target_record: record,
+            directory,
+            header,
+            listener,
+            keep_data,
+            prompt: None,
+        }
     }
 
     /// Executes each plan once and returns the summary, with the runs in the order of `plans`.

@@ -59,6 +59,7 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
         directory: SuiteDirectory::at(directory.path()).run("init"),
         listener: listener(Arc::new(())),
         interrupt,
+        prompt: None,
     };
     let (ready, endpoints) = oneshot::channel();
     let cluster = serve(&plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));

@@ -98,6 +98,7 @@ impl Cluster {
             events,
             exits,
             is_traced: instruments.contains(&Instrument::Tracer),
+            needs_cleanup: false.into(),
             replacements: Mutex::default(),
             power_cuts: Mutex::default(),
             activity: RwLock::default(),
@@ -129,6 +130,10 @@ impl Parts {
             let argv = self.target.argv(line, NodeId(1), &topology)?;
             let driver = Driver::start(&self.commands, self.directory.path(), &argv).await?;
             self.proxies.set_client(driver.pid());
+            for (node, url) in (1..).map(NodeId).zip(&self.target.description().urls) {
+                let url = self.target.argv(url, node, &topology)?.join(" ");
+                driver.route(topology.nodes[&node].client, url);
+            }
             topology.driver = Some(driver);
         }
         Ok(Arc::new(topology))

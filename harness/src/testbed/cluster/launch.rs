@@ -31,6 +31,10 @@ const STEP_WARNING: Duration = Duration::from_secs(15);
 impl Cluster {
     /// Starts the services, then the members, and then runs the steps that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
+        if !self.target.description().urls.is_empty() {
+            return self.prepare_database().await;
+        }
+
         for (service, _) in
             self.topology.sidecars.iter().filter(|(_, process)| process.of.is_none())
         {

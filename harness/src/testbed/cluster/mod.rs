@@ -3,6 +3,7 @@
 mod addresses;
 mod control;
 mod create;
+mod database;
 mod exits;
 mod expected_exits;
 mod freeze;
@@ -68,6 +69,8 @@ pub struct Cluster {
     exits: Arc<ExitLog>,
     /// Whether the nodes run under tracers.
     is_traced: bool,
+    /// Whether the driver may have created tables or keys in a database at `urls`.
+    needs_cleanup: std::sync::atomic::AtomicBool,
     /// The nodes that run another program than the target's own.
     replacements: Mutex<BTreeMap<NodeId, Replacement>>,
     /// The latest power cut that was ordered for each node.
@@ -133,7 +136,13 @@ impl Cluster {
 
     /// Opens a proxy for one client of a node.
     pub fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
-        Ok(self.proxies.client_proxy(node)?)
+        let proxy = self.proxies.client_proxy(node)?;
+        if let Some(driver) = &self.topology.driver
+            && let Some(url) = driver.url_of(self.topology.nodes[&node].client)
+        {
+            driver.route(proxy.addr(), url);
+        }
+        Ok(proxy)
     }
 
     /// Lets programs other than the harness and its driver connect to the client proxies.
@@ -180,6 +189,7 @@ impl Cluster {
     /// If the host, the driver or the proxies failed during the run, which then says nothing about the store.
     pub async fn stop(&self) -> anyhow::Result<()> {
         self.poller.stop().await;
+        self.clean_database().await;
         let mut result = self.host.shutdown().await;
         if let Some(driver) = &self.topology.driver {
             if let Some(fault) = driver.fault() {

@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::Instant;
 
+use super::detached;
 use super::files::NodeFiles;
 use super::local::command::Commands;
 use super::local::files::LocalFiles;
@@ -133,7 +134,10 @@ impl Host for ExternalHost {
         argv: &[String],
         timeout: Duration,
     ) -> anyhow::Result<(u16, String)> {
-        self.commands.run(argv, timeout).await
+        if self.target.description().urls.is_empty() {
+            return self.commands.run(argv, timeout).await;
+        }
+        detached::run(argv, timeout).await
     }
 
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {

@@ -6,6 +6,7 @@
 //! program has started.
 
 pub mod breakpoints;
+mod detached;
 pub(crate) mod exit_kind;
 pub(super) mod external;
 pub mod files;

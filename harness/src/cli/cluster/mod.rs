@@ -1,0 +1,61 @@
+//! `splitbrain cluster`: `up` starts a store for use by hand, and `show` prints how a cluster would be
+//! started.
+
+mod editor;
+mod prompt;
+pub(super) mod up;
+
+use std::path::{Path, PathBuf};
+
+use splitbrain_reports::judge::ExitCode;
+
+use super::{CommandResult, Failure, print, sources, with_pool};
+use crate::results::directory::SuiteDirectory;
+use crate::run::batch::selection;
+use crate::store;
+use crate::suite::settings::{self, Assignment};
+use crate::testbed::cluster::preview;
+
+#[derive(clap::Subcommand)]
+pub(super) enum Command {
+    /// Start a store, and send it requests and faults from a prompt
+    Up(up::Args),
+    /// Print the commands and files of each node with all names filled in, and start nothing
+    Show(ShowArgs),
+}
+
+#[derive(clap::Args)]
+pub(super) struct ShowArgs {
+    /// Suite file; by default the built-in release suite
+    suite: Option<PathBuf>,
+    /// Name of the run; by default the first run of the suite
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
+    /// Override a setting of the store, as `splitbrain run --set` does
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<Assignment>,
+}
+
+pub(super) fn show(args: &ShowArgs) -> CommandResult {
+    with_pool(1, &|pool| {
+        let (suite, seed) = sources::load_one(args.suite.as_deref(), None)?;
+        let kinds = store::kinds()?;
+        let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
+        if !args.set.is_empty() {
+            // The settings need not suit the other runs.
+            match &args.only {
+                Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
+                None => suite.runs.truncate(1),
+            }
+            settings::check(&suite, &kinds).map_err(Failure::usage)?;
+        }
+        let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
+        let target = store::open(&plan.target)?;
+        let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
+        let Ok(text) = pool.block_on(preview(&target, &directory)) else {
+            return Ok(ExitCode::Undecided);
+        };
+        print(&format!("{}: {}\n\n{}", plan.name, plan.target, text?));
+        Ok(ExitCode::Pass)
+    })
+}

@@ -1,0 +1,106 @@
+//! The prompt of `cluster up`. It has a thread of its own, because reading a line blocks.
+
+use std::sync::mpsc::{self as blocking, Receiver, Sender};
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::editor::{Line, Lines};
+use crate::cli::{eprint, print};
+use crate::run::by_hand::command::Command;
+use crate::run::by_hand::{Prompt, Reply};
+use crate::run::interactive::Endpoint;
+
+/// Why the prompt has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Exit {
+    Check,
+    /// `quit`, Ctrl-D, or the end of a pipe.
+    Quit,
+    /// The same, after a line of a pipe was refused.
+    QuitAfterError,
+    Interrupted,
+}
+
+type Commands = mpsc::Sender<(Command, oneshot::Sender<Reply>)>;
+
+/// Starts the prompt, which waits until the cluster is ready. `scheme` goes before each address.
+///
+/// The receiver gets the reason of its end before the run learns of that. It gets none if the run ends
+/// first.
+pub(super) fn start(scheme: &'static str) -> (Prompt, Receiver<Exit>) {
+    let (ready, endpoints) = oneshot::channel::<Vec<Endpoint>>();
+    let (sender, commands) = mpsc::channel(1);
+    let (exit, exited) = blocking::channel();
+
+    std::thread::spawn(move || {
+        let Ok(endpoints) = endpoints.blocking_recv() else { return };
+        print(&introduction(&endpoints, scheme));
+
+        let nodes = endpoints.iter().map(|endpoint| endpoint.name.clone()).collect();
+        if let Err(error) = converse(nodes, &sender, &exit) {
+            eprint(&format!("error: cannot read a command: {error:#}"));
+            exit.send(Exit::QuitAfterError).ok();
+        }
+    });
+    (Prompt { ready, commands }, exited)
+}
+
+fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> anyhow::Result<()> {
+    let mut lines = Lines::open(nodes)?;
+    let mut quit = Exit::Quit;
+
+    let (reason, last) = loop {
+        let text = match lines.read()? {
+            Line::Text(text) => text,
+            Line::End => break (quit, Command::Quit),
+            Line::Interrupted => break (Exit::Interrupted, Command::Quit),
+        };
+        if text.trim().is_empty() || text.trim_start().starts_with('#') {
+            continue;
+        }
+
+        let reply = match text.parse() {
+            Ok(Command::Check) => break (Exit::Check, Command::Check),
+            Ok(Command::Quit) => break (quit, Command::Quit),
+            Ok(command) => ask(commands, command),
+            Err(why) => Some(Err(why)),
+        };
+        match reply {
+            Some(Ok(text)) if text.is_empty() => {}
+            Some(Ok(text)) => print(&format!("{text}\n")),
+            Some(Err(why)) => {
+                eprint(&format!("error: {why}"));
+                if matches!(lines, Lines::Pipe) {
+                    quit = Exit::QuitAfterError;
+                }
+            }
+            None => return Ok(()),
+        }
+    };
+
+    exit.send(reason).ok();
+    ask(commands, last);
+    Ok(())
+}
+
+/// Returns `None` if the run has ended.
+fn ask(commands: &Commands, command: Command) -> Option<Reply> {
+    let (reply, replied) = oneshot::channel();
+    commands.blocking_send((command, reply)).ok()?;
+    replied.blocking_recv().ok()
+}
+
+/// Lists the endpoints, followed by example commands for the leader.
+fn introduction(endpoints: &[Endpoint], scheme: &str) -> String {
+    let width = endpoints.iter().map(|endpoint| endpoint.name.len()).max().unwrap_or(0);
+    let line = |Endpoint { name, address, is_leader, .. }: &Endpoint| {
+        format!("{name:width$}  {scheme}{address}{}\n", if *is_leader { "  leader" } else { "" })
+    };
+    let mut text: String = endpoints.iter().map(line).collect();
+
+    let leader = endpoints.iter().find(|endpoint| endpoint.is_leader).or(endpoints.first());
+    if let Some(leader) = leader.filter(|leader| !leader.examples.is_empty()) {
+        text += &format!("\nFrom another terminal:\n  {}\n", leader.examples.join("\n  "));
+    }
+    text + "\n`help` lists the commands, and Ctrl-D stops the cluster.\n"
+}

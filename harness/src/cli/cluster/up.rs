@@ -1,0 +1,128 @@
+//! `splitbrain cluster up`: starts a store, and lets the user send it requests and faults.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use serde_json::{Value as Json, json};
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::RunResult;
+use splitbrain_workloads::seed::Seed;
+
+use super::editor::SavedTerminal;
+use super::prompt::{self, Exit};
+use crate::cli::output::Output;
+use crate::cli::style::StyleArgs;
+use crate::cli::{CommandResult, Failure, print, sources, subject, with_pool};
+use crate::run::batch::Targets;
+use crate::store::description::Description;
+use crate::store::{self, KnownTargets};
+use crate::suite::plan::PlannedRun;
+use crate::suite::settings::{self, Assignment};
+
+const TOO_LITTLE: &str = "\nNo violation was found. A pass needs more evidence than a few operations by \
+                          hand: `splitbrain run` collects it.\n";
+
+#[derive(clap::Args)]
+pub(in crate::cli) struct Args {
+    /// Name from `splitbrain list targets`, file with a description, or suite whose target to start;
+    /// by default the built-in store
+    #[arg(default_value = "store", hide_default_value = true)]
+    store: PathBuf,
+    /// Override a setting of the store, such as profile=async or nodes=5
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<Assignment>,
+    /// With a suite: the run whose target to start; by default the first
+    #[arg(long, value_name = "NAME")]
+    only: Option<String>,
+    /// Seed of the random choices, such as which follower a fault hits
+    #[arg(long, value_name = "SEED")]
+    seed: Option<Seed>,
+    /// Directory for the results
+    #[arg(long, value_name = "DIR", default_value = "runs")]
+    out: PathBuf,
+    #[command(flatten)]
+    style: StyleArgs,
+}
+
+pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
+    with_pool(1, &|pool| {
+        let seed = args.seed.unwrap_or_else(sources::random_seed);
+        let plan = plan(args, seed, &store::kinds()?)?;
+        let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
+        let output = Output { out: args.out.clone(), quiet: false, style: args.style };
+        let batch = output.batch(pool, targets, "cluster".to_string(), seed, None)?;
+
+        output.note(&format!("starting {}", plan.target));
+        let terminal = SavedTerminal::new();
+        let (prompt, exited) = prompt::start(scheme(batch.targets.of(&plan).0.description()));
+        let record = batch.run_by_hand(plan, prompt)?;
+        drop(terminal);
+
+        let code = match exited.try_recv() {
+            _ if record.result == RunResult::Environment => None,
+            Ok(Exit::Check) => None,
+            Ok(Exit::Quit) => Some(ExitCode::Pass),
+            Ok(Exit::QuitAfterError) => Some(ExitCode::Usage),
+            Ok(Exit::Interrupted) => Some(ExitCode::Interrupted),
+            Err(_) => pool.signals.is_interrupted().then_some(ExitCode::Undecided),
+        };
+        if let Some(code) = code {
+            batch.directory.remove().context("cannot remove the cluster's directory")?;
+            return Ok(code);
+        }
+
+        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+        let summary = batch.conclude(vec![record], 1)?;
+        output.publish_suite(&batch.directory, &summary, verbose)?;
+        if summary.result == RunResult::Undecided {
+            print(TOO_LITTLE);
+        }
+        Ok(ExitCode::of(summary.result))
+    })
+}
+
+/// Returns a plan without faults, whose workload is `register` if the store has registers.
+fn plan(args: &Args, seed: Seed, kinds: &KnownTargets) -> Result<PlannedRun, Failure> {
+    let adapt = |suite| {
+        let (suite, _) = settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
+        settings::check(&suite, kinds).map_err(Failure::usage)?;
+        Ok(suite)
+    };
+
+    let run = run_of(&args.store, args.only.as_deref(), seed, kinds)?;
+    let suite = subject::suite_with_any_workload("by-hand", &run, kinds, &adapt)?;
+    sources::plan_one(&suite, seed, None)
+}
+
+/// Returns the keys of a run that describe its cluster.
+fn run_of(
+    store: &Path,
+    only: Option<&str>,
+    seed: Seed,
+    kinds: &KnownTargets,
+) -> Result<Json, Failure> {
+    if !subject::is_suite(store, kinds) {
+        return Ok(json!({ "target": store.display().to_string() }));
+    }
+
+    let (suite, _) = sources::load_one(Some(store), None)?;
+    let plan = sources::plan_one(&suite, seed, only)?;
+    let mut run = json!({ "target": plan.target });
+    if let Some(level) = plan.consistency {
+        run["consistency"] = json!(level);
+    }
+    if let Some(regions) =
+        suite.runs.iter().find(|run| run.name == plan.name).and_then(|run| run.regions.as_ref())
+    {
+        run["regions"] = json!(regions);
+    }
+    Ok(run)
+}
+
+fn scheme(description: &Description) -> &'static str {
+    match description {
+        Description { driver: Some(_), .. } => "",
+        Description { tls: true, .. } => "https://",
+        _ => "http://",
+    }
+}

@@ -1,0 +1,114 @@
+//! `splitbrain run STORE --url URL`: tests a database that the user already runs.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::text;
+use splitbrain_workloads::seed::Seed;
+
+use super::output::Output;
+use super::{CommandResult, Failure, eprint, print, sources, with_pool};
+use crate::config::units::Time;
+use crate::results::secret;
+use crate::run::batch::Targets;
+use crate::run::evaluate::read_history;
+use crate::store;
+use crate::suite::database::{self, Failover, Test};
+
+/// The options whose values can hold a password, and so are saved nowhere.
+const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
+
+#[derive(clap::Args)]
+#[group(id = "database")]
+#[command(next_help_heading = "A database that you already run")]
+pub(super) struct Args {
+    /// Connection string of the database; repeat it for each replica that can become the primary.
+    /// SUITE is then postgres, mysql, redis, mongodb or etcd. The password can be in the environment
+    /// variable SPLITBRAIN_PASSWORD
+    #[arg(long = "url", value_name = "URL",
+          conflicts_with_all = ["only", "part", "repeat", "set", "hosts", "stop_on_violation"])]
+    pub(super) urls: Vec<String>,
+    /// Shell command that causes a failover; it runs once, under load
+    #[arg(long, value_name = "COMMAND", requires = "urls")]
+    inject: Option<String>,
+    /// Shell command that undoes --inject
+    #[arg(long, value_name = "COMMAND", requires = "inject")]
+    heal: Option<String>,
+    /// How long the failover may take after --inject has returned. Then --heal runs
+    #[arg(long, value_name = "TIME", default_value = "30s", requires = "inject")]
+    observe: Time,
+}
+
+pub(super) fn main(
+    args: &Args,
+    stores: &[PathBuf],
+    seed: Option<Seed>,
+    output: &Output,
+    verbose: bool,
+) -> CommandResult {
+    let test = test(args, stores)?;
+    let suite = database::suite(&test, &store::kinds()?).map_err(Failure::usage)?;
+    let seed = seed.unwrap_or_else(sources::random_seed);
+    let plan = sources::plan_one(&suite, seed, None)?;
+
+    with_pool(1, &|pool| {
+        let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
+        let mut batch = output.batch(pool, targets, suite.suite.clone(), seed, None)?;
+        batch.origin.command = command_without_secrets()?;
+        batch.directory.be_latest().context("cannot link `latest` to the new results")?;
+
+        eprint(&format!(
+            "the test uses only tables or keys whose names begin with {}, and removes them at its end",
+            test.name
+        ));
+        let summary = batch.run(std::slice::from_ref(&plan), output.progress())?;
+        output.publish_suite(&batch.directory, &summary, verbose)?;
+
+        // A run that could not begin has no history.
+        for run in &summary.runs {
+            let history = read_history(&batch.directory.run(&run.directory).history());
+            let answer = history.ok().and_then(|history| text::database_answer(run, &history));
+            print(&answer.map(|answer| format!("\n{answer}")).unwrap_or_default());
+        }
+        Ok(ExitCode::of(summary.result))
+    })
+}
+
+/// The plan refers to each secret by the name of a variable, which `replay` takes from the environment.
+fn test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
+    let [store] = stores else {
+        return Err(Failure::usage(format!(
+            "--url: expected one kind of database before it, got {}\n  = help: give one of {}",
+            stores.len(),
+            database::stores().join(", ")
+        )));
+    };
+
+    let url =
+        |(number, url): (u32, &String)| secret::define(&format!("SPLITBRAIN_URL_{number}"), url);
+    let failover = args.inject.as_ref().map(|inject| Failover {
+        inject: secret::define("SPLITBRAIN_INJECT", inject),
+        heal: args.heal.as_ref().map(|heal| secret::define("SPLITBRAIN_HEAL", heal)),
+        observe: args.observe,
+    });
+    Ok(Test {
+        store: store.display().to_string(),
+        name: format!("splitbrain_{:08x}", sources::random_seed().0 as u32),
+        urls: (1..).zip(&args.urls).map(url).collect(),
+        failover,
+    })
+}
+
+fn command_without_secrets() -> anyhow::Result<String> {
+    let mut words = vec!["splitbrain".to_string()];
+    for argument in std::env::args().skip(1) {
+        let follows_option = words.last().is_some_and(|last| SECRET_OPTIONS.contains(&&**last));
+        words.push(match argument.split_once('=') {
+            _ if follows_option => "...".to_string(),
+            Some((option, _)) if SECRET_OPTIONS.contains(&option) => format!("{option}=..."),
+            _ => argument,
+        });
+    }
+    shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
+}

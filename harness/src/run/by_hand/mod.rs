@@ -1,0 +1,130 @@
+//! A run whose operations and faults are the commands of a user, for `cluster up`.
+//!
+//! The commands take the place of the load. All other phases, the recorder, the faults and the judge
+//! are those of every run.
+
+pub mod command;
+mod faults;
+mod operations;
+mod status;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use splitbrain_reports::record::{Event, Phase, RunRecord};
+use tokio::sync::{mpsc, oneshot};
+
+use self::command::Command;
+use self::faults::Faults;
+use self::operations::Operations;
+use super::Run;
+use super::batch::Batch;
+use super::interactive::Endpoint;
+use super::job::Job;
+use super::phases::CleanupState;
+use crate::suite::plan::PlannedRun;
+
+/// The text that answers a command, or why the command has changed nothing.
+pub type Reply = Result<String, String>;
+
+/// The run's end of the prompt. The run ends without a verdict when `commands` is closed.
+pub struct Prompt {
+    /// Gets the endpoints when the cluster is ready.
+    pub ready: oneshot::Sender<Vec<Endpoint>>,
+    /// The commands, each with the way back. `check` gets no reply.
+    pub commands: mpsc::Receiver<(Command, oneshot::Sender<Reply>)>,
+}
+
+/// What distinguishes such a run from others.
+pub(super) struct ByHand {
+    /// `None` once the commands have begun.
+    prompt: parking_lot::Mutex<Option<Prompt>>,
+    /// Whether a fault has changed links.
+    uses_links: AtomicBool,
+}
+
+impl ByHand {
+    pub(super) fn new(prompt: Prompt) -> ByHand {
+        ByHand { prompt: Some(prompt).into(), uses_links: AtomicBool::new(false) }
+    }
+
+    pub(super) fn uses_links(&self) -> bool {
+        self.uses_links.load(Ordering::Relaxed)
+    }
+}
+
+/// How the commands have ended.
+#[derive(PartialEq, Eq)]
+pub(super) enum End {
+    /// The run goes on with the heal and the audit.
+    Check,
+    Quit,
+}
+
+impl Batch<'_> {
+    /// Executes and judges a run of `plan`, which has no faults, with the commands of `prompt`.
+    pub fn run_by_hand(&self, plan: PlannedRun, prompt: Prompt) -> anyhow::Result<RunRecord> {
+        let job = Job { prompt: Some(prompt), ..self.job(plan, &self.directory) };
+        let interrupt = self.pool.signals.interrupt.subscribe();
+
+        self.pool.block_on(job.execute(self.pool.worker().clone(), interrupt))?
+    }
+}
+
+impl Run<'_> {
+    /// Executes commands until `check`, `quit` or a signal.
+    pub(super) async fn execute_commands(
+        &self,
+        by_hand: &ByHand,
+        unfinished: &mut CleanupState,
+    ) -> anyhow::Result<End> {
+        let prompt = by_hand.prompt.lock().take().expect("a run has one load");
+        let Prompt { ready, mut commands } = prompt;
+        let endpoints = self.open_endpoints()?;
+
+        self.events.emit(Event::Phase(Phase::Load));
+        unfinished.load = true;
+        let mut faults = Faults::new(self, by_hand, unfinished.injection.insert(self.inject()));
+        let mut operations = Operations::new(self);
+        ready.send(endpoints).ok();
+
+        let execute_all = async {
+            while let Some((command, reply)) = commands.recv().await {
+                let text = match command {
+                    Command::Status => Ok(status::describe(self).await),
+                    Command::Put { node, key, value } => operations.put(node, key, &value).await?,
+                    Command::Get { node, key, consistency } => {
+                        operations.get(node, key, consistency).await?
+                    }
+                    Command::Inject(fault) => faults.inject(fault).await?,
+                    Command::Heal => faults.heal().await?,
+                    Command::Wait(time) => {
+                        tokio::time::sleep(time.duration()).await;
+                        Ok(String::new())
+                    }
+                    Command::Help => Ok(help()),
+                    Command::Check => return anyhow::Ok(End::Check),
+                    Command::Quit => break,
+                };
+                reply.send(text).ok();
+            }
+            Ok(End::Quit)
+        };
+        let end = tokio::select! {
+            end = execute_all => end?,
+            () = self.interrupted() => End::Quit,
+        };
+
+        faults.save_plan()?;
+        self.events.emit_own(Event::LoadEnded { shed: 0, background_cpu: None });
+        unfinished.load = false;
+        if end == End::Quit {
+            self.events.emit(Event::Interrupted);
+        }
+        Ok(end)
+    }
+}
+
+fn help() -> String {
+    let lines = command::COMMANDS.map(|(form, meaning)| format!("{form:21} {meaning}"));
+    format!("{}\nIn a fault, NODE can also be {}.", lines.join("\n"), command::ROLES.join(", "))
+}

@@ -1,0 +1,38 @@
+//! The command `status`.
+
+use splitbrain_workloads::operation::NodeId;
+
+use crate::run::Run;
+use crate::store::Replica;
+use crate::testbed::Testbed as _;
+
+/// Returns a line for each replica, from a status that is newer than the command.
+pub(super) async fn describe(run: &Run<'_>) -> String {
+    let status = run.cluster.fresh_status().await;
+    let groups = status.groups();
+
+    let mut lines = Vec::new();
+    for node in NodeId::first(run.target.nodes()) {
+        let replicas = groups.iter().filter_map(|group| status.replica(node, *group));
+        let replicas: Vec<String> = replicas.map(describe_replica).collect();
+
+        if !status.answers(node) {
+            lines.push(format!("{node}  no answer"));
+        } else if replicas.is_empty() {
+            lines.push(format!("{node}  up, without a replica"));
+        } else {
+            lines.extend(replicas.iter().map(|replica| format!("{node}  {replica}")));
+        }
+    }
+    lines.join("\n")
+}
+
+fn describe_replica(replica: &Replica) -> String {
+    let group = (!replica.group.is_default()).then(|| replica.group.to_string());
+    let role = format!("{:9}", format!("{:?}", replica.role).to_lowercase());
+    let epoch = replica.epoch.map(|epoch| format!("epoch {epoch}"));
+    let applied = replica.position.applied().map(|index| format!("applied {index}"));
+
+    let parts: Vec<String> = [group, Some(role), epoch, applied].into_iter().flatten().collect();
+    parts.join("  ").trim_end().to_string()
+}

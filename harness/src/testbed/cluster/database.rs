@@ -1,0 +1,89 @@
+//! The start and the end of a run on a database at `urls`: the driver creates its own tables or keys, and
+//! removes them again.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use splitbrain_workloads::operation::NodeId;
+use tokio::time::{Instant, sleep};
+
+use super::Cluster;
+use crate::store::driver::Driver;
+use crate::testbed::interface::Testbed as _;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+impl Cluster {
+    /// Connects to every node before anything is written, and then waits until all have the tables.
+    pub(super) async fn prepare_database(&self) -> anyhow::Result<()> {
+        for node in NodeId::first(self.target.nodes()) {
+            self.ask_driver(node, "status").await.map_err(|why| {
+                anyhow!(
+                    "{why}\n  = note: nothing was written\n  \
+                     = help: check the address, the login and the certificate"
+                )
+            })?;
+        }
+
+        self.needs_cleanup.store(true, Ordering::Relaxed);
+        if let Err(why) = self.ask_any_node("prepare").await {
+            bail!(
+                "the test's own tables or keys cannot be created: {why}\n  \
+                 = help: one URL must be that of the primary, with a user who may create them"
+            );
+        }
+
+        // A standby that is promoted without them could answer no read.
+        let timeout = self.timeouts().start;
+        let deadline = Instant::now() + timeout;
+        for node in NodeId::first(self.target.nodes()) {
+            while let Err(why) = self.ask_driver(node, "prepare").await {
+                if Instant::now() >= deadline {
+                    bail!(
+                        "the test's own tables or keys did not arrive within {} s: {why}\n  \
+                         = help: all URLs must belong to one cluster whose replication works",
+                        timeout.as_secs()
+                    );
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the tables or keys at every node that accepts writes. A failure changes no verdict, so it
+    /// is only a warning.
+    pub(super) async fn clean_database(&self) {
+        if !self.needs_cleanup.swap(false, Ordering::Relaxed) {
+            return;
+        }
+
+        let deadline = Instant::now() + self.timeouts().start;
+        while let Err(why) = self.ask_any_node("cleanup").await {
+            if Instant::now() >= deadline {
+                return tracing::warn!("the test's own tables or keys were not removed: {why}");
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Asks every node, and succeeds if one of them does.
+    async fn ask_any_node(&self, request: &str) -> Result<(), String> {
+        let mut refusals = Vec::new();
+        for node in NodeId::first(self.target.nodes()) {
+            refusals.extend(self.ask_driver(node, request).await.err());
+        }
+
+        let all_refuse = refusals.len() == usize::from(self.target.nodes());
+        if all_refuse { Err(refusals.join("; ")) } else { Ok(()) }
+    }
+
+    async fn ask_driver(&self, node: NodeId, request: &str) -> Result<(), String> {
+        let driver: &Driver = self.topology.driver.as_ref().expect("`urls` needs a driver");
+        let address = self.topology.nodes[&node].client;
+
+        let done = driver.carry_out(address, request, self.timeouts().status).await;
+        done.map_err(|why| format!("URL {}: {why}", node.0))
+    }
+}

@@ -1,0 +1,111 @@
+//! The answer of `run STORE --url URL`: what the run means for the operator of the database.
+
+use splitbrain_workloads::checker::consistency;
+use splitbrain_workloads::history::{History, Micros};
+use splitbrain_workloads::judge::{Options, judge};
+use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
+
+use super::table::wrapped;
+use crate::measure::failover::{self, WriteGap};
+use crate::record::{FaultRecord, RunRecord, RunResult};
+use crate::units;
+
+/// Returns the answer, or `None` if the run has none, because it could not take place or was cut short.
+pub fn database_answer(run: &RunRecord, history: &History) -> Option<String> {
+    if matches!(run.result, RunResult::Environment | RunResult::HarnessBug) {
+        return None;
+    }
+
+    let rows = match run.faults.first() {
+        None if run.result == RunResult::Undecided => return None,
+        None => levels(history),
+        Some(fault) => of_failover(run, fault, history)?,
+    };
+    let lines = rows.iter().flat_map(|(name, text)| wrapped(&format!("{name:26}"), text));
+    Some(lines.map(|line| line + "\n").collect())
+}
+
+type Rows = Vec<(&'static str, String)>;
+
+/// Judges the history at the strongest level, which the run itself did not demand.
+fn levels(history: &History) -> Rows {
+    let mut history = history.clone();
+    history.header.consistency = None;
+    let assessment = judge(&history, Options::default());
+
+    let summary = consistency::summarize_run(&history, &assessment.judgements, Default::default());
+    let Some(summary) = summary else {
+        return vec![("strongest level that held", format!("unknown: {}", assessment.reason()))];
+    };
+
+    let proven = if summary.proven.is_empty() { "none".into() } else { summary.proven.join(", ") };
+    let mut rows = vec![("strongest level that held", proven)];
+    if !summary.broken.is_empty() {
+        rows.push((
+            "weakest level that broke",
+            format!("{}: {}", summary.broken.join(", "), summary.why),
+        ));
+    }
+    if !summary.open.is_empty() {
+        rows.push(("undecided", summary.open.join(", ")));
+    }
+
+    let scope = "transactions at the primary, at its default isolation level and without a fault; \
+                 a longer run may break a level that held here";
+    rows.push(("tested", scope.to_string()));
+    rows
+}
+
+fn of_failover(run: &RunRecord, fault: &FaultRecord, history: &History) -> Option<Rows> {
+    let began = fault.requested?;
+    let noticed = failover::noticed(history, began);
+    if noticed.is_none() && run.verdict != Verdict::Fail {
+        let advice = "no failover was seen: clients noticed nothing after --inject. Check what the \
+                      command does, or give it more time with --observe";
+        return Some(vec![("failover", advice.to_string())]);
+    }
+
+    Some(vec![
+        ("failover", noticed.unwrap_or_else(|| "clients noticed none".to_string())),
+        ("acknowledged writes lost", lost_writes(run, history)),
+        ("stale reads", stale_reads(run)),
+        ("writes stopped for", write_gap(history, began)),
+    ])
+}
+
+fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
+    run.judgements
+        .iter()
+        .filter_map(|judgement| judgement.found.get(&kind).copied())
+        .max()
+        .unwrap_or(0)
+}
+
+fn lost_writes(run: &RunRecord, history: &History) -> String {
+    let acknowledged = units::count(failover::acknowledgements(history).len() as u64);
+    let mut judgements = run.judgements.iter();
+    let none_is_lost =
+        judgements.any(|one| one.checker == "lost-write" && one.verdict == Verdict::Pass);
+
+    match count(run, AnomalyKind::LostWrite) {
+        0 if none_is_lost => format!("0 of {acknowledged}"),
+        0 => "unknown; see the report".to_string(),
+        lost => format!("{} of {acknowledged}", units::count(lost)),
+    }
+}
+
+fn stale_reads(run: &RunRecord) -> String {
+    match count(run, AnomalyKind::StaleRead) {
+        0 if run.verdict == Verdict::Pass => "none".to_string(),
+        0 if run.verdict == Verdict::Fail => "not told apart from the other anomalies".to_string(),
+        0 => "unknown; see the report".to_string(),
+        _ => "yes: a read lacked a write that was acknowledged before it began".to_string(),
+    }
+}
+
+fn write_gap(history: &History, began: Micros) -> String {
+    match failover::longest_write_gap(history, began) {
+        WriteGap::Ended(gap) => units::duration(gap),
+        WriteGap::Open(gap) => format!("more than {}; they had not resumed", units::duration(gap)),
+    }
+}

@@ -1,0 +1,5 @@
+# The part of the description of `splitbrain run mysql --url URL` that is particular to this store.
+name: mysql
+driver: splitbrain-mariadb
+role: /role
+install: "build it: cargo install --path workloads/drivers --features mariadb"

@@ -1,0 +1,5 @@
+# The part of the description of `splitbrain run postgres --url URL` that is particular to this store.
+name: postgres
+driver: splitbrain-postgres
+role: /role
+install: "build it: cargo install --path workloads/drivers --features postgres"

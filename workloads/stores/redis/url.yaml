@@ -1,0 +1,5 @@
+# The part of the description of `splitbrain run redis --url URL` that is particular to this store.
+name: redis
+driver: splitbrain-redis
+role: /role
+install: "build it: cargo install --path workloads/drivers --features redis"
