@@ -3,6 +3,10 @@
 //! A driver implements [`Store`] and calls [`serve`]. Each address has its own connection, which
 //! executes one operation at a time. Nothing is retried, but redirects are followed.
 
+#[cfg(feature = "tls")]
+pub mod tls;
+pub mod url;
+
 use std::collections::HashMap;
 use std::error::Error;
 use std::future::Future;
@@ -142,6 +146,8 @@ pub enum Operation {
     },
     /// Performs one-time setup before the first operation, such as creating a table.
     Prepare {},
+    /// Removes what `Prepare` and all later operations have created in a database of the user's.
+    Cleanup {},
     /// Forms a cluster of `members`, which are addresses separated by commas.
     Initiate {
         members: String,
@@ -285,6 +291,11 @@ pub trait Store: Send + Sync + 'static {
     fn connect(&self, node: &str)
     -> impl Future<Output = Result<Self::Connection, OpError>> + Send;
 
+    /// Returns whether a connection can take another operation. If not, it is replaced first.
+    fn is_usable(&self, _connection: &Self::Connection) -> bool {
+        true
+    }
+
     /// Executes an operation and returns the result fields of docs/drivers.md, such as `{"value":
     /// 3}` or `{}`.
     fn execute(
@@ -321,6 +332,8 @@ const REDIRECTS_MAX: usize = 5;
 struct Request {
     id: u64,
     node: String,
+    /// The connection string to use instead of `node`, which then only identifies the client.
+    url: Option<String>,
     #[serde(default)]
     nodes: Vec<Node>,
     timeout_ms: u64,
@@ -360,8 +373,11 @@ pub async fn serve(store: impl Store) {
     let mut clients = HashMap::new();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let request: Request = serde_json::from_str(&line)
-            .unwrap_or_else(|error| panic!("cannot parse {line}: {error}"));
+        let request: Request = serde_json::from_str(&line).unwrap_or_else(|error| {
+            // A connection string can contain a password.
+            let shown = if line.contains("\"url\"") { "a request" } else { &line };
+            panic!("cannot parse {shown}: {error}")
+        });
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let client = clients.entry(request.node.clone()).or_insert_with(|| {
             let (client, requests) = mpsc::unbounded_channel();
@@ -378,13 +394,14 @@ async fn answer<S: Store>(
     mut requests: mpsc::UnboundedReceiver<(Request, Instant)>,
 ) {
     let mut connections = HashMap::new();
-    while let Some((Request { id, node, nodes, operation, .. }, deadline)) = requests.recv().await {
+    while let Some((request, deadline)) = requests.recv().await {
+        let Request { id, node, url, nodes, operation, .. } = request;
         let mut route = Route { nodes, last: None };
         let mut redirects: Vec<(String, String)> = Vec::new();
         let mut answer = loop {
             let (address, reason) = match redirects.last() {
                 Some((proxy, reason)) => (proxy, Some(reason.as_str())),
-                None => (&node, None),
+                None => (url.as_ref().unwrap_or(&node), None),
             };
             let connection = connections.entry(address.clone()).or_insert(None);
             let operation = operation.clone();
@@ -432,6 +449,7 @@ async fn connect_and_execute<S: Store>(
     redirect: Option<&str>,
     deadline: Instant,
 ) -> Result<Json, OpError> {
+    connection.take_if(|connection| !store.is_usable(connection));
     if connection.is_none() {
         let connected = timeout_at(deadline, store.connect(node)).await;
         let late = |_| Err(OpError::Failed("timeout".to_string()));
@@ -442,7 +460,10 @@ async fn connect_and_execute<S: Store>(
             };
             OpError::Failed(match operation {
                 // The user reads this when a cluster does not start.
-                Operation::Status {} | Operation::Prepare {} | Operation::Initiate { .. } => {
+                Operation::Status {}
+                | Operation::Prepare {}
+                | Operation::Cleanup {}
+                | Operation::Initiate { .. } => {
                     format!("cannot connect: {why}")
                 }
                 // The reason that splitbrain itself uses for this case.

@@ -7,6 +7,9 @@
 //! g0 = 00000000000000000412/7   the value 7, written with token 412
 //! ```
 
+#[path = "etcd/by_url.rs"]
+mod by_url;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
@@ -175,6 +178,10 @@ fn number(field: &Json) -> Result<u64, OpError> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    if let Some(name) = splitbrain_drivers::url::name() {
+        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
+    }
+
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let checks_tokens = match args[..] {

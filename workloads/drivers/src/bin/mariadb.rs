@@ -1,6 +1,9 @@
 //! A driver for MariaDB and MySQL. The store's SQL files create the tables `pairs`, `lists` and
 //! `promotions`. Transactions use the server's isolation level.
 
+#[path = "mariadb/by_url.rs"]
+mod by_url;
+
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
@@ -387,6 +390,10 @@ fn classify(error: Error) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    if let Some(name) = splitbrain_drivers::url::name() {
+        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
+    }
+
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let mut driver = Driver::default();

@@ -4,6 +4,9 @@
 //! It sends OP_MSG itself ("MongoDB Wire Protocol" in the manual), because a client library connects to
 //! the addresses that the members announce, and retries reads and writes.
 
+#[path = "mongodb/by_url.rs"]
+mod by_url;
+
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -574,6 +577,10 @@ fn has(document: &Document, field: &str, value: &str) -> bool {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    if let Some(name) = splitbrain_drivers::url::name() {
+        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
+    }
+
     let args: Vec<String> = std::env::args().skip(1).collect();
     let mut store = MongoDb {
         write_concern: Document::new(),

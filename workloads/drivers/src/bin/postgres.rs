@@ -1,5 +1,8 @@
 //! A driver for PostgreSQL. The store's setup script creates the tables `pairs` and `lists`.
 
+#[path = "postgres/by_url.rs"]
+mod by_url;
+
 use std::future::poll_fn;
 use std::mem::take;
 use std::sync::{Arc, Mutex};
@@ -10,8 +13,11 @@ use splitbrain_drivers::{
 };
 use tokio::task::JoinSet;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::tls::TlsStream;
 use tokio_postgres::types::{FromSql, ToSql, Type};
-use tokio_postgres::{AsyncMessage, Client, Config, GenericClient, IsolationLevel, NoTls, Row};
+use tokio_postgres::{
+    AsyncMessage, Client, Config, GenericClient, IsolationLevel, NoTls, Row, Socket,
+};
 
 /// Errors that PostgreSQL returns before any change, or after a rollback.
 const DEFINITE_ERRORS: [SqlState; 7] = [
@@ -107,17 +113,11 @@ struct Connection {
     _task: JoinSet<()>,
 }
 
-impl Store for Postgres {
-    type Connection = Connection;
-
-    async fn connect(&self, node: &str) -> Result<Connection, OpError> {
-        let (host, port) = node.split_once(':').expect("an address has a port");
-        let mut config = Config::new();
-        config.host(host).port(port.parse()?).user("postgres").dbname("postgres");
-        if let Some(password) = splitbrain_drivers::password() {
-            config.password(password);
-        }
-        let (client, mut messages) = config.connect(NoTls).await?;
+impl Connection {
+    fn new<T>(client: Client, mut messages: tokio_postgres::Connection<Socket, T>) -> Connection
+    where
+        T: TlsStream + Unpin + Send + 'static,
+    {
         let warnings = Arc::new(Mutex::new(Vec::new()));
         let (sink, mut task) = (warnings.clone(), JoinSet::new());
         task.spawn(async move {
@@ -131,7 +131,27 @@ impl Store for Postgres {
                 }
             }
         });
-        Ok(Connection { client, warnings, _task: task })
+        Connection { client, warnings, _task: task }
+    }
+
+    /// Removes the server's warnings, and returns the last one.
+    fn take_warning(&self) -> Option<String> {
+        take(&mut *self.warnings.lock().expect("no holder of this lock panics")).pop()
+    }
+}
+
+impl Store for Postgres {
+    type Connection = Connection;
+
+    async fn connect(&self, node: &str) -> Result<Connection, OpError> {
+        let (host, port) = node.split_once(':').expect("an address has a port");
+        let mut config = Config::new();
+        config.host(host).port(port.parse()?).user("postgres").dbname("postgres");
+        if let Some(password) = splitbrain_drivers::password() {
+            config.password(password);
+        }
+        let (client, messages) = config.connect(NoTls).await?;
+        Ok(Connection::new(client, messages))
     }
 
     async fn execute(
@@ -141,7 +161,7 @@ impl Store for Postgres {
     ) -> Result<Json, OpError> {
         let answer = execute(self, &mut connection.client, operation).await?;
         // A commit whose wait for a standby was cancelled is a success with a warning.
-        match take(&mut *connection.warnings.lock().expect("no holder of this lock panics")).pop() {
+        match connection.take_warning() {
             Some(warning) => Err(OpError::Unknown(warning)),
             None => Ok(answer),
         }
@@ -275,6 +295,10 @@ fn classify(error: tokio_postgres::Error) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    if let Some(name) = splitbrain_drivers::url::name() {
+        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
+    }
+
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let isolation = match args[..] {

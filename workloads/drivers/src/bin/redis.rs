@@ -4,6 +4,8 @@
 //! With `--cluster` the nodes are those of Redis Cluster. The driver keeps no map of the slots: it asks the
 //! client's own node first, and follows MOVED and ASK.
 
+#[path = "redis/by_url.rs"]
+mod by_url;
 #[path = "redis/cluster.rs"]
 mod cluster;
 
@@ -218,6 +220,10 @@ fn classify(error: RedisError) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    if let Some(name) = splitbrain_drivers::url::name() {
+        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
+    }
+
     let mut args: Vec<String> = std::env::args().skip(1).collect();
     let shards = args.pop_if(|last| last == "--cluster").map(|_| cluster::Shards::default());
     let wait = match &args[..] {

@@ -1,0 +1,337 @@
+//! The mode `--name`.
+//!
+//! ```text
+//! NAME/pair/KEY = 3
+//! NAME/list/KEY = 3,5,8
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use hyper::body::Bytes;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use rustls::pki_types::ServerName;
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::tls::Files;
+use splitbrain_drivers::url::{
+    Database, describe, failed, invalid, password, steps, unsupported, variable,
+};
+use splitbrain_drivers::{Consistency, OpError, Operation, Step, integer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use url::{Position, Url};
+
+use super::{DEFINITE, created_at, encoded};
+
+/// The pair that `prepare` writes.
+const MARKER: &str = "splitbrain-prepared";
+
+/// etcd checks these before it changes anything. A token expires, and a restart can invalidate it.
+const LOGIN_ERRORS: [&str; 4] = [
+    "permission denied",
+    "invalid auth token",
+    "user name is empty",
+    "revision of auth store is old",
+];
+
+pub struct Session {
+    sender: SendRequest<Full<Bytes>>,
+    /// The host and the port.
+    address: String,
+    token: Option<String>,
+    needs_new_login: bool,
+    name: String,
+}
+
+impl Database for Session {
+    async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
+        let url = Url::parse(url).map_err(invalid)?;
+        let mut session = Session {
+            sender: open(&url).await?,
+            address: url[Position::BeforeHost..Position::AfterPort].to_string(),
+            token: None,
+            needs_new_login: false,
+            name: name.to_string(),
+        };
+
+        if let Some((user, password)) = login(&url)? {
+            let body = json!({ "name": user, "password": password });
+            session.token = match session.post("auth/authenticate", body).await {
+                Ok(answer) => answer["token"].as_str().map(str::to_string),
+                // etcd's own client also goes on.
+                Err(OpError::Unknown(why)) if why == "authentication is not enabled" => None,
+                Err(error) => return Err(error),
+            };
+        }
+        Ok(session)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.needs_new_login || self.sender.is_closed()
+    }
+
+    /// Every member accepts writes, so this only checks the login.
+    async fn require_primary(&mut self) -> Result<(), OpError> {
+        self.has_arrived().await.map(drop)
+    }
+
+    async fn create(&mut self) -> Result<(), OpError> {
+        self.post("kv/put", put(&self.pair(MARKER), "1")).await.map(drop)
+    }
+
+    async fn has_arrived(&mut self) -> Result<bool, OpError> {
+        Ok(self.get(&self.pair(MARKER), Consistency::Local).await?.is_some())
+    }
+
+    async fn remove(&mut self) -> Result<(), OpError> {
+        // `0` is the character after `/`.
+        let first = encoded(&format!("{}/", self.name));
+        let end = encoded(&format!("{}0", self.name));
+        self.post("kv/deleterange", json!({ "key": first, "range_end": end })).await.map(drop)
+    }
+
+    async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
+        Ok(match operation {
+            Operation::Read { key, consistency, .. } => {
+                let text = self.get(&self.pair(&key), consistency).await?;
+                json!({ "value": number(text.as_deref())? })
+            }
+            Operation::ReadList { key, consistency, .. } => {
+                let text = self.get(&self.list(&key), consistency).await?;
+                json!({ "values": numbers(text.as_deref())? })
+            }
+            Operation::Write { key, value } => {
+                self.post("kv/put", put(&self.pair(&key), &value.to_string())).await?;
+                json!({})
+            }
+            Operation::Delete { key } => {
+                self.post("kv/deleterange", json!({ "key": encoded(&self.pair(&key)) })).await?;
+                json!({})
+            }
+            Operation::Append { key, value } => {
+                self.transact(vec![Step::Append(key, value)]).await?;
+                json!({})
+            }
+            Operation::CompareAndSet { key, expect, value } => {
+                self.compare_and_set(&self.pair(&key), expect, value).await?
+            }
+            Operation::Transaction(request) => {
+                json!({ "done": true, "results": self.transact(steps(request)?).await? })
+            }
+            other => return Err(unsupported(other)),
+        })
+    }
+}
+
+impl Session {
+    async fn compare_and_set(
+        &mut self,
+        key: &str,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let condition = match expect {
+            Some(old) => {
+                let old = encoded(&old.to_string());
+                json!({ "key": encoded(key), "target": "VALUE", "result": "EQUAL", "value": old })
+            }
+            None => created_at(key, 0),
+        };
+        let body = json!({
+            "compare": [condition],
+            "success": [{ "request_put": put(key, &value.to_string()) }],
+            "failure": [range(key)],
+        });
+
+        let answer = self.post("kv/txn", body).await?;
+        if answer["succeeded"] == true {
+            return Ok(json!({ "done": true }));
+        }
+        let held = text(&answer["responses"][0]["response_range"]["kvs"][0])?;
+        Ok(json!({ "done": false, "value": number(held.as_deref())? }))
+    }
+
+    /// Reads all keys at one revision, executes the steps here, and writes unless a key has changed.
+    /// etcd cannot append, and refuses two writes of a key in one transaction.
+    async fn transact(&mut self, steps: Vec<Step>) -> Result<Vec<Json>, OpError> {
+        let keys: Vec<String> =
+            steps.iter().map(|step| self.key(step)).collect::<Result<_, _>>()?;
+        let reads: Vec<Json> = keys.iter().map(|key| range(key)).collect();
+        let snapshot = self.post("kv/txn", json!({ "success": reads })).await?;
+
+        let mut conditions = Vec::new();
+        let mut written: BTreeMap<&str, String> = BTreeMap::new();
+        let mut results = Vec::new();
+        for (index, (step, key)) in steps.iter().zip(&keys).enumerate() {
+            let entry = &snapshot["responses"][index]["response_range"]["kvs"][0];
+            conditions.push(unchanged(key, entry));
+
+            let held = written.get(key.as_str()).cloned().or(text(entry)?);
+            results.push(match step {
+                Step::Write(_, value) => {
+                    written.insert(key, value.to_string());
+                    Json::Null
+                }
+                Step::Append(_, value) => {
+                    let start = held.map(|items| items + ",").unwrap_or_default();
+                    written.insert(key, format!("{start}{value}"));
+                    Json::Null
+                }
+                Step::ReadList(_) => json!(numbers(held.as_deref())?),
+                _ => json!(number(held.as_deref())?),
+            });
+        }
+        if written.is_empty() {
+            return Ok(results);
+        }
+
+        let puts: Vec<Json> =
+            written.iter().map(|(key, text)| json!({ "request_put": put(key, text) })).collect();
+        let answer = self.post("kv/txn", json!({ "compare": conditions, "success": puts })).await?;
+        if answer["succeeded"] != true {
+            return Err(OpError::Failed("conflict".to_string()));
+        }
+        Ok(results)
+    }
+
+    async fn get(
+        &mut self,
+        key: &str,
+        consistency: Consistency,
+    ) -> Result<Option<String>, OpError> {
+        let is_local = consistency != Consistency::Linearizable;
+        let body = json!({ "key": encoded(key), "serializable": is_local });
+        text(&self.post("kv/range", body).await?["kvs"][0])
+    }
+
+    async fn post(&mut self, path: &str, body: Json) -> Result<Json, OpError> {
+        let mut request = Request::post(format!("/v3/{path}")).header("Host", &self.address);
+        if let Some(token) = &self.token {
+            request = request.header("Authorization", token);
+        }
+        let request = request.body(body.to_string().into())?;
+
+        let broken = |error: hyper::Error| OpError::Unknown(describe(&error));
+        self.sender.ready().await.map_err(broken)?;
+        let (head, body) = self.sender.send_request(request).await.map_err(broken)?.into_parts();
+        let body = body.collect().await.map_err(broken)?.to_bytes();
+        let answer: Json = serde_json::from_slice(&body).unwrap_or_default();
+        if head.status.is_success() && answer["header"].is_object() {
+            return Ok(answer);
+        }
+
+        let Some(error) = answer["message"].as_str() else {
+            let start: String = String::from_utf8_lossy(&body).chars().take(200).collect();
+            let why =
+                format!("this is no answer of etcd's JSON gateway: {} {start:?}", head.status);
+            return Err(OpError::Unknown(why));
+        };
+        let error = error.trim_start_matches("etcdserver: ");
+        if LOGIN_ERRORS.contains(&error) {
+            self.needs_new_login = true;
+            return Err(OpError::Failed(format!("no access to the keys {}/: {error}", self.name)));
+        }
+        let why = error.to_string();
+        Err(if DEFINITE.contains(&error) { OpError::Failed(why) } else { OpError::Unknown(why) })
+    }
+
+    fn key(&self, step: &Step) -> Result<String, OpError> {
+        match step {
+            Step::Read(key) | Step::Write(key, _) => Ok(self.pair(key)),
+            Step::ReadList(key) | Step::Append(key, _) => Ok(self.list(key)),
+            other => Err(unsupported(other)),
+        }
+    }
+
+    fn pair(&self, key: &str) -> String {
+        format!("{}/pair/{key}", self.name)
+    }
+
+    fn list(&self, key: &str) -> String {
+        format!("{}/list/{key}", self.name)
+    }
+}
+
+async fn open(url: &Url) -> Result<SendRequest<Full<Bytes>>, OpError> {
+    let ("http" | "https", Some(host), Some(port), None) =
+        (url.scheme(), url.host_str(), url.port_or_known_default(), url.query())
+    else {
+        return Err(invalid("it must be like https://user@host:2379, without options"));
+    };
+    // An IPv6 address is in brackets.
+    let host = host.trim_matches(['[', ']']);
+
+    let stream = TcpStream::connect((host, port)).await?;
+    stream.set_nodelay(true)?;
+    if url.scheme() == "http" {
+        return speak_http(stream).await;
+    }
+
+    let files = Files {
+        ca: variable("ETCDCTL_CACERT"),
+        certificate: variable("ETCDCTL_CERT"),
+        key: variable("ETCDCTL_KEY"),
+    };
+    let connector = TlsConnector::from(Arc::new(files.config()?));
+    let host = ServerName::try_from(host.to_string()).map_err(invalid)?;
+    speak_http(connector.connect(host, stream).await.map_err(failed)?).await
+}
+
+async fn speak_http(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+) -> Result<SendRequest<Full<Bytes>>, OpError> {
+    let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(failed)?;
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+/// Returns the user and the password, if the URL has a user.
+fn login(url: &Url) -> Result<Option<(String, String)>, OpError> {
+    if url.username().is_empty() {
+        return Ok(None);
+    }
+
+    let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    match url.password().map(decode).or_else(|| password("ETCDCTL_PASSWORD")) {
+        Some(password) => Ok(Some((decode(url.username()), password))),
+        None => Err(OpError::Failed("the URL has a user, but no password was given".to_string())),
+    }
+}
+
+fn put(key: &str, text: &str) -> Json {
+    json!({ "key": encoded(key), "value": encoded(text) })
+}
+
+fn range(key: &str) -> Json {
+    json!({ "request_range": { "key": encoded(key) } })
+}
+
+/// Returns the condition that a key still has this entry, which is null if it was absent.
+fn unchanged(key: &str, entry: &Json) -> Json {
+    let revision = entry["mod_revision"].as_str().unwrap_or("0");
+    json!({ "key": encoded(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision })
+}
+
+/// Returns the value of an entry, or `None` for an absent one.
+fn text(entry: &Json) -> Result<Option<String>, OpError> {
+    if entry.is_null() {
+        return Ok(None);
+    }
+    let bytes = entry["value"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
+    let bytes = bytes.ok_or_else(|| OpError::Malformed(entry.to_string()))?;
+    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+fn number(text: Option<&str>) -> Result<Option<i64>, OpError> {
+    text.map(|text| integer(text.as_bytes())).transpose()
+}
+
+fn numbers(text: Option<&str>) -> Result<Vec<i64>, OpError> {
+    text.iter().flat_map(|text| text.split(',')).map(|item| integer(item.as_bytes())).collect()
+}

@@ -1,0 +1,324 @@
+//! The mode `--name`, with the collections `NAME_pairs` and `NAME_lists`.
+//!
+//! There are no proxies here, so it uses the official client library. As in an application, a URL stands
+//! for the whole replica set unless it has `directConnection=true`. The library's retries are off, except
+//! that it always repeats a commit once, which the server executes at most once.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bson::{Document, doc};
+use mongodb::error::{Error, ErrorKind, WriteFailure};
+use mongodb::event::EventHandler;
+use mongodb::event::sdam::SdamEvent;
+use mongodb::options::{
+    ClientOptions, FindOneOptions, ReadConcern, ReadPreference, SelectionCriteria, Tls,
+};
+use mongodb::{Client, ClientSession, Collection};
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::url::{Database, invalid, standby, steps, unsupported, variable};
+use splitbrain_drivers::{Consistency, OpError, Operation, Step, result};
+
+use super::{CommandError, to_json};
+
+/// The key that `prepare` writes.
+const MARKER: &str = "splitbrain-prepared";
+
+/// How long an operation waits for a primary. Until then nothing is sent, so its failure is definite,
+/// while an operation that reaches its own timeout is unknown.
+const SELECTION_TIMEOUT: Duration = Duration::from_millis(500);
+
+const UNAUTHORIZED: i32 = 13;
+
+const PRIMARY: SelectionCriteria = SelectionCriteria::ReadPreference(ReadPreference::Primary);
+
+pub struct Session {
+    client: Client,
+    pairs: Collection<Document>,
+    lists: Collection<Document>,
+    /// Whether the library sends everything to one server, even if that is a secondary.
+    is_direct: bool,
+    /// The reason, while the library reaches no server.
+    outage: Arc<Mutex<Option<String>>>,
+}
+
+impl Database for Session {
+    async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
+        let mut options = options(url).await?;
+        let is_direct = options.direct_connection == Some(true);
+        let outage = Arc::default();
+        options.sdam_event_handler = Some(record_outages(Arc::clone(&outage)));
+
+        let client = Client::with_options(options).map_err(|error| invalid(error.kind))?;
+        let database = client.default_database();
+        let database = database
+            .ok_or_else(|| invalid("it names no database, as in mongodb://host/database"))?;
+        let pairs = database.collection(&format!("{name}_pairs"));
+        let lists = database.collection(&format!("{name}_lists"));
+        let session = Session { client, pairs, lists, is_direct, outage };
+
+        // The library connects in the background, and logs in for the first command.
+        loop {
+            match session.find_marker().await {
+                Ok(_) => return Ok(session),
+                Err(error) if is_unsent(&error) => session.require_server()?,
+                Err(error) => return Err(OpError::Failed(error.kind.to_string())),
+            }
+        }
+    }
+
+    async fn require_primary(&mut self) -> Result<(), OpError> {
+        let admin = self.client.database("admin");
+        match admin.run_command(doc! { "isMaster": 1 }).await {
+            Ok(answer) if answer.get_bool("ismaster")? => Ok(()),
+            Ok(_) => Err(standby()),
+            Err(error) if is_unsent(&error) => self.require_server().and(Err(standby())),
+            Err(error) => Err(classify(error)),
+        }
+    }
+
+    /// The writes also create the collections, which a transaction cannot always do.
+    async fn create(&mut self) -> Result<(), OpError> {
+        for collection in [&self.lists, &self.pairs] {
+            let mark = collection.update_one(doc! { "_id": MARKER }, doc! { "$set": { "v": 1 } });
+            mark.upsert(true).await.map_err(classify)?;
+        }
+        Ok(())
+    }
+
+    async fn has_arrived(&mut self) -> Result<bool, OpError> {
+        Ok(self.find_marker().await.map_err(classify)?.is_some())
+    }
+
+    async fn remove(&mut self) -> Result<(), OpError> {
+        self.pairs.drop().await.map_err(classify)?;
+        self.lists.drop().await.map_err(classify)
+    }
+
+    async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
+        let is_final = operation.is_final();
+        let (step, consistency) = match operation {
+            Operation::Read { key, consistency, .. } => (Step::Read(key), Some(consistency)),
+            Operation::ReadList { key, consistency, .. } => {
+                (Step::ReadList(key), Some(consistency))
+            }
+            Operation::Write { key, value } => (Step::Write(key, value), None),
+            Operation::Append { key, value } => (Step::Append(key, value), None),
+            Operation::Delete { key } => (Step::Delete(key), None),
+            Operation::CompareAndSet { key, expect, value } => {
+                return self.compare_and_set(key, expect, value).await.map_err(classify);
+            }
+            Operation::Transaction(request) => return self.transact(steps(request)?).await,
+            other => return Err(unsupported(other)),
+        };
+        if self.is_direct && consistency == Some(Consistency::Linearizable) {
+            self.require_primary().await?;
+        }
+
+        // Final reads need the newest value, whatever the URL says.
+        let reading = (is_final && consistency == Some(Consistency::Linearizable))
+            .then(|| own_data_of(ReadPreference::Primary));
+        let session = self.client.start_session().causal_consistency(false).await;
+        self.step(&mut session.map_err(classify)?, step, reading, classify).await
+    }
+}
+
+impl Session {
+    async fn transact(&mut self, steps: Vec<Step>) -> Result<Json, OpError> {
+        if self.is_direct {
+            self.require_primary().await?;
+        }
+
+        // The transaction is aborted when its session is dropped.
+        let mut session = self.client.start_session().await.map_err(aborted)?;
+        let mut start = session.start_transaction().selection_criteria(PRIMARY);
+        if self.client.read_concern() == Some(&ReadConcern::linearizable()) {
+            // A transaction cannot have this level, and `snapshot` is its strongest.
+            start = start.read_concern(ReadConcern::snapshot());
+        }
+        start.await.map_err(aborted)?;
+
+        let mut results = Vec::new();
+        for step in steps {
+            results.push(result(self.step(&mut session, step, None, aborted).await?));
+        }
+
+        // No error is definite, because it may belong to the library's second attempt.
+        let commit = session.commit_transaction().await;
+        commit.map_err(|error| OpError::Unknown(error.kind.to_string()))?;
+        Ok(json!({ "done": true, "results": results }))
+    }
+
+    /// Executes a step. `reading` replaces the URL's options for reads.
+    async fn step(
+        &self,
+        session: &mut ClientSession,
+        step: Step,
+        reading: Option<FindOneOptions>,
+        classify: fn(Error) -> OpError,
+    ) -> Result<Json, OpError> {
+        let value = |found: Option<Document>| found.map(|found| to_json(found.get("v")));
+        let answer = match step {
+            Step::Read(key) => {
+                let find = self.pairs.find_one(doc! { "_id": key }).with_options(reading);
+                find.session(session).await.map(|found| json!({ "value": value(found) }))
+            }
+            Step::ReadList(key) => {
+                let find = self.lists.find_one(doc! { "_id": key }).with_options(reading);
+                let found = find.session(session).await;
+                found.map(|found| json!({ "values": value(found).unwrap_or(json!([])) }))
+            }
+            Step::Write(key, new) => {
+                let set = self.pairs.update_one(doc! { "_id": key }, doc! { "$set": { "v": new } });
+                set.upsert(true).session(session).await.map(|_| json!({}))
+            }
+            Step::Append(key, new) => {
+                let push =
+                    self.lists.update_one(doc! { "_id": key }, doc! { "$push": { "v": new } });
+                push.upsert(true).session(session).await.map(|_| json!({}))
+            }
+            Step::Delete(key) => {
+                self.pairs.delete_one(doc! { "_id": key }).session(session).await.map(|_| json!({}))
+            }
+            other => return Err(unsupported(other)),
+        };
+        answer.map_err(classify)
+    }
+
+    async fn compare_and_set(
+        &self,
+        key: String,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, Error> {
+        let done = if let Some(old) = expect {
+            let set = doc! { "$set": { "v": value } };
+            self.pairs.update_one(doc! { "_id": key, "v": old }, set).await?.matched_count == 1
+        } else {
+            let create = doc! { "$setOnInsert": { "v": value } };
+            let update = self.pairs.update_one(doc! { "_id": key }, create).upsert(true);
+            update.await?.upserted_id.is_some()
+        };
+        Ok(json!({ "done": done }))
+    }
+
+    async fn find_marker(&self) -> Result<Option<Document>, Error> {
+        let anywhere = own_data_of(ReadPreference::PrimaryPreferred { options: None });
+        self.pairs.find_one(doc! { "_id": MARKER }).with_options(anywhere).await
+    }
+
+    /// Fails with the cause if the library reaches no server.
+    fn require_server(&self) -> Result<(), OpError> {
+        let outage = self.outage.lock().expect("no holder of this lock panics");
+        outage.clone().map_or(Ok(()), |why| Err(OpError::Failed(why)))
+    }
+}
+
+fn own_data_of(server: ReadPreference) -> FindOneOptions {
+    FindOneOptions::builder()
+        .selection_criteria(SelectionCriteria::ReadPreference(server))
+        .read_concern(ReadConcern::local())
+        .build()
+}
+
+async fn options(url: &str) -> Result<ClientOptions, OpError> {
+    let Ok(mut options) = ClientOptions::parse(url).await else {
+        return Err(explain_invalid(url).await);
+    };
+    options.retry_reads = Some(false);
+    options.retry_writes = Some(false);
+    options.server_selection_timeout = Some(SELECTION_TIMEOUT);
+
+    if let Some(login) = &mut options.credential
+        && login.username.is_some()
+        && login.password.as_deref().is_none_or(str::is_empty)
+    {
+        login.password = variable("SPLITBRAIN_PASSWORD");
+    }
+
+    if let Some(Tls::Enabled(tls)) = &mut options.tls {
+        if tls.allow_invalid_certificates == Some(true) {
+            return Err(invalid(
+                "certificates are always verified; name the CA with tlsCAFile=FILE",
+            ));
+        }
+        // The library would use roots that are compiled into it.
+        tls.ca_file_path = tls.ca_file_path.take().or_else(|| openssl_probe::probe().cert_file);
+    }
+    Ok(options)
+}
+
+/// Returns why a URL is invalid. The library's errors quote parts of it, so it gets no login to quote.
+async fn explain_invalid(url: &str) -> OpError {
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return invalid("it must begin with mongodb:// or mongodb+srv://");
+    };
+    let without_login = match rest.rsplit_once('@') {
+        Some((_, address)) => format!("{scheme}://user:password@{address}"),
+        None => url.to_string(),
+    };
+    match ClientOptions::parse(without_login).await {
+        Ok(_) => invalid("special characters of the user and the password must be percent-encoded"),
+        Err(error) => invalid(error.kind),
+    }
+}
+
+/// The library's own error for an outage is a dump of the topology, in which the cause is hard to find.
+fn record_outages(outage: Arc<Mutex<Option<String>>>) -> EventHandler<SdamEvent> {
+    EventHandler::callback(move |event| {
+        let SdamEvent::TopologyDescriptionChanged(change) = event else { return };
+        let servers = change.new_description.servers();
+        let errors: Option<Vec<String>> = servers
+            .iter()
+            .map(|(address, server)| Some(format!("{address}: {}", server.error()?.kind)))
+            .collect();
+
+        *outage.lock().expect("no holder of this lock panics") = errors.map(|errors| {
+            if errors.is_empty() {
+                "no server belongs to the replica set of the URL".to_string()
+            } else {
+                errors.join("; ")
+            }
+        });
+    })
+}
+
+fn is_unsent(error: &Error) -> bool {
+    matches!(*error.kind, ErrorKind::ServerSelection { .. })
+}
+
+fn is_not_primary(error: &Error) -> bool {
+    let (code, message) = match &*error.kind {
+        ErrorKind::Command(refusal) => (refusal.code, &refusal.message),
+        ErrorKind::Write(WriteFailure::WriteError(refusal)) => (refusal.code, &refusal.message),
+        _ => return false,
+    };
+    let refusal = doc! { "code": code, "errmsg": message };
+    CommandError::of(&refusal, false).is_not_primary()
+}
+
+/// Classifies the error of a single operation.
+fn classify(error: Error) -> OpError {
+    let is_refused = match &*error.kind {
+        ErrorKind::Command(refusal) => refusal.code == UNAUTHORIZED,
+        ErrorKind::InvalidArgument { .. } | ErrorKind::Authentication { .. } => true,
+        _ => false,
+    };
+    if is_refused || is_unsent(&error) || is_not_primary(&error) {
+        aborted(error)
+    } else {
+        OpError::Unknown(error.kind.to_string())
+    }
+}
+
+/// Classifies an error that is known to have had no effect, such as one before a commit.
+fn aborted(error: Error) -> OpError {
+    match &*error.kind {
+        _ if is_not_primary(&error) => standby(),
+        ErrorKind::ServerSelection { .. } => OpError::Failed("no suitable server".to_string()),
+        ErrorKind::Command(refusal) if refusal.code != UNAUTHORIZED => {
+            OpError::Failed(refusal.code_name.clone())
+        }
+        other => OpError::Failed(other.to_string()),
+    }
+}

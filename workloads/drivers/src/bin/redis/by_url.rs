@@ -1,0 +1,270 @@
+//! The mode `--name`.
+//!
+//! ```text
+//! NAME:pair:KEY   a string
+//! NAME:list:KEY   a list
+//! NAME:keys       the set of all keys that were written, so that no search of the user's keys is needed
+//! ```
+//!
+//! ROLE and INFO are in the category `@dangerous`, which ordinary users lack, so HELLO tells the role.
+
+use std::collections::HashMap;
+
+use redis::aio::MultiplexedConnection;
+use redis::{
+    AsyncConnectionConfig, Client, Cmd, IntoConnectionInfo, Pipeline, RedisError, TlsCertificates,
+    Value, cmd, from_redis_value_ref, pipe,
+};
+use serde_json::{Value as Json, json};
+use splitbrain_drivers::url::{Database, failed, invalid, password, standby, steps, unsupported};
+use splitbrain_drivers::{Consistency, OpError, Operation, Step, result, tls};
+use url::Url;
+
+/// The pair that `prepare` writes.
+const MARKER: &str = "splitbrain-prepared";
+
+/// How many keys one command of the cleanup removes.
+const BATCH: usize = 500;
+
+pub struct Session {
+    redis: MultiplexedConnection,
+    name: String,
+}
+
+impl Database for Session {
+    async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
+        let config =
+            AsyncConnectionConfig::new().set_response_timeout(None).set_connection_timeout(None);
+        let client = client(url)?;
+        let redis = client.get_multiplexed_async_connection_with_config(&config).await;
+        Ok(Session { redis: redis.map_err(failed)?, name: name.to_string() })
+    }
+
+    async fn require_primary(&mut self) -> Result<(), OpError> {
+        let hello = cmd("HELLO").query_async(&mut self.redis).await.map_err(classify)?;
+        let mode = field(&hello, "mode")?;
+        if mode != "standalone" {
+            let why = format!("this server is in {mode} mode, but a master or replica is needed");
+            return Err(OpError::Failed(why));
+        }
+        if is_master(&hello)? { Ok(()) } else { Err(standby()) }
+    }
+
+    async fn create(&mut self) -> Result<(), OpError> {
+        self.step(Step::Write(MARKER.to_string(), 1), Consistency::Linearizable).await.map(drop)
+    }
+
+    async fn has_arrived(&mut self) -> Result<bool, OpError> {
+        let marker = self.step(Step::Read(MARKER.to_string()), Consistency::Local).await?;
+        Ok(!marker["value"].is_null())
+    }
+
+    async fn remove(&mut self) -> Result<(), OpError> {
+        let index = self.index();
+        loop {
+            let some = cmd("SRANDMEMBER").arg(&index).arg(BATCH).take();
+            let keys: Vec<String> = some.query_async(&mut self.redis).await.map_err(classify)?;
+            if keys.is_empty() {
+                return Ok(());
+            }
+
+            // Redis removes the set with its last member.
+            let mut removal = pipe();
+            removal.atomic().del(&keys).srem(&index, &keys);
+            removal.exec_async(&mut self.redis).await.map_err(classify)?;
+        }
+    }
+
+    async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
+        const LATEST: Consistency = Consistency::Linearizable;
+        match operation {
+            Operation::Read { key, consistency, .. } => {
+                self.step(Step::Read(key), consistency).await
+            }
+            Operation::ReadList { key, consistency, .. } => {
+                self.step(Step::ReadList(key), consistency).await
+            }
+            Operation::Write { key, value } => self.step(Step::Write(key, value), LATEST).await,
+            Operation::Append { key, value } => self.step(Step::Append(key, value), LATEST).await,
+            Operation::Delete { key } => self.step(Step::Delete(key), LATEST).await,
+            Operation::CompareAndSet { key, expect, value } => {
+                self.compare_and_set(key, expect, value).await
+            }
+            Operation::Transaction(request) => {
+                let answers = self.transact(&steps(request)?, LATEST).await?;
+                let results: Vec<Json> = answers.into_iter().map(result).collect();
+                Ok(json!({ "done": true, "results": results }))
+            }
+            other => Err(unsupported(other)),
+        }
+    }
+}
+
+impl Session {
+    /// Uses WATCH, because an ordinary user may not be allowed to run scripts.
+    async fn compare_and_set(
+        &mut self,
+        key: String,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let pair = self.pair(&key);
+        let mut watch = pipe();
+        watch.cmd("WATCH").arg(&pair).ignore().get(&pair).cmd("HELLO");
+        let (held, hello): (Option<i64>, Value) =
+            watch.query_async(&mut self.redis).await.map_err(classify)?;
+        if !is_master(&hello)? {
+            return Err(standby());
+        }
+
+        if held == expect {
+            self.step(Step::Write(key, value), Consistency::Linearizable).await?;
+        } else {
+            cmd("UNWATCH").exec_async(&mut self.redis).await?;
+        }
+        Ok(json!({ "done": held == expect, "value": held }))
+    }
+
+    async fn step(&mut self, step: Step, consistency: Consistency) -> Result<Json, OpError> {
+        Ok(self.transact(&[step], consistency).await?.remove(0))
+    }
+
+    /// Executes steps between MULTI and EXEC, and returns their answers.
+    async fn transact(
+        &mut self,
+        steps: &[Step],
+        consistency: Consistency,
+    ) -> Result<Vec<Json>, OpError> {
+        let transaction = self.transaction(steps)?;
+        let replies: Option<Vec<Value>> =
+            transaction.query_async(&mut self.redis).await.map_err(classify)?;
+        let replies = replies.ok_or_else(|| OpError::Failed("conflict".to_string()))?;
+        let Some((hello, replies)) = replies.split_first() else {
+            return Err(OpError::Malformed("an empty reply to EXEC".to_string()));
+        };
+
+        if consistency == Consistency::Linearizable && !is_master(hello)? {
+            // With `replica-read-only no`, a replica has executed the writes.
+            let only_reads =
+                steps.iter().all(|step| matches!(step, Step::Read(_) | Step::ReadList(_)));
+            let written = OpError::Unknown("a replica has accepted the write".to_string());
+            return Err(if only_reads { standby() } else { written });
+        }
+        steps.iter().zip(replies).map(|(step, reply)| answer(step, reply)).collect()
+    }
+
+    /// Returns a transaction whose replies are that of HELLO, and one for each step.
+    fn transaction(&self, steps: &[Step]) -> Result<Pipeline, OpError> {
+        let mut transaction = pipe();
+        transaction.atomic().cmd("HELLO");
+
+        let mut written = Vec::new();
+        for step in steps {
+            transaction.add_command(match step {
+                Step::Read(key) => Cmd::get(self.pair(key)),
+                Step::ReadList(key) => Cmd::lrange(self.list(key), 0, -1),
+                Step::Delete(key) => Cmd::del(self.pair(key)),
+                Step::Write(key, value) => {
+                    written.push(self.pair(key));
+                    Cmd::set(self.pair(key), value)
+                }
+                Step::Append(key, value) => {
+                    written.push(self.list(key));
+                    Cmd::rpush(self.list(key), value)
+                }
+                other => return Err(unsupported(other)),
+            });
+        }
+
+        if !written.is_empty() {
+            transaction.sadd(self.index(), written).ignore();
+        }
+        Ok(transaction)
+    }
+
+    fn pair(&self, key: &str) -> String {
+        format!("{}:pair:{key}", self.name)
+    }
+
+    fn list(&self, key: &str) -> String {
+        format!("{}:list:{key}", self.name)
+    }
+
+    fn index(&self) -> String {
+        format!("{}:keys", self.name)
+    }
+}
+
+fn answer(step: &Step, reply: &Value) -> Result<Json, OpError> {
+    let answer = match step {
+        Step::Read(_) => {
+            from_redis_value_ref(reply).map(|value: Option<i64>| json!({ "value": value }))
+        }
+        Step::ReadList(_) => {
+            from_redis_value_ref(reply).map(|values: Vec<i64>| json!({ "values": values }))
+        }
+        _ => Ok(json!({})),
+    };
+    answer.map_err(|error| OpError::Malformed(error.to_string()))
+}
+
+fn is_master(hello: &Value) -> Result<bool, OpError> {
+    Ok(field(hello, "role")? == "master")
+}
+
+fn field(hello: &Value, name: &str) -> Result<String, OpError> {
+    let fields: HashMap<String, Value> = from_redis_value_ref(hello)?;
+    Ok(from_redis_value_ref(fields.get(name).unwrap_or(&Value::Nil))?)
+}
+
+/// Parses a URL of the client library, which may also have `cacert`, like the option of redis-cli.
+fn client(url: &str) -> Result<Client, OpError> {
+    let url = Url::parse(url).map_err(invalid)?;
+    let mut ca = None;
+    for (key, value) in url.query_pairs() {
+        match &*key {
+            "cacert" => ca = Some(value.into_owned()),
+            "protocol" => {}
+            // The library ignores the others, even one such as `ssl=true`.
+            _ if url.has_host() => {
+                return Err(invalid("its options are cacert and protocol; for TLS, use rediss://"));
+            }
+            _ => {}
+        }
+    }
+
+    let mut info = url.into_connection_info().map_err(invalid)?;
+    if info.redis_settings().password().is_none()
+        && let Some(password) = password("REDISCLI_AUTH")
+    {
+        let login = info.redis_settings().clone().set_password(password);
+        info = info.set_redis_settings(login);
+    }
+    // The library would skip the login, and so act as the user `default`.
+    let login = info.redis_settings();
+    if login.username().is_some() && login.password().is_none() {
+        return Err(OpError::Failed("the URL has a user, but no password was given".to_string()));
+    }
+
+    let Some(ca) = ca else {
+        return Client::open(info).map_err(invalid);
+    };
+    // This names the file in its errors, and refuses one without certificates.
+    tls::roots(Some(&ca))?;
+    let certificates = TlsCertificates { client_tls: None, root_cert: Some(std::fs::read(ca)?) };
+    Client::build_with_tls(info, certificates).map_err(invalid)
+}
+
+fn classify(error: RedisError) -> OpError {
+    // Only an aborted transaction had no effect: an error during EXEC does not undo the other commands.
+    let is_aborted = error.code() == Some("EXECABORT");
+    let text = error.to_string();
+    let refusals = error.clone().into_server_errors().unwrap_or_default();
+    match refusals.first() {
+        Some((_, first)) if is_aborted && first.code() == "READONLY" => standby(),
+        Some((_, first)) if is_aborted => {
+            OpError::Failed(format!("{} {}", first.code(), first.details().unwrap_or_default()))
+        }
+        _ => OpError::Unknown(text),
+    }
+}

@@ -1,0 +1,75 @@
+//! TLS for connections to a database that the user runs.
+
+use std::sync::LazyLock;
+
+use rustls::crypto::ring;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
+
+use crate::OpError;
+use crate::url::failed;
+
+/// The system's root certificates, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+static SYSTEM_ROOTS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
+    let mut roots = rustls_native_certs::load_native_certs().certs;
+    // One ancient certificate must not make all others useless.
+    roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
+    roots
+});
+
+/// The files that the user has named, all in the PEM format.
+#[derive(Default)]
+pub struct Files {
+    /// Replaces the system's roots.
+    pub ca: Option<String>,
+    /// The client's certificate.
+    pub certificate: Option<String>,
+    /// The key of the client's certificate, if it is in another file.
+    pub key: Option<String>,
+}
+
+impl Files {
+    /// Returns a configuration that verifies the server's certificate and host name.
+    pub fn config(&self) -> Result<ClientConfig, OpError> {
+        let mut store = RootCertStore::empty();
+        store.add_parsable_certificates(roots(self.ca.as_deref())?);
+        self.config_with(store)
+    }
+
+    /// Like [`Files::config`], with these roots.
+    pub fn config_with(&self, roots: RootCertStore) -> Result<ClientConfig, OpError> {
+        let builder = ClientConfig::builder_with_provider(ring::default_provider().into());
+        let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
+        let Some(certificate) = &self.certificate else {
+            return Ok(builder.with_no_client_auth());
+        };
+
+        let path = self.key.as_ref().unwrap_or(certificate);
+        let key = PrivateKeyDer::from_pem_file(path)
+            .map_err(|error| OpError::Failed(format!("cannot read a key from {path}: {error}")))?;
+        builder.with_client_auth_cert(certificates(certificate)?, key).map_err(failed)
+    }
+}
+
+/// Returns the certificates of a CA file, or without one the system's roots.
+pub fn roots(ca: Option<&str>) -> Result<Vec<CertificateDer<'static>>, OpError> {
+    match ca {
+        Some(path) => certificates(path),
+        None if SYSTEM_ROOTS.is_empty() => Err(OpError::Failed(
+            "no root certificates were found: name a CA file, such as in SSL_CERT_FILE".to_string(),
+        )),
+        None => Ok(SYSTEM_ROOTS.clone()),
+    }
+}
+
+fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, OpError> {
+    let found: Vec<_> =
+        CertificateDer::pem_file_iter(path).and_then(Iterator::collect).map_err(|error| {
+            OpError::Failed(format!("cannot read certificates from {path}: {error}"))
+        })?;
+    if found.is_empty() {
+        return Err(OpError::Failed(format!("{path} contains no certificate in the PEM format")));
+    }
+    Ok(found)
+}

@@ -1,0 +1,202 @@
+//! The mode `--name NAME`, in which a driver tests a database that the user runs. Requests have a
+//! connection string, and the driver touches only tables or keys that begin with the name.
+//!
+//! No error may quote a connection string, because it can contain a password.
+
+use std::error::Error;
+use std::future::Future;
+use std::marker::PhantomData;
+
+use serde_json::{Value as Json, json};
+
+use crate::{OpError, Operation, Step, Store, Transaction, usage};
+
+const STANDBY: &str = "this server is a standby or read-only";
+
+/// Leaves room for a suffix in PostgreSQL's identifiers of 63 bytes.
+const NAME_LENGTH_MAX: usize = 48;
+
+/// A connection to a database of the user's.
+pub trait Database: Sized + Send + 'static {
+    /// Connects and logs in. It must not write.
+    fn connect(url: &str, name: &str) -> impl Future<Output = Result<Self, OpError>> + Send;
+
+    /// Returns whether the connection is known to be of no more use.
+    fn is_closed(&self) -> bool {
+        false
+    }
+
+    /// Fails with [`standby`] unless the server accepts writes. It must not write.
+    fn require_primary(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
+
+    /// Creates the tables or the marker at a primary, unless they exist.
+    fn create(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
+
+    /// Returns whether a standby has what [`Database::create`] creates.
+    fn has_arrived(&mut self) -> impl Future<Output = Result<bool, OpError>> + Send;
+
+    /// Removes everything of this name at a primary.
+    fn remove(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
+
+    /// Executes an operation of a workload, like [`Store::execute`].
+    fn execute(
+        &mut self,
+        operation: Operation,
+    ) -> impl Future<Output = Result<Json, OpError>> + Send;
+}
+
+/// Returns `NAME` if the driver's arguments are `--name NAME`.
+pub fn name() -> Option<String> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [option, name] = <[String; 2]>::try_from(args).ok()?;
+    if option != "--name" {
+        return None;
+    }
+
+    // The name becomes a part of SQL statements.
+    let is_plain = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '_');
+    let is_identifier = name.starts_with(char::is_alphabetic) && name.chars().all(is_plain);
+    if !is_identifier || name.len() > NAME_LENGTH_MAX {
+        usage(&format!(
+            "--name NAME, with a letter and then a-z, 0-9 or _, {NAME_LENGTH_MAX} at most"
+        ));
+    }
+    Some(name)
+}
+
+/// Serves requests from standard input until it closes.
+pub async fn serve<D: Database>(name: String) {
+    // The paths of certificates are relative to the user's directory.
+    if let Some(directory) = variable("SPLITBRAIN_CWD")
+        && let Err(error) = std::env::set_current_dir(&directory)
+    {
+        eprintln!("cannot change to the directory {directory}: {error}");
+    }
+
+    crate::serve(Named::<D> { name, database: PhantomData }).await;
+}
+
+/// Returns an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns the password for a connection string that has none. `usual` is the variable that the
+/// store's own client reads.
+pub fn password(usual: &str) -> Option<String> {
+    variable("SPLITBRAIN_PASSWORD").or_else(|| variable(usual))
+}
+
+/// Returns the refusal of a server that accepts no writes. It closes the connection, because behind a
+/// load balancer or a DNS name only a new one reaches the new primary.
+pub fn standby() -> OpError {
+    OpError::Failed(STANDBY.to_string())
+}
+
+/// Returns a definite failure that names the error and its sources.
+pub fn failed(error: impl Error) -> OpError {
+    OpError::Failed(describe(&error))
+}
+
+/// Returns the failure for a connection string that cannot be used.
+pub fn invalid(why: impl std::fmt::Display) -> OpError {
+    OpError::Failed(format!("the connection string is invalid: {why}"))
+}
+
+/// Returns the failure for an operation or a step that this mode lacks.
+pub fn unsupported(what: impl std::fmt::Debug) -> OpError {
+    OpError::Failed(format!("with --name, this driver does not know {what:?}"))
+}
+
+/// Returns an error and its sources in one line.
+pub fn describe(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    for source in std::iter::successors(error.source(), |&error| error.source()) {
+        // Some errors quote their source.
+        let cause = source.to_string();
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text.replace('\n', " ")
+}
+
+/// Returns the steps of a transaction, which must have no conditions.
+pub fn steps(transaction: Transaction) -> Result<Vec<Step>, OpError> {
+    if !transaction.conditions.is_empty() {
+        return Err(unsupported("conditions"));
+    }
+    Ok(transaction.then)
+}
+
+struct Named<D> {
+    name: String,
+    database: PhantomData<fn() -> D>,
+}
+
+struct Connection<D> {
+    database: D,
+    /// Whether the next operation needs a new connection.
+    is_spent: bool,
+}
+
+impl<D: Database> Connection<D> {
+    async fn is_primary(&mut self) -> Result<bool, OpError> {
+        let outcome = self.database.require_primary().await;
+        self.is_spent = outcome.is_err();
+        match outcome {
+            Ok(()) => Ok(true),
+            Err(OpError::Failed(why)) if why == STANDBY => Ok(false),
+            // The question has no effect.
+            Err(OpError::Unknown(why)) => Err(OpError::Failed(why)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
+        match operation {
+            Operation::Status {} => {
+                let role = if self.is_primary().await? { "primary" } else { "standby" };
+                return Ok(json!({ "role": role }));
+            }
+            Operation::Prepare {} => {
+                if self.is_primary().await? {
+                    self.database.create().await?;
+                } else if !self.database.has_arrived().await? {
+                    let why = "what was created at the primary has not arrived at this standby";
+                    return Err(OpError::Failed(why.to_string()));
+                }
+            }
+            Operation::Cleanup {} => {
+                if !self.is_primary().await? {
+                    return Err(standby());
+                }
+                self.database.remove().await?;
+            }
+            other => return self.database.execute(other).await,
+        }
+        Ok(json!({}))
+    }
+}
+
+impl<D: Database> Store for Named<D> {
+    type Connection = Connection<D>;
+
+    async fn connect(&self, url: &str) -> Result<Connection<D>, OpError> {
+        Ok(Connection { database: D::connect(url, &self.name).await?, is_spent: false })
+    }
+
+    fn is_usable(&self, connection: &Connection<D>) -> bool {
+        !connection.is_spent && !connection.database.is_closed()
+    }
+
+    async fn execute(
+        &self,
+        connection: &mut Connection<D>,
+        operation: Operation,
+    ) -> Result<Json, OpError> {
+        let outcome = connection.execute(operation).await;
+        connection.is_spent |= matches!(&outcome, Err(OpError::Failed(why)) if why == STANDBY);
+        outcome
+    }
+}
