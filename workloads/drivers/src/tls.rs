@@ -39,7 +39,9 @@ impl Files {
 
     /// Like [`Files::config`], with these roots.
     pub fn config_with(&self, roots: RootCertStore) -> Result<ClientConfig, OpError> {
-        let builder = ClientConfig::builder_with_provider(ring::default_provider().into());
+        #[expect(deprecated, reason = "only aws-lc has post-quantum algorithms, but it is slow to build")]
+        let provider = ring::default_provider();
+        let builder = ClientConfig::builder_with_provider(provider.into());
         let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
         let Some(certificate) = &self.certificate else {
             return Ok(builder.with_no_client_auth());

@@ -183,7 +183,14 @@ impl<D: Database> Store for Named<D> {
     type Connection = Connection<D>;
 
     async fn connect(&self, url: &str) -> Result<Connection<D>, OpError> {
-        Ok(Connection { database: D::connect(url, &self.name).await?, is_spent: false })
+        match D::connect(url, &self.name).await {
+            Ok(database) => Ok(Connection { database, is_spent: false }),
+            // This word is all that rustls says about the most common mistake.
+            Err(OpError::Failed(why)) => {
+                Err(OpError::Failed(why.replace("UnknownIssuer", "no trusted CA has signed it")))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     fn is_usable(&self, connection: &Connection<D>) -> bool {
