@@ -39,7 +39,7 @@ impl Files {
 
     /// Like [`Files::config`], with these roots.
     pub fn config_with(&self, roots: RootCertStore) -> Result<ClientConfig, OpError> {
-        #[expect(deprecated, reason = "only aws-lc has post-quantum algorithms, but it is slow to build")]
+        #[expect(deprecated, reason = "its post-quantum successor, aws-lc, is slow to build")]
         let provider = ring::default_provider();
         let builder = ClientConfig::builder_with_provider(provider.into());
         let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
