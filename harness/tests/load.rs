@@ -42,6 +42,7 @@ runs: [{{ name: it, {run} }}]",
     let suite = suite::parse("load.yaml", &text, &KnownTargets::default()).unwrap();
     let plan = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap().remove(0);
     let context = RunContext {
+        prompt: None,
         target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: directory.clone(),

@@ -88,6 +88,7 @@ async fn run_and_judge(
     let scratch = tempfile::tempdir().unwrap();
     let plan = planned(script);
     let context = RunContext {
+        prompt: None,
         target: store::open(&plan.target).unwrap(),
         processes: processes.clone(),
         directory: SuiteDirectory::at(scratch.path()).run("it"),

@@ -35,6 +35,11 @@ pub(crate) fn define(name: &str, value: &str) -> String {
     format!("{{env.{name}}}")
 }
 
+/// Returns whether the value comes from [`define`], so that a child process does not inherit it.
+pub(crate) fn is_defined(name: &str) -> bool {
+    DEFINED.read().expect("no writer panics").contains_key(name)
+}
+
 /// Reads an environment variable, and masks its value from now on.
 ///
 /// # Errors

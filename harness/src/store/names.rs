@@ -22,6 +22,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::shell::{self, Part};
 use super::template::{self, Placeholder};
 use super::{PASSWORD_VARIABLE, Topology};
+use crate::results::secret;
 use crate::store::spec::TargetSpec;
 
 /// The values of placeholders, from the point of view of one node.
@@ -231,9 +232,7 @@ impl Names<'_> {
         while let Some(placeholder) = template::next_placeholder(text) {
             parts.push(Part::Code(placeholder.before.to_string()));
             text = placeholder.rest;
-            let variable = placeholder.name.strip_prefix(template::ENVIRONMENT);
-            let variable =
-                variable.or((placeholder.name == "cluster.password").then_some(PASSWORD_VARIABLE));
+            let variable = inherited_variable(placeholder.name);
             match (placeholder.filter, variable, text.strip_prefix(SEVERAL)) {
                 (Some("literal"), ..) => parts.push(Part::Code(self.text_of(&placeholder))),
                 (None, Some(variable), _) => parts.push(Part::Variable(variable.to_string())),
@@ -368,6 +367,16 @@ fn installed() -> Option<std::path::PathBuf> {
         None => std::env::home_dir()?.join(".local/share"),
     };
     Some(data.join("splitbrain"))
+}
+
+/// Returns the environment variable from which a script can read a placeholder, so that the value is not
+/// part of the script.
+fn inherited_variable(placeholder: &str) -> Option<&str> {
+    if placeholder == "cluster.password" {
+        return Some(PASSWORD_VARIABLE);
+    }
+    let variable = placeholder.strip_prefix(template::ENVIRONMENT)?;
+    if secret::is_defined(variable) { None } else { Some(variable) }
 }
 
 #[cfg(test)]

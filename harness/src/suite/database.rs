@@ -84,7 +84,7 @@ fn isolation_run() -> Json {
         "workload": { "append": { "open": 3, "steps": 4, "elements": 30 } },
         "consistency": "read-committed",
         "clients": 8,
-        "rate": 150,
+        "rate": 100,
         "duration": "10s",
         "timeout": "10s",
     })
@@ -93,7 +93,7 @@ fn isolation_run() -> Json {
 /// Single appends and reads of lists, in which every lost write shows. The load ends when the database has
 /// served again for a while.
 fn failover_run(failover: &Failover) -> Json {
-    let script = |script: &String| format!("sh -c {script}");
+    let script = |script: &String| format!("sh -c 'eval {script}'");
     let mut fault = json!({
         "node": "n1",
         "inject": script(&failover.inject),

@@ -15,6 +15,10 @@ use super::{APPEND, CREATE, Connection, DELETE, SWAP, WRITE};
 /// Managed services also make a primary read-only, such as before a switchover.
 const IS_STANDBY: &str = "pg_is_in_recovery() OR current_setting('transaction_read_only')::bool";
 
+/// The server looks for a deadlock only after a second, in which every client would wait. An ordinary
+/// user cannot shorten that time.
+const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '100ms'";
+
 pub struct Session {
     connection: Connection,
     tables: Tables,
@@ -122,6 +126,8 @@ impl Tables {
     async fn transact(&self, client: &mut Client, steps: Vec<Step>) -> Result<Json, OpError> {
         // It is rolled back when it is dropped.
         let transaction = client.transaction().await.map_err(classify)?;
+        transaction.batch_execute(LOCK_TIMEOUT).await.map_err(classify)?;
+
         let mut results = Vec::new();
         for step in steps {
             results.push(result(self.step(&transaction, step).await?));
@@ -210,6 +216,7 @@ fn classify(error: tokio_postgres::Error) -> OpError {
         SqlState::READ_ONLY_SQL_TRANSACTION => standby(),
         SqlState::INSUFFICIENT_PRIVILEGE
         | SqlState::INVALID_SCHEMA_NAME
+        | SqlState::LOCK_NOT_AVAILABLE
         | SqlState::UNDEFINED_TABLE => OpError::Failed(refusal.message().to_string()),
         _ if is_serializable_at_standby => standby(),
         _ => super::classify(error),
