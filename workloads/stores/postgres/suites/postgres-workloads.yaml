@@ -16,16 +16,27 @@ runs:
   # primary would answer them with old data in the control too.
   - name: canary-counter
     workload: { counter: { reads: 0 } }
-    faults: &failover
-      - partition: { isolate: n1, scope: peers, at: 2s, for: 3s }
+    duration: 15s
+    stop: after-faults
+    faults:
+      # The workload changes its keys at the heal, so the new primary must have led for a while by then.
+      - partition:
+          isolate: n1
+          scope: peers
+          at: 2s
+          until: { trigger: { event: fault-healed, match: promote } }
+          at_most: 10s
       - promote: { node: follower, at: 3s, for: 2s }
-      - stop: { node: n1, at: 6s, for: 100ms }
+      - stop: { node: n1, trigger: { event: fault-healed, match: partition }, at_most: 12s, for: 100ms }
     expect: { fail: lost-update }
     control: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
 
   # The new primary gives out the IDs that the old one gave out while it was cut off.
   - name: canary-unique-ids
     workload: unique-ids
-    faults: *failover
+    faults:
+      - partition: { isolate: n1, scope: peers, at: 2s, for: 3s }
+      - promote: { node: follower, at: 3s, for: 2s }
+      - stop: { node: n1, at: 6s, for: 100ms }
     expect: { fail: duplicate }
     control: { set: { synchronous: "ANY 1 (n1, n2, n3)" } }
