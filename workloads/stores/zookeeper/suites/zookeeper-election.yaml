@@ -12,8 +12,11 @@ target:
       about: whether a candidate whose predecessor is gone lists the candidates again, or assumes that it leads
   driver: splitbrain-zookeeper --reads {reads} --election {on-wake}
   can: [lock, fencing-token, local-read]
-  # `assume` breaks locks on purpose.
-  conformance: [{ loads: [lock, fencing] }, { set: { on-wake: assume }, loads: [register] }]
+  conformance:
+    # Candidates wait, so it takes longer to get enough operations.
+    - { loads: [lock, fencing], duration: 15s }
+    # `assume` breaks locks on purpose.
+    - { set: { on-wake: assume, reads: plain }, consistency: sequential, loads: [register] }
 defaults: { clients: 18, rate: 50, duration: 18s, timeout: 3s }
 runs:
   # The candidates wait while ZooKeeper replaces its own leader. Some winners sleep until their session has
