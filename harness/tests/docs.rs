@@ -99,6 +99,23 @@ fn every_command_in_the_documents_is_one_that_the_program_takes() {
     assert!(parsed > 100, "only {parsed} commands were found");
 }
 
+/// Returns `None` for the reader's own files, and for placeholders. Panics if the suite does not exist.
+fn text_of_suite(name: &str) -> Option<String> {
+    if name.contains(char::is_uppercase) {
+        return None;
+    }
+    if name.starts_with("workloads/suites/") {
+        let text = fs::read_to_string(root().join(name));
+        return Some(text.unwrap_or_else(|error| panic!("{name}: {error}")));
+    }
+    if name.ends_with(".yaml") {
+        return None;
+    }
+
+    let (_, text) = suite::named(name).unwrap_or_else(|| panic!("no suite {name}"));
+    Some(text.to_string())
+}
+
 /// These commands are only planned, because not every machine has the stores.
 #[test]
 fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
@@ -110,14 +127,11 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         let Some(("run", arguments)) = matches.subcommand() else { continue };
         let name =
             arguments.get_one::<PathBuf>("suite").map_or("release", |path| path.to_str().unwrap());
-        // Skip the reader's own files, and placeholders.
-        if name.ends_with(".yaml") || name.contains(char::is_uppercase) {
-            continue;
-        }
-        let (file, text) = suite::named(name).unwrap_or_else(|| panic!("no suite {name}"));
+        let Some(text) = text_of_suite(name) else { continue };
+
         let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
         let only = arguments.get_one::<String>("only").map(String::as_str);
-        let suite = suite::parse(file, text, &kinds).unwrap_or_else(|error| panic!("{error}"));
+        let suite = suite::parse(name, &text, &kinds).unwrap_or_else(|error| panic!("{error}"));
         let (suite, _) = settings::apply(suite, &set, &kinds).unwrap();
         settings::check(&suite, &kinds).unwrap_or_else(|error| panic!("{words:?}: {error}"));
         assert!(suite::plan::expand(&suite, &kinds, Seed(1), only).is_ok(), "{words:?}");

@@ -23,10 +23,7 @@ const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
 #[group(id = "database")]
 #[command(next_help_heading = "A database that you already run")]
 pub(super) struct Args {
-    /// Connection string of the database; repeat it for each replica that can become the primary.
-    /// SUITE is then postgres, mysql, redis, mongodb or etcd. The password can be in the environment
-    /// variable SPLITBRAIN_PASSWORD
-    #[arg(long = "url", value_name = "URL",
+    #[arg(long = "url", value_name = "URL", help = url_help(),
           conflicts_with_all = ["only", "part", "repeat", "set", "hosts", "stop_on_violation"])]
     pub(super) urls: Vec<String>,
     /// Shell command that causes a failover; it runs once, under load
@@ -38,6 +35,14 @@ pub(super) struct Args {
     /// How long the failover may take after --inject has returned. Then --heal runs
     #[arg(long, value_name = "TIME", default_value = "30s", requires = "inject")]
     observe: Time,
+}
+
+fn url_help() -> String {
+    format!(
+        "Connection string of the database; repeat it for each replica that can become the primary. \
+         SUITE is then one of {}. The password can be in the environment variable SPLITBRAIN_PASSWORD",
+        database::stores().join(", ")
+    )
 }
 
 pub(super) fn main(

@@ -79,11 +79,11 @@ more_checks() {
   check 'a user who may not create tables' 4 'permission denied' --url "$(url "app:$password" "$port")"
 
   start_pair
-  check 'a failover to an asynchronous standby' 1 'acknowledged writes lost' "${pair[@]}" \
+  check 'a failover to an asynchronous standby' 1 '^acknowledged writes lost +[1-9]' "${pair[@]}" \
     --inject "sh '$dir/fail-over'"
 
   # The standby does not inherit an option of the command line, so it waits for no other after its promotion.
   start_pair -c 'synchronous_standby_names=*'
   check 'a command that causes no failover' 3 'no failover was seen' "${pair[@]}" --inject true
-  check 'a failover to a synchronous standby' 0 . "${pair[@]}" --inject "sh '$dir/fail-over'"
+  check 'a failover to a synchronous standby' 0 '^acknowledged writes lost +0 of' "${pair[@]}" --inject "sh '$dir/fail-over'"
 }

@@ -13,7 +13,7 @@ use splitbrain_reports::record::{
     Event, FaultStep, KeyReads, ProbeScope, Probed, Purpose, Serving, Settling,
 };
 use splitbrain_workloads::history::{History, Kind, Micros};
-use splitbrain_workloads::operation::{Key, Op, OpKind};
+use splitbrain_workloads::operation::{Key, NodeId, Op, OpKind};
 use splitbrain_workloads::seed::Seed;
 
 use super::answers::FinalAnswers;
@@ -58,6 +58,10 @@ impl Run<'_> {
         let mut stages = self.requirements(&history);
         if stages.kinds.is_empty() {
             return Ok(Serving::Skipped("no operation of the load succeeded".to_string()));
+        }
+
+        if self.may_lose_nodes() {
+            stages.keep_only(&self.running_nodes().await);
         }
 
         // A lost write or a divergence already explains why the answers differ.
@@ -231,6 +235,16 @@ impl Run<'_> {
 }
 
 impl Stages {
+    /// Removes the requirements of all other nodes.
+    fn keep_only(&mut self, nodes: &[NodeId]) {
+        for stage in [&mut self.differences, &mut self.nodes, &mut self.last_failures] {
+            stage.retain(|requirement| match requirement.scope() {
+                ProbeScope::Node(node) => nodes.contains(&node),
+                ProbeScope::Kind | ProbeScope::Key => true,
+            });
+        }
+    }
+
     /// Requires equal answers to each final read that a node answered differently, or failed to answer.
     fn add_comparisons(&mut self, answers: &FinalAnswers) {
         self.differences = answers.differences();
