@@ -101,7 +101,9 @@ fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<CodeL
         _ => format!("settings.{}", switch.replace('-', "_")),
     };
     let is_elsewhere = |file: &str| {
-        ["tests/", "settings/", "eventual/", "sharded/"].iter().any(|dir| file.contains(dir))
+        ["tests/", "simulation/", "settings/", "eventual/", "sharded/"]
+            .iter()
+            .any(|dir| file.contains(dir))
     };
     let mut places = BTreeSet::new();
     for (file, code) in sources.iter().filter(|(file, _)| !is_elsewhere(file)) {

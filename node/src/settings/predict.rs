@@ -361,6 +361,10 @@ mod tests {
                     // (docs/protections.md).
                     predicted.extend([("read-your-writes", true), ("stale-read", false)]);
                 }
+                if target.contains("without-peers") {
+                    // Caused by the operator, whom the prediction takes to be correct.
+                    predicted.insert(("lost-write", false));
+                }
                 let expected = expected.take().expect("a canary expects something");
                 assert!(predicted.contains(&expected), "{target}: {expected:?} is not predicted");
                 canaries += 1;

@@ -99,10 +99,12 @@ impl<S: Simulated, E> World<S, E> {
         self.heal_later();
     }
 
-    /// Replaces all cuts by those between one node and all others.
+    /// Replaces all cuts by those between one node and all others, which drop their frames.
     pub(crate) fn isolate(&mut self, victim: NodeId) {
         self.network.cuts = self.ids().flat_map(|peer| [(victim, peer), (peer, victim)]).collect();
-        self.heal_later();
+        self.network.holds = false;
+        self.note(|| format!("{victim} IS ISOLATED"));
+        self.schedule(self.conditions.longest_fault, Event::Heal);
     }
 
     /// Splits the nodes into two random sides.

@@ -58,10 +58,6 @@ impl<S: Simulated, E> World<S, E> {
         self.transmit(from, to, Event::Input(to, Input::Frame { from, payload }));
     }
 
-    pub(crate) fn has_cuts(&self) -> bool {
-        !self.network.cuts.is_empty()
-    }
-
     /// Sends an event of the test over a link, for example to or from the [`SERVICE`].
     pub(crate) fn send_own(&mut self, from: NodeId, to: NodeId, event: E) {
         self.transmit(from, to, Event::Own(event));

@@ -65,6 +65,10 @@ enum Event {
     Request(usize),
     Timeout(RequestId),
     Fault,
+    /// The second step of a lost disk, after this node has been cut off for a while.
+    LoseDisk {
+        behind: NodeId,
+    },
     Operate(RequestId),
 }
 
@@ -172,6 +176,7 @@ impl<S: Simulated> Run<'_, S> {
                 self.inject_fault();
                 self.after_paced(20_000..300_000, Event::Fault);
             }
+            Event::LoseDisk { behind } => self.lose_disk(behind),
             Event::Operate(id) => self.operate(id),
         }
     }
@@ -208,22 +213,30 @@ impl<S: Simulated> Run<'_, S> {
     fn inject_fault(&mut self) {
         let victim = self.world.any_node();
         let changes_clock = self.world.chance(20);
+        let loses_disk = !self.has_lost_disk && self.world.chance(50);
 
         match self.setup.faults {
             Cause::Clock if changes_clock => {
                 let skew = self.world.random.random_range(-2_000_000..2_000_000);
                 self.world.skew(victim, skew);
             }
-            Cause::LostDisk if self.world.has_cuts() && !self.has_lost_disk => {
-                self.world.wipe(victim);
+            Cause::LostDisk if loses_disk => {
                 self.has_lost_disk = true;
-
-                // The node may get its data back only from a replica that the cut has left behind.
-                let other = self.world.any_node();
-                self.world.isolate(other);
+                self.world.isolate(victim);
+                self.after_paced(20_000..150_000, Event::LoseDisk { behind: victim });
             }
             _ => self.world.inject_fault(victim),
         }
+    }
+
+    /// Erases one node and cuts off another, so that with three nodes only `behind` can restore the data.
+    fn lose_disk(&mut self, behind: NodeId) {
+        let after = |node: NodeId| NodeId(node.0 % self.setup.nodes + 1);
+        let erased = after(behind);
+        let cut_off = after(erased);
+
+        self.world.wipe(erased);
+        self.world.isolate(cut_off);
     }
 
     fn on_crashed(&mut self, node: NodeId) {
