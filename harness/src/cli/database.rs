@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use percent_encoding::percent_decode_str;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_workloads::seed::Seed;
@@ -18,6 +19,9 @@ use crate::suite::database::{self, Failover, Test};
 
 /// The options whose values can hold a password, and so are saved nowhere.
 const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
+
+/// How the names of the variables end from which the drivers take a password.
+const PASSWORD_SUFFIXES: [&str; 3] = ["PASSWORD", "_PWD", "CLI_AUTH"];
 
 #[derive(clap::Args)]
 #[group(id = "database")]
@@ -70,6 +74,10 @@ pub(super) fn main(
         let summary = batch.run(std::slice::from_ref(&plan), output.progress())?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
 
+        if pool.signals.is_interrupted() {
+            return Ok(ExitCode::of(summary.result));
+        }
+
         // A run that could not begin has no history.
         for run in &summary.runs {
             let history = read_history(&batch.directory.run(&run.directory).history());
@@ -90,6 +98,7 @@ fn test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
         )));
     };
 
+    mask_passwords(&args.urls);
     let url =
         |(number, url): (u32, &String)| secret::define(&format!("SPLITBRAIN_URL_{number}"), url);
     let failover = args.inject.as_ref().map(|inject| Failover {
@@ -105,6 +114,33 @@ fn test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
     })
 }
 
+/// Masks the passwords by themselves too, because a failing command may print one.
+fn mask_passwords(urls: &[String]) {
+    for password in urls.iter().filter_map(|url| password_in(url)) {
+        secret::remember("SPLITBRAIN_PASSWORD", password);
+        secret::remember("SPLITBRAIN_PASSWORD", &percent_decode_str(password).decode_utf8_lossy());
+    }
+
+    for (name, _) in std::env::vars_os() {
+        let name = name.to_string_lossy();
+        if PASSWORD_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+            secret::read(&name).ok();
+        }
+    }
+}
+
+/// Finds the password in `scheme://user:password@host`, or in a parameter `password=`.
+fn password_in(url: &str) -> Option<&str> {
+    if let Some((_, rest)) = url.split_once("password=") {
+        return rest.trim_start_matches('\'').split(['&', ' ', '\'']).next();
+    }
+
+    let (_, rest) = url.split_once("://")?;
+    let (login, _) = rest.rsplit_once('@')?;
+    let (_, password) = login.split_once(':')?;
+    Some(password)
+}
+
 fn command_without_secrets() -> anyhow::Result<String> {
     let mut words = vec!["splitbrain".to_string()];
     for argument in std::env::args().skip(1) {
@@ -116,4 +152,18 @@ fn command_without_secrets() -> anyhow::Result<String> {
         });
     }
     shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_is_found_in_each_form_of_connection_string() {
+        assert_eq!(password_in("db://app:se%40cret@host:1/shop?tls=true"), Some("se%40cret"));
+        assert_eq!(password_in("db://:secret@host"), Some("secret"));
+        assert_eq!(password_in("db://host/shop?password=secret&tls=true"), Some("secret"));
+        assert_eq!(password_in("host=a password='secret' user=app"), Some("secret"));
+        assert_eq!(password_in("db://app@host:1/shop"), None);
+    }
 }

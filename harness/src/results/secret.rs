@@ -58,7 +58,8 @@ pub(crate) fn read(name: &str) -> Result<String, String> {
     Ok(value)
 }
 
-fn remember(name: &str, value: &str) {
+/// Masks a value from now on, as if it were that of the variable `name`.
+pub(crate) fn remember(name: &str, value: &str) {
     let is_known = || SPELLINGS.read().expect("no writer panics").contains_key(value);
     if value.len() < LENGTH_MIN || is_known() {
         return;

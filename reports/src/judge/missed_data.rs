@@ -9,6 +9,8 @@ use super::facts::Facts;
 use crate::measure::failover;
 use crate::record::{Effect, Event, FaultRecord, OnData};
 
+const NO_FAILOVER: &str = "no failover was seen";
+
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
 
 /// Withdraws the evidence of the faults that missed the data.
@@ -26,10 +28,15 @@ pub(super) fn withdraw_effects(run: &mut Facts<'_>) {
 pub(super) fn add_client_evidence(run: &mut Facts<'_>) {
     let faults = run.faults.iter_mut();
     for fault in faults.filter(|fault| fault.needs_client_evidence && fault.took_effect()) {
-        let noticed = fault.requested.and_then(|began| failover::noticed(run.history, began));
-        fault.effect = match noticed {
-            Some(sign) => Effect::Seen(sign),
-            None => Effect::None("no failover was seen: clients noticed nothing".to_string()),
+        let Some(began) = fault.requested else { continue };
+        let noticed = failover::noticed(run.history, began);
+
+        fault.effect = match (noticed, failover::unreplaced_leader(run.events)) {
+            (None, _) => Effect::None(format!("{NO_FAILOVER}: clients noticed nothing")),
+            (Some(sign), Some(leader)) => {
+                Effect::None(format!("{NO_FAILOVER}: {sign}, but no node took over from {leader}"))
+            }
+            (Some(sign), None) => Effect::Seen(sign),
         };
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use splitbrain_workloads::history::{History, Micros, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
+use crate::record::{Event, EventRecord, Role};
 use crate::units;
 
 /// A longer time without an acknowledged write counts as noticed, even if no request failed. A connection
@@ -47,6 +48,23 @@ pub fn longest_write_gap(history: &History, began: Micros) -> WriteGap {
     } else {
         WriteGap::Ended(Micros(longest))
     }
+}
+
+/// Returns the leader if the nodes report roles, and no other node has ever claimed to lead. `None` for a
+/// single address, behind which a change of the leader does not show.
+pub fn unreplaced_leader(events: &[EventRecord]) -> Option<NodeId> {
+    let mut leaders = BTreeSet::new();
+    let mut has_follower = false;
+    for record in events {
+        if let Event::Role { node, role, .. } = record.event {
+            has_follower |= role == Role::Follower && !leaders.contains(&node);
+            if role == Role::Leader {
+                leaders.insert(node);
+            }
+        }
+    }
+
+    if has_follower && leaders.len() == 1 { leaders.pop_first() } else { None }
 }
 
 /// Describes the first sign that the nodes which took writes until `began` have changed or stopped.

@@ -7,7 +7,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use super::table::wrapped;
 use crate::measure::failover::{self, WriteGap};
-use crate::record::{FaultRecord, RunRecord, RunResult};
+use crate::record::{Effect, FaultRecord, RunRecord, RunResult};
 use crate::units;
 
 /// Returns the answer, or `None` if the run has none, because it could not take place or was cut short.
@@ -58,15 +58,15 @@ fn levels(history: &History) -> Rows {
 
 fn of_failover(run: &RunRecord, fault: &FaultRecord, history: &History) -> Option<Rows> {
     let began = fault.requested?;
-    let noticed = failover::noticed(history, began);
-    if noticed.is_none() && run.verdict != Verdict::Fail {
-        let advice = "no failover was seen: clients noticed nothing after --inject. Check what the \
-                      command does, or give it more time with --observe";
-        return Some(vec![("failover", advice.to_string())]);
+    let (Effect::Seen(seen) | Effect::None(seen) | Effect::Skipped(seen)) = &fault.effect;
+    if !fault.took_effect() && run.verdict != Verdict::Fail {
+        let advice = "Check what --inject does, or give it more time with --observe. If one URL \
+                      always leads to the primary, give only that";
+        return Some(vec![("failover", format!("{seen}. {advice}"))]);
     }
 
     Some(vec![
-        ("failover", noticed.unwrap_or_else(|| "clients noticed none".to_string())),
+        ("failover", seen.clone()),
         ("acknowledged writes lost", lost_writes(run, history)),
         ("stale reads", stale_reads(run)),
         ("writes stopped for", write_gap(history, began)),

@@ -60,7 +60,7 @@ impl<'a> Operations<'a> {
         let read = Op::Read { key, consistency };
         if !read.is_local() {
             let outcome = self.call(node, &read).await?;
-            return Ok(Ok(self.describe(&outcome)));
+            return Ok(Ok(self.describe_read(&outcome)));
         }
         if !self.run.target.reads_locally() {
             return Ok(Err("this store has no local reads".to_string()));
@@ -68,7 +68,7 @@ impl<'a> Operations<'a> {
 
         // A local read promises nothing, so it is recorded as a probe, which no checker judges.
         let outcome = self.run.clients.direct(node).call(&read).await;
-        Ok(Ok(self.describe(&outcome)))
+        Ok(Ok(self.describe_read(&outcome)))
     }
 
     fn refusal(&self, node: NodeId) -> Option<String> {
@@ -97,6 +97,13 @@ impl<'a> Operations<'a> {
             Entry::Vacant(entry) => entry.insert(self.run.clients.worker(node).await?),
         };
         Ok(client.call(op, Origin::Load(Micros(0))).await)
+    }
+
+    fn describe_read(&self, outcome: &Outcome) -> String {
+        match outcome {
+            Outcome::Ok(_) => self.describe(outcome),
+            Outcome::Fail(reason) | Outcome::Info(reason) => format!("failed: {reason}"),
+        }
     }
 
     fn describe(&self, outcome: &Outcome) -> String {

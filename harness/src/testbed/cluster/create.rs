@@ -98,7 +98,7 @@ impl Cluster {
             events,
             exits,
             is_traced: instruments.contains(&Instrument::Tracer),
-            needs_cleanup: false.into(),
+            own_tables: Default::default(),
             replacements: Mutex::default(),
             power_cuts: Mutex::default(),
             activity: RwLock::default(),

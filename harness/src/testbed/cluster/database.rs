@@ -1,7 +1,7 @@
 //! The start and the end of a run on a database at `urls`: the driver creates its own tables or keys, and
 //! removes them again.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
@@ -13,6 +13,18 @@ use crate::store::driver::Driver;
 use crate::testbed::interface::Testbed as _;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Whether the test's own tables or keys may exist. Warns if a run is dropped without removing them.
+#[derive(Default)]
+pub(super) struct OwnTables(AtomicBool);
+
+impl Drop for OwnTables {
+    fn drop(&mut self) {
+        if *self.0.get_mut() {
+            tracing::warn!("the test's own tables or keys were not removed");
+        }
+    }
+}
 
 impl Cluster {
     /// Connects to every node before anything is written, and then waits until all have the tables.
@@ -26,7 +38,7 @@ impl Cluster {
             })?;
         }
 
-        self.needs_cleanup.store(true, Ordering::Relaxed);
+        self.own_tables.0.store(true, Ordering::Relaxed);
         if let Err(why) = self.ask_any_node("prepare").await {
             bail!(
                 "the test's own tables or keys cannot be created: {why}\n  \
@@ -55,16 +67,27 @@ impl Cluster {
     /// Removes the tables or keys at every node that accepts writes. A failure changes no verdict, so it
     /// is only a warning.
     pub(super) async fn clean_database(&self) {
-        if !self.needs_cleanup.swap(false, Ordering::Relaxed) {
+        if !self.own_tables.0.load(Ordering::Relaxed) {
             return;
         }
 
         let deadline = Instant::now() + self.timeouts().start;
         while let Err(why) = self.ask_any_node("cleanup").await {
             if Instant::now() >= deadline {
-                return tracing::warn!("the test's own tables or keys were not removed: {why}");
+                return tracing::warn!("no server carries out the cleanup: {why}");
             }
             sleep(RETRY_PAUSE).await;
+        }
+        self.own_tables.0.store(false, Ordering::Relaxed);
+
+        for node in NodeId::first(self.target.nodes()) {
+            if self.ask_driver(node, "status").await.is_err() {
+                tracing::warn!(
+                    "URL {} does not answer; that server keeps the test's own tables or keys until \
+                     it follows the primary again",
+                    node.0
+                );
+            }
         }
     }
 

@@ -70,7 +70,7 @@ pub struct Cluster {
     /// Whether the nodes run under tracers.
     is_traced: bool,
     /// Whether the driver may have created tables or keys in a database at `urls`.
-    needs_cleanup: std::sync::atomic::AtomicBool,
+    own_tables: database::OwnTables,
     /// The nodes that run another program than the target's own.
     replacements: Mutex<BTreeMap<NodeId, Replacement>>,
     /// The latest power cut that was ordered for each node.
