@@ -49,7 +49,7 @@ start_pair() {
   stop_servers
   port=$(free_port)
   start "$@"
-  primary=$port
+  local primary=$port
 
   # From here on, `contents` asks the server that survives.
   port=$(free_port)
@@ -85,8 +85,10 @@ more_checks() {
   # The standby does not inherit an option of the command line, so it waits for no other after its promotion.
   start_pair -c 'synchronous_standby_names=*'
   check 'a command that causes no failover' 3 'no failover was seen' "${pair[@]}" --inject true
-  check 'a command that only ends connections' 3 'no node took over' "${pair[@]}" --inject \
-    "psql -Xq -h '$dir' -p $primary -U postgres -c \"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'\""
+  local receiver
+  receiver=$(sql "$port" -c 'SELECT pid FROM pg_stat_wal_receiver')
+  check 'a command that only stops writes for a while' 3 'no node took over' "${pair[@]}" \
+    --inject "kill -STOP $receiver; sleep 3; kill -CONT $receiver"
   check 'a command that fails and prints the password' 4 'exit code 7' "${pair[@]}" --inject "echo $password; exit 7"
   check 'a failover to a synchronous standby' 0 '^acknowledged writes lost +0 of' "${pair[@]}" --inject "sh '$dir/fail-over'"
 }
