@@ -21,8 +21,8 @@ import urllib.request
 
 TARGET = 2.2
 
-# Enough to keep every node busy, and the same for all clusters.
-CLIENTS = 288
+# Enough to keep a node busy. A fixed total would slow the small cluster with more connections per node.
+CLIENTS_PER_NODE = 96
 
 # The processor time that an idle node can save up, in seconds.
 BURST = 0.002
@@ -112,7 +112,7 @@ def measure(arguments, operation, size, switches):
     """Returns the operations per second of one cluster, with clients at all its nodes."""
     with cluster(arguments.node, size, switches) as (nodes, addresses):
         command = [arguments.load, "load", "--target=store", f"--operation={operation}"]
-        command += [f"--clients={CLIENTS}", f"--seconds={arguments.seconds}", "--warm=2"]
+        command += [f"--clients={CLIENTS_PER_NODE * size}", f"--seconds={arguments.seconds}", "--warm=2"]
         command += [f"--address={address}" for address in addresses]
 
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as load:
@@ -131,7 +131,7 @@ def main():
     parser.add_argument("--percent", type=float, default=4, help="of a processor for each node; by default 4")
     arguments = parser.parse_args()
 
-    print(f"each node has {arguments.percent:g} % of a processor; {CLIENTS} clients\n")
+    print(f"each node has {arguments.percent:g} % of a processor, and {CLIENTS_PER_NODE} clients\n")
     print(f"{'round':6} {'operation':10} {'cluster':20} {'per_s':>8}")
     ratios = {operation: [] for operation, *_ in COMPARISONS}
     for number in range(1, arguments.rounds + 1):

@@ -152,10 +152,7 @@ async fn run(arguments: Arguments) -> Result<()> {
         return fill(target, address, clients, count, &value).await;
     }
     if matches!(operation, Operation::Get | Operation::GetLocal) {
-        let mut connection = Connection::open(target, address).await?;
-        for number in 0..KEYS {
-            connection.ask(Operation::Put, &key(number), &value).await?;
-        }
+        fill(target, address, clients, KEYS, &value).await?;
     }
     let begin = Instant::now() + Duration::from_secs_f64(warm);
     let end = begin + Duration::from_secs_f64(seconds);
