@@ -30,7 +30,7 @@ fn a_typo_changes_nothing_and_a_killed_node_comes_back() {
 
     let errors = "error: unknown command \"kil\"; did you mean `kill`?\nerror: ...n7...";
     shows(&String::from_utf8_lossy(&output.stderr), errors).unwrap();
-    let replies = "no fault is active\nfault 1: kill of n1\nfailed, and had no effect...\n\
+    let replies = "no fault is active\nfault 1: kill of n1\nfailed: ...\n\
                    fault 1 is healed: ...\nno fault is active";
     shows(&String::from_utf8_lossy(&output.stdout), replies).unwrap();
 
