@@ -54,6 +54,7 @@ use self::by_hand::{ByHand, Prompt};
 use self::clients::ClientPool;
 use self::recording::{Listener, Recording};
 pub use self::setup::setup;
+use crate::faults::Injection;
 use crate::results::directory::RunDirectory;
 use crate::results::{secret, space};
 use crate::store::Target;
@@ -223,6 +224,13 @@ struct Run<'a> {
     /// `Some` if the user's commands take the place of the load.
     by_hand: Option<ByHand>,
     _ports: Vec<fixed_ports::PortLock>,
+}
+
+/// The state that must be wound up if an error cancels the phases.
+#[derive(Default)]
+struct CleanupState {
+    injection: Option<Injection>,
+    load: bool,
 }
 
 impl<'a> Run<'a> {

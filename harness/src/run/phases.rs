@@ -16,7 +16,7 @@ use super::by_hand::{ByHand, End};
 use super::live_check::LiveCheck;
 use super::load::Load;
 use super::routing::Router;
-use super::{Run, first_start, starvation};
+use super::{CleanupState, Run, first_start, starvation};
 use crate::faults::schedule::FaultPlan;
 use crate::faults::{Feature, Injection, Injector};
 use crate::results::{secret, space};
@@ -33,13 +33,6 @@ const STABLE_FOR: Duration = Duration::from_millis(300);
 
 /// The characters of a log line that an event keeps. The reader of events rejects very long lines.
 const LOG_LINE_MAX: usize = 2_000;
-
-/// The state that must be wound up if an error cancels the phases.
-#[derive(Default)]
-pub(super) struct CleanupState {
-    pub injection: Option<Injection>,
-    pub load: bool,
-}
 
 impl Run<'_> {
     /// Runs the phases, records the facts that are known only at the end, and stops the cluster.

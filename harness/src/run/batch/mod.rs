@@ -18,6 +18,7 @@ use splitbrain_workloads::seed::Seed;
 
 pub use targets::Targets;
 
+use super::by_hand::Prompt;
 use super::job::Job;
 use super::pool::{FinishedJob, Pool};
 use super::recording::Listener;
@@ -83,6 +84,14 @@ pub struct Batch<'a> {
 }
 
 impl Batch<'_> {
+    /// Executes and judges a run of `plan`, which has no faults, with the commands of `prompt`.
+    pub fn run_by_hand(&self, plan: PlannedRun, prompt: Prompt) -> anyhow::Result<RunRecord> {
+        let job = Job { prompt: Some(prompt), ..self.job(plan, &self.directory) };
+        let interrupt = self.pool.signals.interrupt.subscribe();
+
+        self.pool.block_on(job.execute(self.pool.worker().clone(), interrupt))?
+    }
+
     /// Returns a job that executes `plan` in a subdirectory of `parent` that is named after it.
     pub fn job(&self, plan: PlannedRun, parent: &SuiteDirectory) -> Job {
         let (target, record) = self.targets.of(&plan).clone();

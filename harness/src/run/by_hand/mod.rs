@@ -10,18 +10,14 @@ mod status;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use splitbrain_reports::record::{Event, Phase, RunRecord};
+use splitbrain_reports::record::{Event, Phase};
 use tokio::sync::{mpsc, oneshot};
 
 use self::command::Command;
 use self::faults::Faults;
 use self::operations::Operations;
-use super::Run;
-use super::batch::Batch;
 use super::interactive::Endpoint;
-use super::job::Job;
-use super::phases::CleanupState;
-use crate::suite::plan::PlannedRun;
+use super::{CleanupState, Run};
 
 /// The text that answers a command, or why the command has changed nothing.
 pub type Reply = Result<String, String>;
@@ -58,16 +54,6 @@ pub(super) enum End {
     /// The run goes on with the heal and the audit.
     Check,
     Quit,
-}
-
-impl Batch<'_> {
-    /// Executes and judges a run of `plan`, which has no faults, with the commands of `prompt`.
-    pub fn run_by_hand(&self, plan: PlannedRun, prompt: Prompt) -> anyhow::Result<RunRecord> {
-        let job = Job { prompt: Some(prompt), ..self.job(plan, &self.directory) };
-        let interrupt = self.pool.signals.interrupt.subscribe();
-
-        self.pool.block_on(job.execute(self.pool.worker().clone(), interrupt))?
-    }
 }
 
 impl Run<'_> {

@@ -106,7 +106,8 @@ impl ScheduleParameters {
 
     /// For anomalies that need a quiet second, such as an expired lease.
     pub(super) fn with_rare_faults(self) -> Self {
-        let (fault_every, flush_max) = (Duration::from_secs(1), Duration::from_millis(1));
+        let fault_every = Duration::from_secs(1);
+        let flush_max = Duration::from_millis(1);
         ScheduleParameters { loss: 0, fault_every, flush_max, ..self }
     }
 
