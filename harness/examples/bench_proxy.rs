@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain::testbed::LinkChange::{AddProfile, RemoveProfile};
-use splitbrain::testbed::host::local::RunAddress;
+use splitbrain::testbed::local::RunAddress;
 use splitbrain::testbed::network::{LinkProfile, Links as _, Proxies};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;

@@ -30,7 +30,7 @@ struct Disk {
 
 fn main() -> ExitCode {
     // The reaper and the launcher are this same program, and must start before any thread does.
-    if let Some(code) = splitbrain::testbed::host::local::reaper::main() {
+    if let Some(code) = splitbrain::testbed::local::reaper::main() {
         return code;
     }
     let arguments = std::env::args_os().skip(1);

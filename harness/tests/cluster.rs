@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain::testbed::ExitStatus;
-use splitbrain::testbed::host::local::process::{
+use splitbrain::testbed::local::process::{
     Owner, Process, ProcessError, ProcessSpec, Processes, Reaper,
 };
-use splitbrain::testbed::host::local::process_table::{ProcessStat, ProcessTable};
+use splitbrain::testbed::local::process_table::{ProcessStat, ProcessTable};
 use splitbrain_reports::record::ExitCause;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;

@@ -145,14 +145,17 @@ fn like_changes_exactly_the_keys_that_are_written() {
     );
     let whole = project.description();
     assert_eq!(
-        (whole.links, whole.progress, &whole.status),
+        (whole.launch.links, whole.admin.progress, &whole.status.request),
         (Links::Namespaces, Some(false), &None)
     );
-    assert_eq!((&*whole.set["sync"].default, &*whole.set["sync"].about), ("1.10", "when to sync"));
-    assert_eq!((&*whole.env["A"], &whole.like), ("True", &None));
-    let write = &whole.http[&OpKind::Write];
+    assert_eq!(
+        (&*whole.general.set["sync"].default, &*whole.general.set["sync"].about),
+        ("1.10", "when to sync")
+    );
+    assert_eq!((&*whole.launch.env["A"], &whole.general.like), ("True", &None));
+    let write = &whole.client.http[&OpKind::Write];
     assert_eq!((write.put.as_deref(), &write.post), (Some("/new"), &None));
-    assert!(write.body.is_some() && !whole.http.contains_key(&OpKind::Delete));
+    assert!(write.body.is_some() && !whole.client.http.contains_key(&OpKind::Delete));
     assert_eq!(project.parse().unwrap().target.unwrap().nodes, 5);
 
     project.write("more/base.yaml", "like: middle.yaml\n");
@@ -170,8 +173,12 @@ fn included_files_are_read_from_the_directory_of_the_description_only() {
     project.write("own.conf", "own");
     project.write("kv/kv.conf", "id {id}");
     include("kv.conf");
-    let Description { files, include: left, .. } = project.description();
-    assert_eq!((&*files["own.conf"], &*files["kv.conf"], left.len()), ("own", "id {id}", 0));
+    let launch = project.description().launch;
+    let files = launch.files;
+    assert_eq!(
+        (&*files["own.conf"], &*files["kv.conf"], launch.include.len()),
+        ("own", "id {id}", 0)
+    );
 
     symlink("../own.conf", project.directory.join("kv/link")).unwrap();
     for name in ["own.conf", "../own.conf", "/etc/hostname", "link"] {
@@ -339,10 +346,10 @@ done"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
-    use splitbrain::store::driver::Driver;
+    use splitbrain::store::client::driver::Driver;
     use splitbrain::store::{Endpoints, Topology};
-    use splitbrain::testbed::host::local::command::Commands;
-    use splitbrain::testbed::host::local::process::Reaper;
+    use splitbrain::testbed::local::command::Commands;
+    use splitbrain::testbed::local::process::Reaper;
     use splitbrain_workloads::operation::NodeId;
 
     let project = Project::with_target("{ driver: sh, run: sh, status: { driver: status } }");

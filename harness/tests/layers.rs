@@ -10,7 +10,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
         "harness",
         &["cli", "search", "run", "suite", "faults", "testbed", "store", "results", "config"],
     ),
-    ("reports", &["export", "text", "judge", "measure", "record", "units"]),
+    ("reports", &["export", "text", "judge", "measure", "record", "diagnostic units"]),
     ("workloads", &["judge", "workload", "import", "seed"]),
     (CHECKER, &["api", "checker", "model", "verdict", "history", "operation", "names"]),
     (

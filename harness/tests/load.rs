@@ -12,7 +12,7 @@ use splitbrain::store;
 use splitbrain::store::KnownTargets;
 use splitbrain::suite;
 use splitbrain::suite::plan::{self};
-use splitbrain::testbed::host::local::process::Reaper;
+use splitbrain::testbed::local::process::Reaper;
 use splitbrain_reports::record::{Event, Phase, RunRecord, RunResult, TargetRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::OpKind;

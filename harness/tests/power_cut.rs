@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use splitbrain::store::disk;
-use splitbrain::testbed::host::local::intercept;
+use splitbrain::testbed::local::intercept;
 
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};
 

@@ -8,7 +8,7 @@ use splitbrain::config::units::Time;
 use splitbrain::store::KnownTargets;
 use splitbrain::store::description::Description;
 use splitbrain::store::kinds_of;
-use splitbrain::store::spec::TargetSpec;
+use splitbrain::store::loading::spec::TargetSpec;
 use splitbrain::suite::{conformance, plan, scenarios, settings};
 use splitbrain_workloads::seed::Seed;
 
@@ -16,7 +16,11 @@ use splitbrain_workloads::seed::Seed;
 pub(crate) fn kinds() -> KnownTargets {
     let kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     // The `check` command would run this test binary.
-    kinds.iter().map(|kind| Description { check: None, ..kind.clone() }).collect()
+    let without_check = |mut kind: Description| {
+        kind.general.check = None;
+        kind
+    };
+    kinds.iter().cloned().map(without_check).collect()
 }
 
 fn suites() -> PathBuf {
@@ -193,7 +197,7 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
         let on_disk =
             suite.unwrap_or_else(|error| panic!("{name}: {error}")).target.unwrap().own.unwrap();
         let embedded = kinds.get(name).expect(name);
-        assert_eq!(embedded.files, on_disk.files, "{name}");
+        assert_eq!(embedded.launch.files, on_disk.launch.files, "{name}");
         assert!(splitbrain::suite::named(name).is_some(), "{name} has no suite of that name");
     }
 }
@@ -218,7 +222,7 @@ fn the_answer_knows_the_other_suites_of_a_store_and_their_weak_settings() {
 #[test]
 fn every_store_with_a_driver_has_a_valid_conformance_test() {
     let kinds = kinds();
-    for kind in kinds.iter().filter(|kind| kind.driver.is_some()) {
+    for kind in kinds.iter().filter(|kind| kind.client.driver.is_some()) {
         let suite = conformance::suite(&TargetSpec::of_kind(kind.name()), &kinds);
         assert_eq!(suite.err(), None, "{}", kind.name());
     }

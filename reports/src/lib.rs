@@ -10,8 +10,10 @@
 //! measure/    availability, latency, recovery, loss and other numbers
 //! record/     the formats of events.jsonl and summary.json
 //! units.rs    formatting of durations, counts and sizes
+//! diagnostic.rs   an error with a help text
 //! ```
 
+mod diagnostic;
 pub mod export;
 pub mod judge;
 pub mod measure;
@@ -20,3 +22,5 @@ pub mod record;
 mod samples;
 pub mod text;
 pub mod units;
+
+pub use diagnostic::Diagnostic;

@@ -10,8 +10,9 @@ use super::output::Output;
 use super::{CommandResult, Failure, sources, style, with_pool};
 use crate::run::batch::Targets;
 use crate::store::KnownTargets;
-use crate::store::spec::TargetSpec;
-use crate::store::{self, standalone};
+use crate::store::loading::spec::TargetSpec;
+use crate::store::loading::standalone;
+use crate::store::{self};
 use crate::suite::{conformance, plan};
 
 #[derive(clap::Args)]

@@ -13,7 +13,7 @@ use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{CommandResult, Failure, list, print, terms};
 use crate::faults::KINDS;
-use crate::store::catalog::{self, Bug, Profile, StoreMetadata, Switch};
+use crate::store::loading::catalog::{self, Bug, Profile, StoreMetadata, Switch};
 use crate::suite;
 use crate::suite::manual;
 
@@ -93,7 +93,7 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     for kind in kinds.iter().cloned() {
         topics.push(topic(kind.name(), move || {
             let name = kind.name();
-            let about = kind.about.as_deref().unwrap_or_default();
+            let about = kind.general.about.as_deref().unwrap_or_default();
             let example = format!("\n  target: {{ {name}: {{ nodes: 3 }} }}\n");
             paragraph(&format!("target {name}: "), about)
                 + "\nSettings: splitbrain list targets\n"

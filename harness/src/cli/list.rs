@@ -10,8 +10,8 @@ use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{CommandResult, Failure, print};
 use crate::faults::KINDS;
-use crate::store::catalog;
 use crate::store::description::Description;
+use crate::store::loading::catalog;
 use crate::suite;
 
 #[derive(clap::Args)]
@@ -118,7 +118,7 @@ pub(super) fn introduction(suite: &str) -> String {
 fn targets() -> Result<Rows, Failure> {
     let mut rows = Vec::new();
     for kind in catalog::kinds()?.iter() {
-        rows.push((kind.name(), kind.about.clone().unwrap_or_default()));
+        rows.push((kind.name(), kind.general.about.clone().unwrap_or_default()));
         rows.extend(settings(kind).into_iter().map(|(name, text)| (format!("  {name}"), text)));
     }
     Ok(rows)
@@ -127,7 +127,7 @@ fn targets() -> Result<Rows, Failure> {
 /// Returns the name and the description of each setting of a target.
 pub(super) fn settings(kind: &Description) -> Rows {
     let mut rows = Vec::new();
-    for (name, setting) in &kind.set {
+    for (name, setting) in &kind.general.set {
         let values = match name.as_str() {
             "profile" => "one of `splitbrain list profiles`".to_string(),
             "bug" => "one of `splitbrain list bugs`".to_string(),
@@ -136,7 +136,7 @@ pub(super) fn settings(kind: &Description) -> Rows {
         let default = if setting.default.is_empty() { "none" } else { &setting.default };
         rows.push((name.clone(), format!("{}: {values} (default {default})", setting.about)));
     }
-    if kind.switches.is_some() {
+    if kind.general.switches.is_some() {
         let text = "change single switches of the profile: any of `splitbrain list switches`";
         rows.push(("set".to_string(), text.to_string()));
     }

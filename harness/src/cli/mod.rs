@@ -37,12 +37,13 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::text;
 
 use crate::config::DocumentError;
 use crate::config::usage::UsageError;
-use crate::run::panics;
+use crate::run::pool::panics;
 use crate::run::pool::{Aborted, Pool};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
@@ -210,8 +211,8 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
-impl From<crate::store::SetupError> for Failure {
-    fn from(error: crate::store::SetupError) -> Failure {
+impl From<Diagnostic> for Failure {
+    fn from(error: Diagnostic) -> Failure {
         anyhow::Error::from(error).into()
     }
 }

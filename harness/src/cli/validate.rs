@@ -7,8 +7,9 @@ use splitbrain_reports::{text, units};
 use splitbrain_workloads::seed::Seed;
 
 use super::{CommandResult, Failure, print, sources, style};
-use crate::run::machine;
-use crate::store::{self, standalone};
+use crate::run::batch::machine;
+use crate::store::loading::standalone;
+use crate::store::{self};
 use crate::suite::plan;
 use crate::testbed::ssh::HostName;
 

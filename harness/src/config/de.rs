@@ -4,10 +4,11 @@
 //!
 //! - An enum is a word, or a map with one key: `set`, or `register: { keys: 8 }`. A word alone gives
 //!   every parameter its default.
-//! - A pair of structs `(A, B)` is one map with the keys of both. Unlike `#[serde(flatten)]`, this
-//!   keeps the paths of errors and refuses unknown keys.
+//! - A tuple of structs `(A, B, ...)` is one map with the keys of all. Unlike `#[serde(flatten)]`, this
+//!   keeps the paths of errors, and the last struct can refuse unknown keys. An element that is not a
+//!   struct sees the whole value and takes no keys, unless it is the last.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::fmt::{self, Display};
 
 use serde::de::value::StrDeserializer;
@@ -145,10 +146,12 @@ struct Reader<'t> {
 #[derive(Clone, Copy)]
 enum KeySubset<'t> {
     All,
-    /// The first struct of a pair gets the keys of its fields, and stores their names here.
-    First(&'t Cell<&'static [&'static str]>),
-    /// The second struct of a pair gets all keys but these.
-    Second(&'static [&'static str]),
+    /// An element of a tuple but the last. If it is a struct, it adds the names of its fields here.
+    OwnFields(&'t RefCell<Vec<&'static str>>),
+    /// Only these keys.
+    Only(&'static [&'static str]),
+    /// The last element of a tuple gets all keys but these.
+    Except(&'t [&'static str]),
 }
 
 impl<'t> Reader<'t> {
@@ -159,9 +162,9 @@ impl<'t> Reader<'t> {
     /// Returns the entries to read. A key without a value counts as an empty map.
     fn entries(self) -> Option<Entries<'t>> {
         let is_mine = |entry: &&Entry| match self.share {
-            KeySubset::All => true,
-            KeySubset::First(fields) => fields.get().contains(&entry.key.as_str()),
-            KeySubset::Second(taken) => !taken.contains(&entry.key.as_str()),
+            KeySubset::All | KeySubset::OwnFields(_) => true,
+            KeySubset::Only(fields) => fields.contains(&entry.key.as_str()),
+            KeySubset::Except(taken) => !taken.contains(&entry.key.as_str()),
         };
         let rest: Vec<&Entry> = self.node.entries().iter().filter(is_mine).collect();
         matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)).then(|| Entries {
@@ -233,8 +236,8 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor.visit_seq(Items(items.iter().enumerate()))
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_seq(Pair { node: self.node, first_fields: Cell::new(&[]), is_first: true })
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(Parts { node: self.node, taken: RefCell::default(), remaining: len })
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -252,11 +255,13 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        if let KeySubset::First(first_fields) = self.share {
-            first_fields.set(fields);
-        }
         self.entries().ok_or(Expected::Map)?;
-        self.deserialize_map(visitor)
+        let KeySubset::OwnFields(taken) = self.share else {
+            return self.deserialize_map(visitor);
+        };
+
+        taken.borrow_mut().extend(fields);
+        Reader { node: self.node, share: KeySubset::Only(fields) }.deserialize_map(visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -299,28 +304,34 @@ impl<'de> SeqAccess<'de> for Items<'_> {
     }
 }
 
-/// Access to two structs that share one map.
-struct Pair<'t> {
+/// Access to the elements of a tuple, which share one map.
+struct Parts<'t> {
     node: &'t Node,
-    first_fields: Cell<&'static [&'static str]>,
-    is_first: bool,
+    /// The fields of the structs that were read.
+    taken: RefCell<Vec<&'static str>>,
+    /// The number of elements that are still to be read.
+    remaining: usize,
 }
 
-impl<'de> SeqAccess<'de> for Pair<'_> {
+impl<'de> SeqAccess<'de> for Parts<'_> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, Error> {
-        let taken = self.first_fields.get();
-        let share = match std::mem::take(&mut self.is_first) {
-            true => KeySubset::First(&self.first_fields),
-            false => KeySubset::Second(taken),
-        };
-        seed.deserialize(Reader { node: self.node, share }).map(Some).map_err(|mut error| {
+        self.remaining -= 1;
+        if self.remaining > 0 {
+            let reader = Reader { node: self.node, share: KeySubset::OwnFields(&self.taken) };
+            return seed.deserialize(reader).map(Some);
+        }
+
+        let taken = self.taken.borrow();
+        let reader = Reader { node: self.node, share: KeySubset::Except(&taken) };
+        seed.deserialize(reader).map(Some).map_err(|mut error| {
+            // The last struct knows only its own keys, but the message must offer all.
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
-                known.extend(taken);
+                known.extend(taken.iter());
             }
             error
         })

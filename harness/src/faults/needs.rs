@@ -7,8 +7,8 @@ use super::trigger::Trigger;
 use super::{AnyFault, KINDS, Resource, Selector};
 use crate::config::units::Time;
 use crate::store::description::Description;
+use crate::store::description::files::FileRole;
 use crate::store::disk;
-use crate::store::files::FileRole;
 use crate::testbed::tracer::Skew;
 use crate::testbed::{Instrument, Placement, Replacement, tracer};
 
@@ -159,12 +159,15 @@ impl Needs {
     /// Returns why this machine cannot meet the needs for `target`, if it cannot.
     pub fn unavailable_here(&self, target: &Description) -> Option<String> {
         if self.has(Feature::Packets) {
-            return Placement::of(target, &[]).require_switch("it").err().map(|error| error.what);
+            return Placement::of(target, &[])
+                .require_switch("it")
+                .err()
+                .map(|error| error.message);
         }
         if self.is_traced() {
             return tracer::unavailable().map(String::from);
         }
-        (self.has(Feature::FileLayer) && target.disk.is_none())
+        (self.has(Feature::FileLayer) && target.launch.disk.is_none())
             .then(disk::cannot_mount)?
             .map(String::from)
     }
@@ -189,10 +192,10 @@ impl Feature {
         };
         let is_external = target.is_external();
         // Only then can the process that listens at a node's address be the node.
-        let is_here = target.urls.is_empty()
-            && target.addresses.iter().all(|address| address.ip().is_loopback());
+        let is_here = target.external.urls.is_empty()
+            && target.external.addresses.iter().all(|address| address.ip().is_loopback());
         match self {
-            Feature::OwnProcesses | Feature::FileLayer if target.compose.is_some() => {
+            Feature::OwnProcesses | Feature::FileLayer if target.containers.compose.is_some() => {
                 Some("its nodes are containers, and this needs local processes".to_string())
             }
             Feature::OwnProcesses
@@ -205,36 +208,43 @@ impl Feature {
                 .needs_shared_network()
                 .map(|why| format!("this fault needs the packet switch, but {why}")),
             Feature::Packets => Feature::Supervision.missing_from(target),
-            Feature::Kill => requires(!is_external || target.kill.is_some(), "`kill` and `start`")
-                .or(requires(
-                    is_here || target.process.is_some(),
-                    "`process`, to prove the effect",
-                )),
+            Feature::Kill => {
+                requires(!is_external || target.external.kill.is_some(), "`kill` and `start`").or(
+                    requires(
+                        is_here || target.external.process.is_some(),
+                        "`process`, to prove the effect",
+                    ),
+                )
+            }
             Feature::Pause => {
-                let is_provable = target.paused.is_some() || is_here && target.process.is_none();
-                requires(!is_external || target.pause.is_some(), "`pause` and `resume`")
+                let is_provable = target.external.paused.is_some()
+                    || is_here && target.external.process.is_none();
+                requires(!is_external || target.external.pause.is_some(), "`pause` and `resume`")
                     .or(requires(is_provable, "`process` and `paused`, to prove the effect"))
             }
             Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
             Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
-                if !target.leaders.is_one() =>
+                if !target.general.leaders.is_one() =>
             {
-                Some(format!("it has no single leader (`leaders: {}`)", target.leaders.name()))
+                Some(format!(
+                    "it has no single leader (`leaders: {}`)",
+                    target.general.leaders.name()
+                ))
             }
             Feature::Promote | Feature::Membership | Feature::SpareNode if target.is_sharded() => {
                 Some("it is sharded, and this fault cannot name a group".to_string())
             }
             // Without a shared log, a node that lost its data need not wait for the others.
-            Feature::Positions if !target.leaders.is_one() => None,
+            Feature::Positions if !target.general.leaders.is_one() => None,
             Feature::Leader => {
                 requires(target.reports_leader(), "`leader` or `role`, so the leader is unknown")
             }
             Feature::Positions => {
                 requires(target.reports_position(), "pair of `applied` and `committed`")
             }
-            Feature::Promote => requires(target.promote.is_some(), "`promote`"),
+            Feature::Promote => requires(target.admin.promote.is_some(), "`promote`"),
             Feature::Membership | Feature::SpareNode => {
-                requires(target.spare.is_some(), "`spare`, `add` and `remove`")
+                requires(target.launch.spare.is_some(), "`spare`, `add` and `remove`")
             }
         }
     }
@@ -243,8 +253,9 @@ impl Feature {
 impl AnyFault {
     /// Returns why `target` does not support this fault with `schedule`, if it does not.
     pub fn refusal(&self, schedule: &Schedule, target: &Description) -> Option<Refusal> {
-        if let Some(name) = self.needs().task.filter(|name| !target.tasks.contains_key(name)) {
-            let names: Vec<&str> = target.tasks.keys().map(String::as_str).collect();
+        if let Some(name) = self.needs().task.filter(|name| !target.admin.tasks.contains_key(name))
+        {
+            let names: Vec<&str> = target.admin.tasks.keys().map(String::as_str).collect();
             let help = match names.is_empty() {
                 true => "add it to `tasks` of the description; see docs/targets.md".to_string(),
                 false => format!("it has the tasks {}", names.join(", ")),
@@ -252,7 +263,7 @@ impl AnyFault {
             let reason = format!("its description has no task `{name}`");
             return Some(Refusal { reason, advice: Some(help) });
         }
-        let declared = target.refuses.get(self.kind()).cloned();
+        let declared = target.general.refuses.get(self.kind()).cloned();
         if let Some(reason) = declared.or_else(|| self.needs().unmet_by(target)) {
             return Some(Refusal { reason, advice: None });
         }
@@ -285,8 +296,8 @@ fn supported_kinds(target: &Description) -> Vec<&'static str> {
         let is_met = |fault: &AnyFault| {
             Needs { has_peers: false, ..fault.needs() }.unmet_by(target).is_none()
         };
-        !target.refuses.contains_key(kind.name)
-            && (kind.name != "task" || !target.tasks.is_empty())
+        !target.general.refuses.contains_key(kind.name)
+            && (kind.name != "task" || !target.admin.tasks.is_empty())
             && (kind.name != "stall" || Feature::Stalls.missing_from(target).is_none())
             && (examples.is_empty() || examples.iter().any(is_met))
     });

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Feature, KINDS, Problem, Selector};
 use crate::config::units::Time;
 use crate::config::{Step, is_default};
-use crate::store::files::FilePattern;
+use crate::store::description::files::FilePattern;
 use crate::testbed::FileCall;
 
 /// The limit on the `delay` of a system call, which blocks a thread of the node for that long.

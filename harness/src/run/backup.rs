@@ -12,8 +12,8 @@ use splitbrain_workloads::history::{Micros, Origin};
 use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
 
 use super::Run;
-use super::recorder::Route;
-use crate::store::backup;
+use super::load::recorder::Route;
+use crate::store::client::backup;
 
 /// The time limit for a backup and its restore, which take seconds even for an empty store.
 const BOUND: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ impl Run<'_> {
 
     /// Runs the backup command, and parses the content of the restored copy from its output.
     async fn restore(&self) -> anyhow::Result<BTreeMap<Key, Value>> {
-        let line = self.target.description().backup.as_deref();
+        let line = self.target.description().admin.backup.as_deref();
         let line = line.context("the description of the target has no `backup`")?;
         let (status, output) = self.cluster.run_for(OPERATOR, line, BOUND).await?;
         if status != 0 {

@@ -7,7 +7,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::Run;
 use crate::results::{nofollow, secret};
 use crate::suite::checks::{Check, CheckSpec};
-use crate::testbed::host::local::command::TimedOut;
+use crate::testbed::local::command::TimedOut;
 
 /// The number of lines of output that an event keeps, and of characters in each.
 const LINES_MAX: usize = 20;

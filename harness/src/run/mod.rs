@@ -8,39 +8,23 @@
 //! [`evaluate`] then hands these files to the judge, so a run that ended early is judged like any other.
 //! Each further workload has its own clients, history, events and audit.
 
-mod after_faults;
 mod audit;
 pub(crate) mod backup;
 pub mod batch;
 pub mod by_hand;
 mod checks;
-mod clients;
-mod data_location;
-mod direct_client;
 pub mod evaluate;
 mod first_start;
 mod fixed_ports;
-mod functions;
-mod hosts;
-pub mod interactive;
-pub mod job;
-mod live_check;
 mod load;
-pub mod machine;
+mod observers;
 mod owners;
-pub mod panics;
 mod phases;
 pub mod pool;
 mod preflight;
 pub mod probe;
-mod recorder;
 pub mod recording;
-mod replication;
-mod routing;
 mod setup;
-pub mod signals;
-mod starvation;
-mod trials;
 
 use std::sync::{Arc, Mutex};
 
@@ -51,7 +35,8 @@ use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
 
 use self::by_hand::{ByHand, Prompt};
-use self::clients::ClientPool;
+use self::load::clients::ClientPool;
+use self::pool::panics;
 use self::recording::{Listener, Recording};
 pub use self::setup::setup;
 use crate::faults::Injection;
@@ -63,7 +48,7 @@ use crate::testbed::Replacement;
 use crate::testbed::clock::Clock;
 use crate::testbed::cluster::Cluster;
 use crate::testbed::events::EventLog;
-use crate::testbed::host::local::process::Processes;
+use crate::testbed::local::process::Processes;
 
 /// The resources of a run.
 pub struct RunContext {

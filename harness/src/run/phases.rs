@@ -13,10 +13,11 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use tokio::sync::watch;
 
 use super::by_hand::{ByHand, End};
-use super::live_check::LiveCheck;
 use super::load::Load;
-use super::routing::Router;
-use super::{CleanupState, Run, first_start, starvation};
+use super::load::live_check::LiveCheck;
+use super::load::routing::Router;
+use super::observers::starvation;
+use super::{CleanupState, Run, first_start};
 use crate::faults::schedule::FaultPlan;
 use crate::faults::{Feature, Injection, Injector};
 use crate::results::{secret, space};
@@ -24,7 +25,7 @@ use crate::store::GroupId;
 use crate::store::disk::DiskControl;
 use crate::suite::stop::Stop;
 use crate::testbed::cluster::Frozen;
-use crate::testbed::host::local::cpu_time::CpuTime;
+use crate::testbed::local::cpu_time::CpuTime;
 use crate::testbed::status::ClusterStatus;
 use crate::testbed::{NodeChange, Testbed as _};
 
@@ -254,7 +255,7 @@ impl Run<'_> {
             workers.push(self.clients.worker(*node).await?);
         }
 
-        let routing = self.target.description().routing;
+        let routing = self.target.description().client.routing;
         let router = Router::new(routing, nodes.len(), self.cluster.status());
         Ok(Load {
             workers,

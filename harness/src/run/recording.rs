@@ -9,7 +9,7 @@ use splitbrain_reports::record::{Event, EventRecord, Phase, RunSetup};
 use splitbrain_workloads::history::{Header, Micros};
 use tokio::task::JoinHandle;
 
-use super::recorder::Recorder;
+use super::load::recorder::Recorder;
 use crate::results::directory::RunDirectory;
 use crate::testbed::clock::Clock;
 use crate::testbed::events::EventLog;

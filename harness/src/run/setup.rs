@@ -32,7 +32,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         },
         spares: target.spares(),
         is_external: !placement.owns_nodes(),
-        leaders: target.description().leaders,
+        leaders: target.description().general.leaders,
         reads_locally: target.reads_locally(),
         promises_progress: target.promises_progress(),
         invariants: target.invariants(),

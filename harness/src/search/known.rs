@@ -3,7 +3,7 @@
 use serde::Serialize;
 use splitbrain_reports::record::{Day, KnownBug, RunRecord};
 
-use crate::store::exploration::KnownFinding;
+use crate::store::description::exploration::KnownFinding;
 
 /// The bugs that are tolerated today.
 #[derive(Serialize)]

@@ -15,8 +15,8 @@ use crate::config::usage::usage;
 use crate::results::hash;
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::exploration::{Exploration, Promise};
-use crate::store::spec::{DEFAULT_NODES, TargetSpec};
+use crate::store::description::exploration::{Exploration, Promise};
+use crate::store::loading::spec::{DEFAULT_NODES, TargetSpec};
 use crate::suite::gates::Gates;
 use crate::suite::limits::NODES_MAX;
 use crate::suite::plan::PlannedRun;
@@ -61,7 +61,7 @@ impl Subject {
     ///
     /// If the key `explore` of the description is wrong.
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
-        let exploration = describe(&plan.target, kinds)?.explore;
+        let exploration = describe(&plan.target, kinds)?.general.explore;
         check(&exploration).map_err(|problem| {
             usage(format!(
                 "`explore` of the description: {problem}\n  = help: see docs/exploring.md"
@@ -103,8 +103,12 @@ impl Subject {
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
             // An unreadable file is ignored here, because starting a node reports that error.
-            let inputs: Vec<_> =
-                description.copies.values().map(|path| hash::hash(path.as_ref()).ok()).collect();
+            let inputs: Vec<_> = description
+                .launch
+                .copies
+                .values()
+                .map(|path| hash::hash(path.as_ref()).ok())
+                .collect();
             (description, inputs, base.target.all_settings(), base.consistency, sizes, load)
         });
         super::fingerprint(&(parts.collect::<Vec<_>>(), &self.known, options))
@@ -112,8 +116,8 @@ impl Subject {
 
     /// Returns the target of a variant with the settings that make snapshots frequent.
     pub(super) fn with_snapshots(&self, variant: &Variant) -> TargetSpec {
-        let mut snapshots = variant.description.snapshots.clone().unwrap_or_default();
-        let promised = [&variant.promise.set, &variant.description.explore.set];
+        let mut snapshots = variant.description.launch.snapshots.clone().unwrap_or_default();
+        let promised = [&variant.promise.set, &variant.description.general.explore.set];
         snapshots.set.retain(|name, _| promised.iter().all(|set| !set.contains_key(name)));
         self.with_settings(&variant.base.target, &snapshots.set)
     }
@@ -126,7 +130,7 @@ impl Subject {
     ) -> TargetSpec {
         let current = target.all_settings();
         let is_chosen = |name: &String| {
-            let declared = target.kind_in(&self.kinds).and_then(|kind| kind.set.get(name));
+            let declared = target.kind_in(&self.kinds).and_then(|kind| kind.general.set.get(name));
             let default = declared.map(|setting| &setting.default);
             let is_changed = current.get(name).is_some_and(|value| Some(value) != default);
             self.given.settings.contains(name) || (self.given.is_suite && is_changed)
@@ -151,7 +155,7 @@ impl Subject {
         let sizes = self.sizes(base.target.nodes, &promise, &description);
         base.target.nodes = sizes[0];
 
-        let is_eventual = !self.given.is_suite && !description.leaders.is_one();
+        let is_eventual = !self.given.is_suite && !description.general.leaders.is_one();
         let usual = is_eventual.then(|| "eventual".parse().expect("this is a level"));
         base.consistency = base.consistency.or(promise.consistency).or(usual);
 
@@ -166,7 +170,7 @@ impl Subject {
         let is_fixed = self.given.is_suite
             || self.given.settings.contains("nodes")
             || !description.has_own_processes()
-            || !description.kinds.is_empty()
+            || !description.launch.kinds.is_empty()
             || description.is_sharded();
         if is_fixed {
             return vec![own];

@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use splitbrain_workloads::operation::NodeId;
 
 use super::description::Description;
-use super::request::{Request, Response};
+use super::description::request::{Request, Response};
 use super::{Topology, template};
 
 /// The members of a cluster.
@@ -37,7 +37,8 @@ impl Members {
             let listed = pointer.as_ref().map(|pointer| answer.find(pointer)).unwrap_or_default();
             listed.as_array().into_iter().flatten().map(node).collect()
         };
-        let (voters, learners) = (list(&description.voters)?, list(&description.learners)?);
+        let (voters, learners) =
+            (list(&description.status.voters)?, list(&description.status.learners)?);
         if voters.is_empty() {
             return Err(format!("`voters` finds no member in {}", answer.excerpt()));
         }
@@ -66,9 +67,9 @@ impl MemberChange {
     /// Returns the key of the description for this change, and its request.
     pub(crate) fn request(self, description: &Description) -> (&'static str, Option<&Request>) {
         match self {
-            Self::Add(_) => ("add", description.add.as_ref()),
-            Self::Promote(_) => ("promote-learner", description.promote_learner.as_ref()),
-            Self::Remove(_) => ("remove", description.remove.as_ref()),
+            Self::Add(_) => ("add", description.admin.add.as_ref()),
+            Self::Promote(_) => ("promote-learner", description.admin.promote_learner.as_ref()),
+            Self::Remove(_) => ("remove", description.admin.remove.as_ref()),
         }
     }
 }
@@ -85,8 +86,7 @@ mod tests {
         };
         let topology =
             Topology { nodes: NodeId::first(3).map(endpoints).collect(), ..Topology::default() };
-        let (voters, learners) = (Some("/voters".to_string()), Some("/learners".to_string()));
-        let description = Description { voters, learners, ..Description::default() };
+        let description = Description::parse("{ voters: /voters, learners: /learners }").unwrap();
         Members::parse(&Response::new(200, answer.to_string()), &description, &topology)
     }
 

@@ -5,78 +5,40 @@
 //! turns that into a [`Target`], which expands command lines, probes nodes and creates [`Client`]s.
 //! Nodes are started by the testbed.
 
-pub(crate) mod anchor;
-mod answer;
-pub(crate) mod backup;
-pub(crate) mod catalog;
-pub mod conformance;
+pub mod client;
 pub mod description;
 pub mod disk;
-pub mod driver;
-mod exits;
-pub mod exploration;
-pub mod files;
-pub(crate) mod http;
-pub(crate) mod keys;
-mod known_targets;
 mod launcher;
 pub(crate) mod layer_call;
-pub(crate) mod like;
+pub mod loading;
 mod members;
-pub(crate) mod merge;
 mod names;
-mod network_needs;
-mod node_kinds;
-pub(crate) mod omissions;
-pub(crate) mod operators;
-mod prefix;
-pub(crate) mod problems;
 pub(crate) mod program;
 mod remote;
-pub(crate) mod request;
 pub(crate) mod role;
-mod services;
-mod shell;
-pub mod spec;
-pub(crate) mod standalone;
 mod status;
-mod stream;
 pub mod target;
-pub mod task;
 pub(crate) mod template;
-mod timeouts;
 mod topology;
-mod unset;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
-use thiserror::Error;
 
-pub use catalog::{kinds, kinds_of, open};
-pub use exits::{AllowedExit, ExitsByDesign};
-pub use known_targets::KnownTargets;
+pub use client::prefix::KeyPrefix;
+pub use description::exits::{AllowedExit, ExitsByDesign};
+pub use description::node_kinds::NodeKind;
+pub use description::services::Services;
+pub use description::timeouts::{Timeouts, TimeoutsSpec};
 pub use launcher::{Child, Launcher};
+pub use loading::catalog::{kinds, kinds_of, open};
+pub use loading::known_targets::KnownTargets;
 pub use members::{MemberChange, Members};
-pub use node_kinds::NodeKind;
-pub use prefix::KeyPrefix;
 pub use remote::{Question, RemoteNodes};
-pub use services::Services;
 pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
-pub use timeouts::{Timeouts, TimeoutsSpec};
 pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Sidecar, Topology, ipv6_of};
-
-/// A problem with this machine that prevents a run, such as a missing program. The exit code is 4.
-#[derive(Debug, Error)]
-#[error("{what}\n  = help: {help}")]
-pub struct SetupError {
-    /// The problem.
-    pub what: String,
-    /// A hint on how to fix it.
-    pub help: String,
-}
 
 /// The failure of a probe or an administrative request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,11 +19,11 @@ use nix::unistd::{User, geteuid};
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::NodeId;
 
-use super::shell::{self, Part};
+use super::loading::spec::TargetSpec;
+use super::template::shell::{self, Part};
 use super::template::{self, Placeholder};
 use super::{PASSWORD_VARIABLE, Topology};
 use crate::results::secret;
-use crate::store::spec::TargetSpec;
 
 /// The values of placeholders, from the point of view of one node.
 pub(super) struct Names<'a> {

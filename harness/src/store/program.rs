@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::SetupError;
+use splitbrain_reports::Diagnostic;
+
 use crate::results::secret;
 
 /// The time limit for `version` and `check`. A Java program on a busy machine takes several
@@ -14,14 +15,14 @@ const BOUND: Duration = Duration::from_secs(60);
 
 /// Finds a program by its path, on `PATH`, or in splitbrain's own directory, which contains the
 /// drivers.
-pub(crate) fn program_of(word: &str) -> Result<PathBuf, SetupError> {
+pub(crate) fn program_of(word: &str) -> Result<PathBuf, Diagnostic> {
     let (found, what) = match word.contains('/') {
         true => (Some(word.into()), format!("there is no program {word}")),
         false => (on_path(word), format!("{word} is neither on PATH nor beside splitbrain")),
     };
     let found = found.and_then(|path| std::path::absolute(path).ok());
-    found.filter(|path| path.is_file()).ok_or_else(|| SetupError {
-        what,
+    found.filter(|path| path.is_file()).ok_or_else(|| Diagnostic {
+        message: what,
         help: "install it, or give its path; a path begins where splitbrain is started".to_string(),
     })
 }
@@ -37,7 +38,7 @@ fn on_path(program: &str) -> Option<PathBuf> {
 
 /// Runs a command and returns its standard output. The error quotes the output of a failed command.
 pub(super) fn output(words: &[String]) -> Result<String, String> {
-    let program = program_of(&words[0]).map_err(|error| error.what)?;
+    let program = program_of(&words[0]).map_err(|error| error.message)?;
     let run = || -> std::io::Result<_> {
         // Files instead of pipes, which a surviving grandchild would keep open.
         let mut files = [tempfile::tempfile()?, tempfile::tempfile()?];

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::{Key, NodeId};
 
-use super::request::Request;
+use super::description::request::Request;
 use super::{RequestError, Target, Topology};
 
 /// Executes requests on the machine of a node.

@@ -11,26 +11,30 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::{Value as Json, json};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Invariant, Leaders, Role};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Capability, Key, NodeId};
 
-use super::description::{Description, VARS_FILE, to_json};
-use super::driver::{DriverClient, DriverNode};
-use super::http::{self, HttpClient};
+use super::client::driver::{DriverClient, DriverNode};
+use super::client::exchange;
+use super::client::http::{self, HttpClient};
+use super::client::prefix::{KeyPrefix, PrefixedClient};
+use super::description::keys;
+use super::description::node_kinds::{self, NodeKind};
+use super::description::request::{Check, Request, Response};
+use super::description::{Description, Launch, Status, VARS_FILE, to_json};
+use super::loading::spec::TargetSpec;
 use super::names::Names;
-use super::node_kinds::{self, NodeKind};
-use super::prefix::{KeyPrefix, PrefixedClient};
 use super::program::{output, program_of};
-use super::request::{self, Check, Request, Response};
+use super::template::shell;
 use super::{
     Client, GroupId, MemberChange, Members, NodeStatus, Position, Question, Replica, RequestError,
-    SetupError, Sidecar, Topology,
+    Sidecar, Topology,
 };
-use super::{keys, role, shell, template};
+use super::{role, template};
 use crate::results::nofollow::Dir;
 use crate::results::secret;
-use crate::store::spec::TargetSpec;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
@@ -53,9 +57,9 @@ pub struct Target {
 
 impl Target {
     /// Applies the settings, finds the programs, and runs `version` and `check`.
-    pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, SetupError> {
-        let unusable = |what: String| SetupError {
-            what: secret::masked(&what),
+    pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, Diagnostic> {
+        let unusable = |what: String| Diagnostic {
+            message: secret::masked(&what),
             help: "see the keys of a target description in docs/targets.md".to_string(),
         };
         let description = description.with(&spec.all_settings()).map_err(unusable)?;
@@ -67,9 +71,9 @@ impl Target {
             Some(line) => names.words(line).map(Some).map_err(unusable),
             None => Ok(None),
         };
-        let missing = |missing: SetupError| SetupError {
-            help: description.install.clone().unwrap_or(missing.help),
-            what: missing.what,
+        let missing = |missing: Diagnostic| Diagnostic {
+            help: description.general.install.clone().unwrap_or(missing.help),
+            message: missing.message,
         };
         let found = |program: &str| program_of(program).map_err(missing);
         let programs =
@@ -77,17 +81,18 @@ impl Target {
         let programs = programs.collect::<Result<Vec<_>, _>>()?;
         // An external cluster has no program.
         let program = programs.into_iter().next().unwrap_or_default();
-        if let Some(words) = line(&description.driver)? {
+        if let Some(words) = line(&description.client.driver)? {
             found(&words[0])?;
         }
-        let version = match &description.version {
+        let version = match &description.general.version {
             Some(line) => {
                 version_in(&run_early(line, spec, &description).map_err(unusable).map_err(missing)?)
             }
             None => String::new(),
         };
-        let is_promised = description.progress.unwrap_or(description.leaders == Leaders::Many);
-        let answer = match &description.check {
+        let is_promised =
+            description.admin.progress.unwrap_or(description.general.leaders == Leaders::Many);
+        let answer = match &description.general.check {
             Some(line) => {
                 let refused =
                     |why| format!("the target `{}` refuses these settings: {why}", spec.kind);
@@ -158,7 +163,7 @@ impl Target {
                 topology.commands.as_ref().ok_or(Permanent("no command can be run".into()))?;
             let command = key.map_or(command.clone(), |key| command.replace("{key}", key.as_str()));
             let words = names.words(&command).map_err(Permanent)?;
-            program_of(&words[0]).map_err(|missing| Permanent(secret::masked(&missing.what)))?;
+            program_of(&words[0]).map_err(|missing| Permanent(secret::masked(&missing.message)))?;
             let ended = commands.run(&words, limit).await;
             let (status, text) = ended.map_err(|error| Transient(format!("{error:#}")))?;
             (Response::new(status, text), 0..1)
@@ -194,9 +199,9 @@ impl Target {
                 "timeout-ms" => Some(Json::from(limit.as_millis().max(1) as u64)),
                 name => names.value(name).map(Json::String),
             };
-            let headers = &self.description.headers;
+            let headers = &self.description.client.headers;
             let built = request.build(&self.sampler, (&base, headers), &values, limit);
-            let answer = request::send(built.expect("the request has a method")).await;
+            let answer = exchange::send(built.expect("the request has a method")).await;
             let silent = |_| Transient(format!("no answer within {} ms", limit.as_millis()));
             (answer.map_err(silent)?, 200..300)
         };
@@ -233,7 +238,7 @@ impl Target {
 
     /// Returns the initial members with their kinds; none if the description has no `kinds`.
     pub fn kinds(&self) -> impl Iterator<Item = (NodeId, &NodeKind)> {
-        node_kinds::assign(&self.description.kinds, self.spec.nodes)
+        node_kinds::assign(&self.description.launch.kinds, self.spec.nodes)
     }
 
     fn kind(&self, node: NodeId) -> Option<&NodeKind> {
@@ -254,12 +259,12 @@ impl Target {
     /// Returns a node's `ready` request, or else its `status`.
     fn ready_request(&self, node: NodeId) -> Option<&Request> {
         let own = self.kind(node).and_then(|kind| kind.ready.as_ref().or(kind.status.as_ref()));
-        own.or(self.description.ready.as_ref()).or(self.description.status.as_ref())
+        own.or(self.description.status.ready.as_ref()).or(self.description.status.request.as_ref())
     }
 
     /// Returns a node's `status` request. That of the description is meant for nodes with data.
     fn status_request(&self, node: NodeId) -> Option<&Request> {
-        let common = self.description.status.as_ref().filter(|_| self.holds_data(node));
+        let common = self.description.status.request.as_ref().filter(|_| self.holds_data(node));
         self.kind(node).and_then(|kind| kind.status.as_ref()).or(common)
     }
 
@@ -322,7 +327,7 @@ impl Target {
         topology: &Topology,
         is_first_start: bool,
     ) -> anyhow::Result<Vec<String>> {
-        let Description { run, first, spare, services, sidecars, .. } = &*self.description;
+        let Launch { run, first, spare, services, sidecars, .. } = &self.description.launch;
         let names = self.names(topology, topology.owner(node));
         let more = first.as_ref().filter(|_| node == NodeId(1) && is_first_start);
         let line = match topology.sidecars.get(&node) {
@@ -343,7 +348,7 @@ impl Target {
     /// Returns the environment variables of a node, sidecar or service.
     pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
         let names = self.names(topology, topology.owner(node));
-        let env = self.description.env.iter();
+        let env = self.description.launch.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
         topology.environment().into_iter().chain(own).collect()
     }
@@ -378,7 +383,7 @@ impl Target {
                 names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
             Ok((name.clone(), text))
         };
-        let Description { files, vars, .. } = &*self.description;
+        let Launch { files, vars, .. } = &self.description.launch;
         let vars = (!vars.is_empty()).then(|| {
             Ok((VARS_FILE.to_string(), names.assignments(vars).map_err(anyhow::Error::msg)?))
         });
@@ -389,7 +394,7 @@ impl Target {
     /// files in `folder`; `None` if the store has no such layer.
     pub fn disk_layer(&self, folder: &Path) -> Option<Vec<String>> {
         let folder = folder.display().to_string();
-        let disk = self.description.disk.as_ref()?;
+        let disk = self.description.launch.disk.as_ref()?;
         Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
     }
 
@@ -400,7 +405,7 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), String> {
-        let Description { services, .. } = &*self.description;
+        let services = &self.description.launch.services;
         let request = match topology.sidecars.get(&node) {
             // A sidecar need not listen anywhere.
             Some(Sidecar { of: Some(_), .. }) => return Ok(()),
@@ -432,7 +437,7 @@ impl Target {
             return Some(NodeStatus { replicas: Vec::new() });
         }
         if let Some(id) =
-            description.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null())
+            description.status.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null())
         {
             topology.learn(template::plain(&id), node);
         }
@@ -450,7 +455,7 @@ impl Target {
 
     /// Returns the part of a status for each replica.
     fn replicas_in(&self, status: &Response) -> Vec<Response> {
-        let Some(at) = &self.description.replicas else { return vec![status.clone()] };
+        let Some(at) = &self.description.status.replicas else { return vec![status.clone()] };
         let item = |json| Response { json, ..Response::default() };
         match status.find(at) {
             Json::Array(items) => items.into_iter().map(item).collect(),
@@ -462,7 +467,7 @@ impl Target {
     fn replica(&self, answer: &Response, topology: &Topology, node: NodeId) -> Option<Replica> {
         let description = &*self.description;
         let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
-        let group = match part(&description.group) {
+        let group = match part(&description.status.group) {
             Some(name) => group_named(&name)?,
             None => GroupId::DEFAULT,
         };
@@ -471,9 +476,10 @@ impl Target {
             let value = template::plain(&part(at)?);
             value.parse::<u64>().ok()
         };
-        let named = part(&description.leader).map(|name| topology.node_of(&template::plain(&name)));
-        let role = match (part(&description.role), named) {
-            (Some(role), _) => role::of(&template::plain(&role), &description.leader_roles),
+        let named =
+            part(&description.status.leader).map(|name| topology.node_of(&template::plain(&name)));
+        let role = match (part(&description.status.role), named) {
+            (Some(role), _) => role::of(&template::plain(&role), &description.status.leader_roles),
             (None, Some(leader)) if leader == Some(node) => Role::Leader,
             (None, Some(_)) => Role::Follower,
             (None, None) => Role::Up,
@@ -485,20 +491,21 @@ impl Target {
             let value = template::plain(&part(at)?).parse::<f64>().ok();
             value.filter(|value| *value >= 0.0)
         };
-        let position = match (number(&description.applied), decimal(&description.lag)) {
+        let position = match (number(&description.status.applied), decimal(&description.status.lag))
+        {
             // In some stores only the leader reports a commit index. Applied entries are committed.
-            (Some(applied), _) if description.committed.is_some() => Position::Log {
+            (Some(applied), _) if description.status.committed.is_some() => Position::Log {
                 applied,
-                committed: number(&description.committed).unwrap_or(applied),
+                committed: number(&description.status.committed).unwrap_or(applied),
             },
             (_, Some(lag)) => Position::Lag(lag.ceil() as u64),
-            _ if description.lag.is_some() && role == Role::Leader => Position::Lag(0),
+            _ if description.status.lag.is_some() && role == Role::Leader => Position::Lag(0),
             _ => Position::Unknown,
         };
         Some(Replica {
             group,
             role,
-            epoch: number(&description.epoch),
+            epoch: number(&description.status.epoch),
             // If nodes report only their role, assume that they follow the last known leader.
             leader: match named {
                 // A leader need not name itself.
@@ -506,8 +513,8 @@ impl Target {
                 None => topology.node_of(&last_leader).filter(|_| role != Role::Up),
             },
             position,
-            committed: number(&description.committed),
-            reported_delay: decimal(&description.seconds_behind)
+            committed: number(&description.status.committed),
+            reported_delay: decimal(&description.status.seconds_behind)
                 .map(|seconds| Micros((seconds * 1e6) as u64)),
         })
     }
@@ -520,7 +527,7 @@ impl Target {
         key: &Key,
         limit: Duration,
     ) -> Result<GroupId, String> {
-        let request = self.description.owner.as_ref().ok_or("the target has no `owner`")?;
+        let request = self.description.status.owner.as_ref().ok_or("the target has no `owner`")?;
         let key = &self.key_prefix(topology).map_or_else(|| key.clone(), |prefix| prefix.add(key));
         let answer = self.ask_about(Some(key), request, topology, node, None, limit).await?;
         let at = request.group.as_deref().unwrap_or("/group");
@@ -536,7 +543,7 @@ impl Target {
         is_late: bool,
         limit: Duration,
     ) -> Option<String> {
-        let Description { leader, role, epoch, applied, committed, lag, .. } = &*self.description;
+        let Status { leader, role, epoch, applied, committed, lag, .. } = &self.description.status;
         let (mut answers, mut refused) = (Vec::new(), None);
         for node in NodeId::first(self.spec.nodes).filter(|node| self.holds_data(*node)) {
             match self.ask(self.status_request(node)?, topology, node, None, limit).await {
@@ -546,14 +553,14 @@ impl Target {
         }
         let Some(last) = answers.last() else { return refused };
         let items: Vec<Response> = answers.iter().flat_map(|all| self.replicas_in(all)).collect();
-        if let (Some(at), []) = (&self.description.replicas, &items[..]) {
+        if let (Some(at), []) = (&self.description.status.replicas, &items[..]) {
             return Some(format!(
                 "`replicas: {at}` finds no replica in the status {}",
                 last.excerpt()
             ));
         }
         let keys = [
-            ("group", &self.description.group),
+            ("group", &self.description.status.group),
             ("leader", leader),
             ("role", role),
             ("epoch", epoch),
@@ -579,7 +586,8 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), String> {
-        let request = self.description.promote.as_ref().ok_or("the target has no `promote`")?;
+        let request =
+            self.description.admin.promote.as_ref().ok_or("the target has no `promote`")?;
         self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
     }
 
@@ -609,7 +617,7 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Result<Members, String> {
-        let Description { members, status, .. } = &*self.description;
+        let Status { members, request: status, .. } = &self.description.status;
         let request = members.as_ref().or(status.as_ref()).ok_or("the target has no `members`")?;
         let answer = self.ask(request, topology, node, None, limit).await?;
         Members::parse(&answer, &self.description, topology)
@@ -660,7 +668,7 @@ impl Target {
     /// Returns the prefix that the keys of a run have in the store, if any.
     pub fn key_prefix(&self, topology: &Topology) -> Option<KeyPrefix> {
         let is_wanted =
-            self.description.key_prefix.unwrap_or(!self.description.has_own_processes());
+            self.description.client.key_prefix.unwrap_or(!self.description.has_own_processes());
         is_wanted.then(|| KeyPrefix::of(&topology.token))
     }
 
@@ -672,8 +680,12 @@ impl Target {
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = topology.driver.clone() {
-            let nodes =
-                self.description.redirect.as_ref().map(|_| DriverNode::table(topology, routes));
+            let nodes = self
+                .description
+                .client
+                .redirect
+                .as_ref()
+                .map(|_| DriverNode::table(topology, routes));
             return Box::new(DriverClient {
                 driver,
                 address,
@@ -718,7 +730,9 @@ fn version_in(text: &str) -> String {
 /// environment, the check is left until the target is opened.
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
-    let Some(check) = description.check.as_ref().filter(|_| is_known) else { return Ok(()) };
+    let Some(check) = description.general.check.as_ref().filter(|_| is_known) else {
+        return Ok(());
+    };
     run_early(check, spec, description).map(drop)
 }
 
@@ -729,7 +743,7 @@ fn run_early(line: &str, spec: &TargetSpec, description: &Description) -> Result
         let private = std::fs::Permissions::from_mode(0o700);
         let directory = tempfile::Builder::new().permissions(private).tempdir()?;
         let opened = Dir::trusted(directory.path())?;
-        for (name, text) in &description.files {
+        for (name, text) in &description.launch.files {
             if template::names(text).is_empty() {
                 opened.write(name, template::text(text, &|_| None).as_bytes())?;
             }

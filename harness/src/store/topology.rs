@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
-use super::driver::Driver;
+use super::client::driver::Driver;
 use super::{Launcher, RemoteNodes};
 
 /// The addresses and the directory of one process.

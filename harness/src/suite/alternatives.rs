@@ -13,7 +13,7 @@ use super::plan::PlannedRun;
 use super::stop::Stop;
 use super::validate::validate;
 use crate::store::KnownTargets;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 
 /// The maximum number of repetitions of one run. Each takes as long as the run itself.
 pub const TRIES_MAX: usize = 3;

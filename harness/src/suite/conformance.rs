@@ -7,9 +7,9 @@ use super::validate::validate;
 use super::{Run, Suite};
 use crate::config;
 use crate::store::KnownTargets;
-use crate::store::conformance::Configuration;
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::description::conformance::Configuration;
+use crate::store::loading::spec::TargetSpec;
 
 /// Returns the valid suite for `target`. The runs of the second configuration are named `2-LOAD`.
 ///

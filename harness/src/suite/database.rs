@@ -62,7 +62,7 @@ fn target(test: &Test) -> Result<Json, String> {
     })?;
     let (own, _) =
         config::parse::<Description>(FILE, text).expect("an embedded file is well-formed");
-    let driver = own.driver.as_deref().expect("a database has a driver");
+    let driver = own.client.driver.as_deref().expect("a database has a driver");
 
     let mut target = to_json(&own);
     target["driver"] = json!(format!("{driver} --name {}", test.name));

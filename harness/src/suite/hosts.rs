@@ -45,8 +45,10 @@ impl PlannedRun {
         texts.extend(self.target.all_settings().into_values());
         let promotes =
             self.faults.iter().any(|planned| planned.fault.needs().has(Feature::Promote));
-        let promote = if promotes { description.promote.clone() } else { None };
-        let description = &Description { promote, ..description.clone() };
+        let mut description = description.clone();
+        if !promotes {
+            description.admin.promote = None;
+        }
         let mentions = |is_wanted: &dyn Fn(&str) -> bool| {
             let mut names = texts.iter().flat_map(|text| template::names(text));
             description.mentions(is_wanted) || names.any(is_wanted)
@@ -56,7 +58,7 @@ impl PlannedRun {
         }
         let is_path_of_another_node = |name: &str| {
             name.rsplit_once('.').is_some_and(|(whose, last)| {
-                PATHS.contains(&last) && !description.sidecars.contains_key(whose)
+                PATHS.contains(&last) && !description.launch.sidecars.contains_key(whose)
             })
         };
         if mentions(&is_path_of_another_node) {

@@ -45,8 +45,8 @@ use crate::config::units::{Rate, Time};
 use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, is_default};
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::like;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::like;
+use crate::store::loading::spec::TargetSpec;
 use crate::testbed::ssh::HostName;
 use checks::Checks;
 use fault::FaultSpec;
@@ -356,7 +356,7 @@ fn complete_targets(
                 .as_ref()
                 .or_else(|| spec.kind_in(kinds))
                 .and_then(Description::size)
-                .unwrap_or(crate::store::spec::DEFAULT_NODES);
+                .unwrap_or(crate::store::loading::spec::DEFAULT_NODES);
         }
         if let Some(whole) = whole {
             *spec = spec.clone().with_description(whole, kinds);

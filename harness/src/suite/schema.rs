@@ -12,7 +12,7 @@ use super::Suite;
 use crate::config::Schema;
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 
 /// Returns the schema of suites that may name these kinds of target.
 pub fn schema(kinds: &KnownTargets) -> Schema {
@@ -32,7 +32,7 @@ pub fn schema(kinds: &KnownTargets) -> Schema {
 /// Returns the schema of the settings of a named target.
 fn settings(kind: &Description) -> Json {
     let mut keys = json!({ "nodes": { "type": "integer", "description": "The number of nodes." } });
-    for (name, setting) in &kind.set {
+    for (name, setting) in &kind.general.set {
         keys[name] = json!({ "description": setting.about });
         if !setting.values.is_empty() {
             let numbers = setting.values.iter().filter_map(|value| value.parse::<u64>().ok());
@@ -40,7 +40,7 @@ fn settings(kind: &Description) -> Json {
             keys[name]["enum"] = strings.chain(numbers.map(Json::from)).collect();
         }
     }
-    if let Some(switches) = &kind.switches {
+    if let Some(switches) = &kind.general.switches {
         let switch = json!({ "description": "A switch; `splitbrain list switches` explains it." });
         keys["set"] = json!({
             "type": "object",
@@ -51,7 +51,7 @@ fn settings(kind: &Description) -> Json {
     }
     json!({
         "type": ["object", "null"],
-        "description": kind.about.clone().unwrap_or_else(|| kind.name()),
+        "description": kind.general.about.clone().unwrap_or_else(|| kind.name()),
         "properties": keys,
         "additionalProperties": false,
     })

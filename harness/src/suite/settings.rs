@@ -15,7 +15,7 @@ use super::validate::validate;
 use super::{Run, Suite, limits};
 use crate::config::{Problem, Step};
 use crate::store::KnownTargets;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 
 /// One argument of `--set`, written `NAME=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,10 +15,10 @@ use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
 use super::network::Links;
 use super::status::ClusterStatus;
 use super::tracer::{ClocksRead, FunctionPattern, Skew, Stall};
+use crate::store::description::files::{FilePattern, FileRole};
+use crate::store::description::request::Request;
+use crate::store::description::task::Task;
 use crate::store::disk::{DiskControl, DiskReport};
-use crate::store::files::{FilePattern, FileRole};
-use crate::store::request::Request;
-use crate::store::task::Task;
 use crate::store::{MemberChange, Members, RequestError, Timeouts};
 
 /// A change to one node. Signals and starts include the node's sidecars.

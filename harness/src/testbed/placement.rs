@@ -1,11 +1,11 @@
 //! Decides how the nodes of a target reach each other. The choice depends on the description, the hosts
 //! and the kernel, and never on the faults, so all runs of a suite test the same network.
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::NetworkPath;
 
-use super::host::local::namespace;
+use super::local::namespace;
 use super::ssh::HostName;
-use crate::store::SetupError;
 use crate::store::description::Description;
 
 /// Where the nodes of a run are.
@@ -30,7 +30,7 @@ impl Placement {
     pub fn of(description: &Description, hosts: &[HostName]) -> Placement {
         Placement(if !hosts.is_empty() {
             Kind::Hosts(hosts.to_vec())
-        } else if description.compose.is_some() {
+        } else if description.containers.compose.is_some() {
             Kind::Containers
         } else if !description.has_own_processes() {
             Kind::External
@@ -75,14 +75,14 @@ impl Placement {
     /// # Errors
     ///
     /// Why there is none, and how to get one.
-    pub fn require_switch(&self, subject: &str) -> Result<(), SetupError> {
+    pub fn require_switch(&self, subject: &str) -> Result<(), Diagnostic> {
         let why = match self.path() {
             Some(NetworkPath::Switch) => return Ok(()),
             Some(NetworkPath::Proxies { why }) => why,
             None => "splitbrain does not start the nodes".to_string(),
         };
-        Err(SetupError {
-            what: format!("{subject} needs a network of its own for each node: {why}"),
+        Err(Diagnostic {
+            message: format!("{subject} needs a network of its own for each node: {why}"),
             help: namespace::HELP.to_string(),
         })
     }

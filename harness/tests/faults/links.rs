@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain::testbed::host::local::address::RunAddress;
+use splitbrain::testbed::local::address::RunAddress;
 use splitbrain_reports::record::Effect;
 use splitbrain_workloads::operation::NodeId;
 use tokio::io::AsyncWriteExt;

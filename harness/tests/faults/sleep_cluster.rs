@@ -16,10 +16,10 @@ use splitbrain::suite::plan::PlannedRun;
 use splitbrain::testbed::clock::Clock;
 use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
-use splitbrain::testbed::host::local::address::RunAddress;
-use splitbrain::testbed::host::local::files::LocalFiles;
-use splitbrain::testbed::host::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
-use splitbrain::testbed::host::local::process_table::{ProcessStat, Root};
+use splitbrain::testbed::local::address::RunAddress;
+use splitbrain::testbed::local::files::LocalFiles;
+use splitbrain::testbed::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
+use splitbrain::testbed::local::process_table::{ProcessStat, Root};
 use splitbrain::testbed::network::{LinkEvidence, Links, Proxies};
 use splitbrain::testbed::status::ClusterStatus;
 use splitbrain::testbed::{

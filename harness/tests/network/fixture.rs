@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain::testbed::host::local::RunAddress;
-use splitbrain::testbed::host::local::process_table::Root;
+use splitbrain::testbed::local::RunAddress;
+use splitbrain::testbed::local::process_table::Root;
 use splitbrain::testbed::network::{LinkEvidence, Links as _, Proxies, UnknownPeer};
 use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;

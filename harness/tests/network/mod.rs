@@ -15,7 +15,7 @@ use nix::sys::socket::{
     ControlMessage, MsgFlags, Shutdown, SockaddrIn, getsockname, sendmsg, shutdown,
 };
 use splitbrain::testbed::LinkChange::*;
-use splitbrain::testbed::host::local::process_table::Root;
+use splitbrain::testbed::local::process_table::Root;
 use splitbrain::testbed::network::{CutAction, LinkProfile, Links as _};
 use splitbrain_reports::record::Link;
 

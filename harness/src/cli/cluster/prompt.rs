@@ -7,8 +7,8 @@ use tokio::sync::{mpsc, oneshot};
 use super::editor::{Line, Lines};
 use crate::cli::{eprint, print};
 use crate::run::by_hand::command::Command;
+use crate::run::by_hand::interactive::Endpoint;
 use crate::run::by_hand::{Prompt, Reply};
-use crate::run::interactive::Endpoint;
 
 /// Why the prompt has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -120,9 +120,11 @@ fn run_of(
 }
 
 fn scheme(description: &Description) -> &'static str {
-    match description {
-        Description { driver: Some(_), .. } => "",
-        Description { tls: true, .. } => "https://",
-        _ => "http://",
+    if description.client.driver.is_some() {
+        ""
+    } else if description.client.tls {
+        "https://"
+    } else {
+        "http://"
     }
 }

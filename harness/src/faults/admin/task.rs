@@ -19,8 +19,8 @@ use crate::faults::{
     Selector, Skip,
 };
 use crate::store::RequestError;
-use crate::store::request::Request;
-use crate::store::task::Task;
+use crate::store::description::request::Request;
+use crate::store::description::task::Task;
 
 /// The pause between two attempts of a step, and between two observations.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -9,7 +9,7 @@ use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::support::stored_byte::ByteKind;
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::Files;
+use crate::store::description::files::Files;
 
 /// Kills a node, flips one bit of its data, and restarts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

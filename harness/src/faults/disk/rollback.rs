@@ -8,7 +8,7 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::Files;
+use crate::store::description::files::Files;
 
 /// The limit on `age`, because the end of a run may have to wait that long.
 const AGE_MAX: Time = Time::from_secs(30);

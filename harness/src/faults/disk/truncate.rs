@@ -7,7 +7,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
-use crate::store::files::Files;
+use crate::store::description::files::Files;
 
 /// Kills a node, truncates one of its files, and restarts it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -16,7 +16,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::process_snapshot::ProcessSnapshot;
 use super::stored_byte::{BLOCK, ByteKind, StoredByte};
 use crate::faults::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
-use crate::store::files::{FilePattern, FileRole, Files};
+use crate::store::description::files::{FilePattern, FileRole, Files};
 use crate::testbed::{DataChange, DataDir, NodeChange};
 
 /// The fewest non-zero bytes in a file that is damaged. In a shorter log, even the first half may be unsynced.

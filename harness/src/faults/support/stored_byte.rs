@@ -10,7 +10,7 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::task::spawn_blocking;
 
 use crate::faults::FaultContext;
-use crate::store::files::FilePattern;
+use crate::store::description::files::FilePattern;
 use crate::testbed::{DataDir, FileName};
 
 /// The number of consecutive digits that are taken for a decimal number. Shorter runs occur randomly in

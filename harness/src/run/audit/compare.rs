@@ -13,7 +13,7 @@ use splitbrain_workloads::operation::{Consistency, Op, Outcome};
 
 use super::replicas::{Answers, Replicas};
 use crate::run::Run;
-use crate::run::clients::Worker;
+use crate::run::load::clients::Worker;
 use crate::store::Target;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::clock::{Clock, micros};
@@ -38,7 +38,8 @@ pub(in crate::run) fn convergence_timeout(plan: &PlannedRun, target: &Target) ->
 
     let description = target.description();
     let is_eventual = plan.consistency.is_some_and(|level| level.conflicts().is_some());
-    let is_measured = !description.leaders.is_one() || is_eventual || twice_the_gate.is_some();
+    let is_measured =
+        !description.general.leaders.is_one() || is_eventual || twice_the_gate.is_some();
     let is_comparable = !plan.workload.first_reads(Consistency::Local).is_empty();
 
     let timeout = micros(description.timeouts().settle).max(twice_the_gate.unwrap_or_default());

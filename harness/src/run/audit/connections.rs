@@ -6,7 +6,7 @@ use splitbrain_workloads::operation::{NodeId, Op};
 use tokio::sync::watch;
 
 use crate::run::Run;
-use crate::run::clients::Worker;
+use crate::run::load::clients::Worker;
 use crate::testbed::status::ClusterStatus;
 
 /// A connection to each of some nodes.

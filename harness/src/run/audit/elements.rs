@@ -42,7 +42,8 @@ impl Run<'_> {
     /// Finds out at which levels a key can be read, given the last write of the preflight.
     pub(in crate::run) async fn try_key_reads(&self, write: Option<(Key, Value)>) {
         let description = self.target.description();
-        let may_read = description.driver.is_some() || description.http.contains_key(&OpKind::Read);
+        let may_read = description.client.driver.is_some()
+            || description.client.http.contains_key(&OpKind::Read);
         if !may_read || self.plan.workload.kind() != Kind::Set || self.plan.purpose != Purpose::Test
         {
             return;
@@ -144,7 +145,7 @@ impl Run<'_> {
     /// Returns the last final list of each replica, and the ordinary one. Without one leader, each node has its
     /// own ordinary list too.
     fn final_lists<'a>(&self, history: &'a History) -> Vec<FinalList<'a>> {
-        let has_one_leader = self.target.description().leaders.is_one();
+        let has_one_leader = self.target.description().general.leaders.is_one();
 
         let mut lists = BTreeMap::<_, FinalList>::new();
         for list in history.operations.iter().filter(|operation| operation.is_final) {

@@ -23,7 +23,7 @@ impl Run<'_> {
         let (watches, reads): (Vec<Op>, Vec<Op>) =
             reads.iter().cloned().partition(|read| matches!(read, Op::Watch { .. }));
 
-        if self.target.description().leaders.is_one() {
+        if self.target.description().general.leaders.is_one() {
             self.read_at_any(&nodes, &reads).await?;
         } else {
             self.read_at_each(&nodes, &reads).await?;

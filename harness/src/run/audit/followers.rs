@@ -27,7 +27,8 @@ impl Run<'_> {
     /// includes the leader, which may be a follower by the time of [`Run::final_reads`].
     pub(super) async fn read_at_followers(&self, reads: &[Op]) -> anyhow::Result<()> {
         let description = self.target.description();
-        let has_followers = description.leaders.is_one() && self.target.client_nodes().len() > 1;
+        let has_followers =
+            description.general.leaders.is_one() && self.target.client_nodes().len() > 1;
         if self.plan.purpose != Purpose::Test || !has_followers {
             return Ok(());
         }

@@ -55,7 +55,7 @@ impl Run<'_> {
 
         // Without a leader there are no positions to wait for, and waiting would count as convergence.
         let settling;
-        if self.target.description().leaders.is_one() {
+        if self.target.description().general.leaders.is_one() {
             settling = self.settle(before).await;
             self.read_final_state(healed, &settling).await?;
         } else {
@@ -149,7 +149,7 @@ impl Run<'_> {
 
     /// Returns whether the healed store must accept writes without the help of an operator.
     fn may_write(&self) -> bool {
-        self.target.description().final_write != Some(false)
+        self.target.description().admin.final_write != Some(false)
     }
 
     fn settle_timeout(&self) -> Duration {

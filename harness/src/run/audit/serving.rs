@@ -128,7 +128,7 @@ impl Run<'_> {
                 stages.elements = elements;
                 stages.key_reads = Some(extent);
             }
-            if !self.target.description().leaders.is_one() {
+            if !self.target.description().general.leaders.is_one() {
                 stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
             }
             if self.target.client_nodes().len() > 1 {
@@ -143,7 +143,7 @@ impl Run<'_> {
     fn must_answer_alike(&self, history: &History) -> bool {
         let is_convergent = self.plan.consistency.is_some_and(|level| level.is_convergent())
             || history.header.kind == Kind::CounterWithoutSums;
-        self.target.description().leaders.is_one() || !is_convergent
+        self.target.description().general.leaders.is_one() || !is_convergent
     }
 
     /// A weak promise lets a store order writes by their timestamps, which a wrong clock puts in the future.
@@ -191,7 +191,7 @@ impl Run<'_> {
             next_value: AtomicI64::new(FIRST_VALUE),
             set: (history.header.kind == Kind::Set).then(|| elements::by_key(history)),
             ttl_ms,
-            has_conflicts: is_weak && !self.target.description().leaders.is_one(),
+            has_conflicts: is_weak && !self.target.description().general.leaders.is_one(),
             written: Mutex::new(written),
         }
     }

@@ -33,7 +33,7 @@ impl Run<'_> {
 
     /// Returns whether a node need not come back. The operator's own failover can remove one for good.
     pub(super) fn may_lose_nodes(&self) -> bool {
-        !self.target.description().urls.is_empty() && !self.plan.faults.is_empty()
+        !self.target.description().external.urls.is_empty() && !self.plan.faults.is_empty()
     }
 
     /// Waits until the nodes that answer have one leader.

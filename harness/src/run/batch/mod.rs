@@ -1,5 +1,7 @@
 //! A batch is the set of runs of one command: they share a directory, targets and a summary.
 
+pub(crate) mod hosts;
+pub mod machine;
 pub mod merge;
 pub mod selection;
 mod targets;
@@ -19,7 +21,7 @@ use splitbrain_workloads::seed::Seed;
 pub use targets::Targets;
 
 use super::by_hand::Prompt;
-use super::job::Job;
+use super::pool::job::Job;
 use super::pool::{FinishedJob, Pool};
 use super::recording::Listener;
 use super::setup;

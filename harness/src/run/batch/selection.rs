@@ -15,7 +15,7 @@ use splitbrain_workloads::seed::Seed;
 use crate::config::usage::usage;
 use crate::results::hash::{hash, hexadecimal};
 use crate::store::KnownTargets;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self, Suite, limits};
 

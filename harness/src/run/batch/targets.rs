@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetRecord;
 
+use super::{hosts, machine};
 use crate::faults::Refusal;
 use crate::faults::schedule::Schedule;
 use crate::results::hash::hash;
-use crate::run::{hosts, machine};
-use crate::store::spec::TargetSpec;
-use crate::store::{self, SetupError, Target};
+use crate::store::loading::spec::TargetSpec;
+use crate::store::{self, Target};
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Replacement;
-use crate::testbed::host::local::limits;
+use crate::testbed::local::limits;
 
 /// An opened target with its record.
 type OpenTarget = (Arc<Target>, TargetRecord);
@@ -30,7 +31,7 @@ impl Targets {
     ///
     /// Fails if a target, a program that a fault needs, or enough file descriptors are not
     /// available.
-    pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, SetupError> {
+    pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
         for fault in runs.iter().flat_map(|run| &run.faults) {
             let needs = fault.fault.needs();
             if let Some(Replacement::File(program)) = &needs.program {
@@ -39,7 +40,7 @@ impl Targets {
             for (_, line) in &needs.commands {
                 let help = || "set it where splitbrain is started".to_string();
                 store::template::require_environment(line)
-                    .map_err(|what| SetupError { what, help: help() })?;
+                    .map_err(|what| Diagnostic { message: what, help: help() })?;
             }
         }
         let mut opened = Vec::new();
@@ -60,8 +61,8 @@ impl Targets {
                 if let Some(Refusal { reason: why, .. }) =
                     fault.refusal(&Schedule::default(), target.description())
                 {
-                    return Err(SetupError {
-                        what: format!(
+                    return Err(Diagnostic {
+                        message: format!(
                             "{}: the target does not support {}: {why}",
                             run.name,
                             fault.kind()
@@ -99,7 +100,7 @@ impl Targets {
 
 /// Refuses a run that may exceed the limit of open files. A client without a file descriptor would
 /// look as if the store had refused it.
-fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), SetupError> {
+fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), Diagnostic> {
     /// Two for the listener and three sockets, for each client proxy.
     const PER_PROXY: u64 = 5;
     /// A listener and a few sockets for each directed pair of nodes.
@@ -107,12 +108,12 @@ fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), 
     /// Files, and sockets that are open briefly while a peer is identified.
     const PER_RUN: u64 = 128;
     let nodes = u64::from(target.nodes() + target.spares());
-    let redirects = target.description().redirect.is_some();
+    let redirects = target.description().client.redirect.is_some();
     let proxies = u64::from(run.clients) * if redirects { nodes } else { 1 };
     let per_run = PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR;
     let needed = per_run * u64::from(jobs);
-    let refusal = |what| SetupError {
-        what,
+    let refusal = |what| Diagnostic {
+        message: what,
         help: format!(
             "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
              LimitNOFILE={needed} of a service), or ask for fewer clients"
@@ -130,10 +131,10 @@ fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), 
 }
 
 /// Checks that the program of an upgrade can be executed.
-fn check_executable(program: &Path) -> Result<(), SetupError> {
+fn check_executable(program: &Path) -> Result<(), Diagnostic> {
     use std::os::unix::fs::PermissionsExt;
-    let refusal = |why: String| SetupError {
-        what: format!("cannot upgrade to {}: {why}", program.display()),
+    let refusal = |why: String| Diagnostic {
+        message: format!("cannot upgrade to {}: {why}", program.display()),
         help: "give the path of an executable file on this machine, or `copy`".to_string(),
     };
     let file = std::fs::metadata(program).map_err(|error| refusal(error.to_string()))?;
@@ -147,22 +148,22 @@ fn target_record(
     spec: &TargetSpec,
     target: &Target,
     hashes: &mut BTreeMap<PathBuf, String>,
-) -> Result<TargetRecord, SetupError> {
+) -> Result<TargetRecord, Diagnostic> {
     let program = target.program();
     if program == Path::new("") {
         // An external cluster has no program to hash.
         hashes.insert(program.to_path_buf(), String::new());
     }
     if !hashes.contains_key(program) {
-        let hash = hash(program).map_err(|error| SetupError {
-            what: format!("cannot read {}: {error}", program.display()),
+        let hash = hash(program).map_err(|error| Diagnostic {
+            message: format!("cannot read {}: {error}", program.display()),
             help: "splitbrain reads the program of a target once, to identify its version"
                 .to_string(),
         })?;
         hashes.insert(program.to_path_buf(), hash);
     }
     let settings = target.settings();
-    let declared = &target.description().set;
+    let declared = &target.description().general.set;
     let is_default =
         |name: &str| declared.get(name).is_some_and(|entry| entry.default == settings[name]);
     Ok(TargetRecord {
@@ -202,7 +203,7 @@ mod tests {
         let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
         let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
         let targets = Targets::open(&runs, 1).unwrap();
-        let numbers = runs.iter().map(|run| &targets.of(run).0.description().env["N"]);
+        let numbers = runs.iter().map(|run| &targets.of(run).0.description().launch.env["N"]);
         assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);
     }
 }

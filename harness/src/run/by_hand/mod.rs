@@ -5,6 +5,7 @@
 
 pub mod command;
 mod faults;
+pub mod interactive;
 mod operations;
 mod status;
 
@@ -15,8 +16,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::command::Command;
 use self::faults::Faults;
+use self::interactive::Endpoint;
 use self::operations::Operations;
-use super::interactive::Endpoint;
 use super::{CleanupState, Run};
 
 /// The text that answers a command, or why the command has changed nothing.

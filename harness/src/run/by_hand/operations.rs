@@ -9,7 +9,7 @@ use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::Reply;
 use crate::run::Run;
-use crate::run::clients::Worker;
+use crate::run::load::clients::Worker;
 
 /// Histories hold numbers, so the words that the user writes are stored as numbers from here on.
 const FIRST_WORD: i64 = 1_000_001;

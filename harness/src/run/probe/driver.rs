@@ -9,10 +9,10 @@ use anyhow::Context as _;
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Outcome, Value};
 
 use crate::run::pool::Pool;
-use crate::run::trials::{Runner, TRIALS, Usage};
-use crate::store::anchor::file_named;
-use crate::store::driver::Driver;
-use crate::testbed::host::local::command::Commands;
+use crate::run::preflight::trials::{Runner, TRIALS, Usage};
+use crate::store::client::driver::Driver;
+use crate::store::loading::anchor::file_named;
+use crate::testbed::local::command::Commands;
 
 /// The timeout of an operation. The first ones include the start of the driver.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -14,11 +14,13 @@ use crate::config::usage::usage;
 use crate::results::directory::SuiteDirectory;
 use crate::run::RunContext;
 use crate::run::batch::{Targets, listener};
-use crate::run::interactive::{Endpoint, serve};
+use crate::run::by_hand::interactive::{Endpoint, serve};
 use crate::run::pool::Pool;
+use crate::store::client::exchange::send;
+use crate::store::client::http;
 use crate::store::description::Description;
-use crate::store::request::{Request, Response, send};
-use crate::store::{self, http, role, template};
+use crate::store::description::request::{Request, Response};
+use crate::store::{self, role, template};
 use crate::suite::plan::PlannedRun;
 use crate::suite::{self, plan};
 

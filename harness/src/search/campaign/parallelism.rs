@@ -12,8 +12,8 @@ use splitbrain_reports::measure::starvation::Starvation;
 use splitbrain_reports::record::EventRecord;
 use splitbrain_workloads::history::Micros;
 
-use crate::testbed::host::local::cpu_time::CpuTime;
-use crate::testbed::host::local::limits;
+use crate::testbed::local::cpu_time::CpuTime;
+use crate::testbed::local::limits;
 
 /// The most clusters for each processor, and in all.
 const PER_PROCESSOR: u32 = 8;

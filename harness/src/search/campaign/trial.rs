@@ -7,7 +7,7 @@ use splitbrain_reports::record::{Effect, FaultRecord, RunRecord, RunResult, Symp
 use splitbrain_workloads::history::Micros;
 
 use crate::config::units::Time;
-use crate::store::exploration::Harm;
+use crate::store::description::exploration::Harm;
 use crate::testbed::FileCall;
 
 /// One run of a campaign.

@@ -30,7 +30,7 @@ use crate::run::batch::selection::Part;
 use crate::run::evaluate::read_events;
 use crate::store::disk;
 use crate::suite::plan::PlannedRun;
-use crate::testbed::host::local::intercept;
+use crate::testbed::local::intercept;
 
 /// The extent of a sweep.
 pub struct Scope {
@@ -215,8 +215,9 @@ impl<'a> Sweep<'a> {
         let description = &variant.description;
         let mut crashes = Crash::ALL.to_vec();
 
-        let refused =
-            ["disk-loss", "disk-torn"].into_iter().find_map(|kind| description.refuses.get(kind));
+        let refused = ["disk-loss", "disk-torn"]
+            .into_iter()
+            .find_map(|kind| description.general.refuses.get(kind));
         if let Some(why) = refused {
             gaps.notes.push(format!("Loss of power was not tried: {why}."));
             crashes.retain(|crash| !crash.needs_file_layer());
@@ -229,8 +230,8 @@ impl<'a> Sweep<'a> {
             false
         });
 
-        let needs_mount =
-            description.disk.is_none() && crashes.iter().any(|crash| crash.needs_file_layer());
+        let needs_mount = description.launch.disk.is_none()
+            && crashes.iter().any(|crash| crash.needs_file_layer());
         if needs_mount && let Some(why) = disk::cannot_mount() {
             gaps.notes.push(format!("Loss of power is not possible on this machine: {why}. `--waive machine` accepts that."));
             gaps.is_serious |= !self.scope.waived.contains(&Waiver::Machine);

@@ -64,14 +64,14 @@ pub(super) struct Traits {
 
 impl Traits {
     pub(super) fn new(description: &Description, nodes: u16) -> Traits {
-        let has_one_leader = description.leaders.is_one() && !description.is_sharded();
-        let snapshots = description.snapshots.clone().unwrap_or_default();
+        let has_one_leader = description.general.leaders.is_one() && !description.is_sharded();
+        let snapshots = description.launch.snapshots.clone().unwrap_or_default();
         Traits {
             nodes,
             has_roles: nodes > 1 && has_one_leader && description.reports_leader(),
             behind: snapshots.behind(),
             restarts_others: snapshots.restart_others,
-            tasks: description.tasks.keys().cloned().collect(),
+            tasks: description.admin.tasks.keys().cloned().collect(),
         }
     }
 }

@@ -147,8 +147,12 @@ impl<'a> Planner<'a> {
     /// does not show in a set.
     fn workload(&self, phase: Phase) -> WorkloadSpec {
         let variant = &self.subject.variants[0];
-        let has_few_keys =
-            variant.description.snapshots.as_ref().is_some_and(|snapshots| snapshots.few_keys);
+        let has_few_keys = variant
+            .description
+            .launch
+            .snapshots
+            .as_ref()
+            .is_some_and(|snapshots| snapshots.few_keys);
         let append = json!({ "append": { "reads": 25 } });
         let set = json!({ "set": { "lists": 0 } });
 

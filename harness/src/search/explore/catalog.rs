@@ -165,7 +165,7 @@ impl Catalog {
         if subject.given.is_suite {
             catalog.use_own_load(subject)?;
         }
-        if subject.variants[0].description.snapshots.is_none() {
+        if subject.variants[0].description.launch.snapshots.is_none() {
             // No plan lasts until such a store writes a snapshot, so none should wait for its files.
             catalog.parts.iter_mut().for_each(|part| part.is.retain(|name| name != "snapshots"));
         }
@@ -222,7 +222,7 @@ impl Catalog {
 
     /// Makes each task a state of its own, because each has other file operations.
     fn split_maintenance(&mut self, subject: &Subject) {
-        let tasks = &subject.variants[0].description.tasks;
+        let tasks = &subject.variants[0].description.admin.tasks;
         let Some(index) = self.parts.iter().position(|part| part.name == "maintenance") else {
             return;
         };

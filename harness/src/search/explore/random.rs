@@ -38,10 +38,10 @@ pub(super) fn candidates(kind: &Description, nodes: u16) -> Vec<AnyFault> {
             && fault.needs().unavailable_here(kind).is_none()
             && fault.problems(nodes).is_empty()
             && !NEVER.contains(&fault.kind())
-            && (!ALONE.contains(&fault.kind()) || (kind.leaders.is_one() && nodes >= 3))
+            && (!ALONE.contains(&fault.kind()) || (kind.general.leaders.is_one() && nodes >= 3))
             && (fault.needs().links.is_none() || nodes > 1)
     };
-    let has_leader = kind.leaders.is_one() && kind.reports_leader();
+    let has_leader = kind.general.leaders.is_one() && kind.reports_leader();
     let mut faults = Vec::new();
     for example in KINDS.iter().flat_map(|kind| (kind.examples)()) {
         let fault = if has_leader { example } else { with_random_victim(example) };

@@ -16,12 +16,12 @@ use crate::faults::{AnyFault, Feature, Selector};
 use crate::search::exception;
 use crate::search::subject::{Subject, Variant};
 use crate::store::description::Description;
-use crate::store::spec::{SPARES, TargetSpec};
+use crate::store::loading::spec::{SPARES, TargetSpec};
 use crate::suite::fault::FaultSpec;
 use crate::suite::mix::Mix;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{Run, limits, validate};
-use crate::testbed::host::local::intercept;
+use crate::testbed::local::intercept;
 use crate::testbed::tracer::Skew;
 
 /// The start of a fault that names none. The clients have written some data by then.
@@ -212,7 +212,8 @@ impl Space {
         target.nodes = nodes;
 
         if spare && target.spares() == 0 {
-            if variant.description.spare.is_none() || !variant.description.set.contains_key(SPARES)
+            if variant.description.launch.spare.is_none()
+                || !variant.description.general.set.contains_key(SPARES)
             {
                 return Err("the target has no spare node".to_string());
             }
@@ -352,7 +353,7 @@ fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result
     let has_leader = variant.description.reports_leader();
     let (is_met, otherwise) = match need {
         Need::NoSingleLeader => {
-            (variant.description.leaders != Leaders::One, "the target has one leader")
+            (variant.description.general.leaders != Leaders::One, "the target has one leader")
         }
         Need::NoKnownLeader => (!has_leader, "the target has one leader"),
         _ if !has_leader => (false, "the target names no leader"),
@@ -371,7 +372,7 @@ fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result
 /// Returns the variables that come from the description.
 fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choices {
     let description = &variant.description;
-    let tasks = description.tasks.keys().map(|name| json!(name)).collect();
+    let tasks = description.admin.tasks.keys().map(|name| json!(name)).collect();
 
     let others = description.numbered_sidecars(nodes + variant.base.target.spares());
     let services = others.iter().filter(|(_, process)| process.of.is_none());
@@ -382,7 +383,7 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
     }
 
     // The parts that use this time send `2R` operations a second, of which about half are writes.
-    let snapshots = description.snapshots.as_ref();
+    let snapshots = description.launch.snapshots.as_ref();
     let behind = snapshots.map_or(0, |snapshots| snapshots.behind());
     let lag = Time::from_millis(behind.saturating_mul(1000) / calibration.units().rate)
         .clamp(LAG_MIN, LAG_MAX);
@@ -407,7 +408,7 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
 
 /// Returns the whole percent by which the steady clock of a node may drift.
 fn max_drift(description: &Description) -> u16 {
-    description.explore.max_drift.map_or(0, |drift| drift.hundredths() / 100)
+    description.general.explore.max_drift.map_or(0, |drift| drift.hundredths() / 100)
 }
 
 /// Returns parameters of `clock-drift`: mostly both clocks as slow as they may be, and a slow wall clock.

@@ -16,9 +16,10 @@ use crate::testbed::FileCall;
 
 /// A target with nearly everything that a part can need.
 fn full() -> Description {
-    let mut store = Description { check: None, ..kinds().get("store").unwrap().clone() };
+    let mut store = kinds().get("store").unwrap().clone();
+    store.general.check = None;
     let extra = "{ run: kv, tasks: { compact: { steps: [{ POST: / }], observe: { GET: / } } } }";
-    store.tasks = Description::parse(extra).unwrap().tasks;
+    store.admin.tasks = Description::parse(extra).unwrap().admin.tasks;
     store
 }
 
@@ -103,7 +104,7 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
 #[test]
 fn no_plan_waits_for_a_file_operation_that_its_state_does_not_have() {
     let mut search = Search::new(full(), 1, with_election(400));
-    if crate::testbed::host::local::intercept::unavailable().is_some() {
+    if crate::testbed::local::intercept::unavailable().is_some() {
         return;
     }
 

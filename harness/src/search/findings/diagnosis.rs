@@ -17,7 +17,7 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, Observation};
 use crate::search::known::KnownBugs;
 use crate::search::to_yaml;
-use crate::store::exploration::{Harm, KnownFinding};
+use crate::store::description::exploration::{Harm, KnownFinding};
 
 /// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
 const LINES_MAX: usize = 60;

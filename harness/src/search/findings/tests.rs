@@ -9,7 +9,7 @@ use super::*;
 use crate::config::from_json;
 use crate::search::campaign::log::Header;
 use crate::search::campaign::trial::{Failure, Observation};
-use crate::store::exploration::Harm::{self, Network, PowerCut, Restart};
+use crate::store::description::exploration::Harm::{self, Network, PowerCut, Restart};
 
 fn passed(plan: &str) -> Trial {
     Trial::new(plan.to_string(), RunResult::Pass, String::new())

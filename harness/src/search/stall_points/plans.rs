@@ -207,8 +207,10 @@ impl<'a> Planner<'a> {
 
 fn roles(variant: &Variant) -> Vec<Victim> {
     let description = &variant.description;
-    match (description.leaders.is_one() && description.reports_leader(), variant.base.target.nodes)
-    {
+    match (
+        description.general.leaders.is_one() && description.reports_leader(),
+        variant.base.target.nodes,
+    ) {
         (false, _) => vec![Victim::Random],
         (true, 1) => vec![Victim::Leader],
         (true, _) => vec![Victim::Leader, Victim::Follower],

@@ -32,7 +32,7 @@ use crate::faults::AnyFault;
 use crate::faults::schedule::{Condition, FaultPlan, Schedule};
 use crate::faults::trigger::During;
 use crate::store::KnownTargets;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 use crate::testbed::cluster::ClusterSpec;
 use crate::testbed::ssh::HostName;
 use crate::testbed::status::Polling;

@@ -12,7 +12,7 @@ use super::{Suite, parse};
 use crate::config::{Path, from_json};
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 
 /// Returns two kinds of target: one that supports everything, and one that supports little.
 pub(crate) fn kinds() -> KnownTargets {
@@ -48,7 +48,7 @@ pub(crate) fn kinds() -> KnownTargets {
         once: id
     "#;
     let mut store = described(store);
-    store.switches = Some(["election", "fencing", "fsync"].map(str::to_string).to_vec());
+    store.general.switches = Some(["election", "fencing", "fsync"].map(str::to_string).to_vec());
     let cache = r#"
         name: cache
         run: cache {copies} {prefer}
@@ -144,7 +144,7 @@ fn the_reference_names_every_key_default_and_limit() {
     let register = splitbrain_workloads::workload::RegisterSpec::default();
     let set = splitbrain_workloads::workload::SetSpec::default();
     words.extend([
-        format!("| `nodes` | number | {} |", crate::store::spec::DEFAULT_NODES),
+        format!("| `nodes` | number | {} |", crate::store::loading::spec::DEFAULT_NODES),
         format!("| `keys` | number | {} |", register.keys),
         format!("| `reads` | of 100 | {} |", register.reads),
         format!("| `compare-and-sets` | of 100 | {} |", register.compare_and_sets),

@@ -4,8 +4,9 @@ use splitbrain_reports::record::Expectation;
 
 use super::check_name;
 use crate::config::{Path, Problems};
-use crate::store::problems::NameChecker;
-use crate::store::{keys, operators};
+use crate::store::description::keys;
+use crate::store::loading::problems::NameChecker;
+use crate::store::template::operators;
 use crate::suite::checks::CheckSpec;
 use crate::suite::{Run, Suite, limits};
 

@@ -23,10 +23,10 @@ use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 use crate::config::units::{Rate, Time};
 use crate::config::{Path, Problem, Problems};
 use crate::store::KnownTargets;
-use crate::store::backup;
+use crate::store::client::backup;
 use crate::store::description::Description;
-use crate::store::problems::NameChecker;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::problems::NameChecker;
+use crate::store::loading::spec::TargetSpec;
 
 /// Returns all problems of a suite whose targets are resolved.
 pub(crate) fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
@@ -152,7 +152,7 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
         target::check_faults(problems, path, run, &description);
         target::check_spares(problems, path, run, spec);
         target::check_files(problems, path, run, &description);
-        let switches = kind.switches.as_deref().unwrap_or_default();
+        let switches = kind.general.switches.as_deref().unwrap_or_default();
         let known = NameChecker { description: &description, spec, switches };
         target::check_commands(problems, path, run, &known);
         checks::check(problems, path, suite, run, &known);
@@ -160,7 +160,7 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     regions::check(problems, path, suite, run, (spec, &description));
     schedule::check(problems, path, run, (spec, &description), load.duration);
     mix::check(problems, path, run, spec.nodes, load.duration);
-    require::check(problems, path, run, description.leaders, load.duration);
+    require::check(problems, path, run, description.general.leaders, load.duration);
     if let Some(bound) = run.liveness.filter(|bound| bound.is_zero() || *bound >= load.duration) {
         problems
             .add(path.key("liveness"), format!("a `liveness` of {bound} can never be checked"))
@@ -198,7 +198,7 @@ fn check_backup(
     } else if !backup::can_answer(&run.workload.first_reads(Default::default())) {
         let label = format!("a copy cannot answer the final reads of `{}`", run.workload.name());
         (label, "choose the workload `set` or `register`")
-    } else if description.is_some_and(|known| known.backup.is_none()) {
+    } else if description.is_some_and(|known| known.admin.backup.is_none()) {
         let label = format!("the description of {} has no `backup` command", target.kind);
         (label, "add `backup` to the description; docs/targets.md explains it")
     } else {
@@ -231,13 +231,13 @@ fn check_gates(
         {
             let label = format!("under `{level}` an overwritten write may have been lost before");
             (label, "choose the workload `set`, which overwrites nothing, or remove the gate")
-        } else if let Some(known) = description.filter(|known| !known.leaders.is_one())
+        } else if let Some(known) = description.filter(|known| !known.general.leaders.is_one())
             && matches!(metric, Metric::LeaderChanges | Metric::Lag | Metric::Recovery)
         {
             let label = format!(
                 "it needs one leader, but {} has `leaders: {}`",
                 target.kind,
-                known.leaders.name()
+                known.general.leaders.name()
             );
             (label, "remove the gate; `convergence` limits how long the nodes may differ")
         } else if metric == Metric::DiscardedWrites
@@ -260,7 +260,7 @@ fn check_gates(
             let label = format!("the description of {} does not identify the leader", target.kind);
             (label, "add `leader` or `role` to the description, or remove the gate")
         } else if metric == Metric::Lag
-            && description.is_some_and(|known| known.committed.is_none())
+            && description.is_some_and(|known| known.status.committed.is_none())
         {
             let label = format!("the description of {} has no log positions", target.kind);
             (label, "add `applied` and `committed` to the description, or remove the gate")

@@ -4,7 +4,7 @@ use super::target::all_faults;
 use crate::config::{Path, Problems};
 use crate::faults::Selector;
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 use crate::suite::{Run, Suite};
 
 pub(super) fn check(

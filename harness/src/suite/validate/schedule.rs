@@ -9,7 +9,7 @@ use crate::faults::schedule::{Condition, KeepRule};
 use crate::faults::trigger::During;
 use crate::faults::{ClusterView, Selector, VictimKinds};
 use crate::store::description::Description;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
 

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::config::{Path, Problems, one_of, similar};
 use crate::faults::Feature;
 use crate::store::KnownTargets;
+use crate::store::description::keys::{self, Scope};
 use crate::store::description::{Description, Quantity, Setting};
-use crate::store::keys::{self, Scope};
-use crate::store::problems::{self, NameChecker};
-use crate::store::spec::{SPARES, TargetSpec};
-use crate::store::{like, operators, target};
+use crate::store::loading::like;
+use crate::store::loading::problems::{self, NameChecker};
+use crate::store::loading::spec::{SPARES, TargetSpec};
+use crate::store::target;
+use crate::store::template::operators;
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
@@ -56,7 +58,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     if let Some(problem) = problems.range(path.key("nodes"), size, spec.nodes, range) {
         problem.help("each node is a process on this machine");
     }
-    let switches = kind.switches.as_deref().unwrap_or_default();
+    let switches = kind.general.switches.as_deref().unwrap_or_default();
     if spec.own.is_some() && problems.0.len() == before {
         problems.add_under(target, problems::problems(&spec.with_defaults(kinds), kind, switches));
     }
@@ -67,7 +69,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         }
     }
     for (name, value) in &spec.settings {
-        let Some(setting) = kind.set.get(name) else {
+        let Some(setting) = kind.general.set.get(name) else {
             add_unknown_setting(problems, path.name(name), name, kind);
             continue;
         };
@@ -91,7 +93,8 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
     check_switches(problems, &path, spec, kind);
     // A suite may be untrusted, so run only a `check` command that ships with the program.
-    let is_ours = kind.check.is_some() && kinds.iter().any(|ours| ours.check == kind.check);
+    let is_ours = kind.general.check.is_some()
+        && kinds.iter().any(|ours| ours.general.check == kind.general.check);
     if problems.0.len() == before && is_ours {
         run_check_command(problems, &path, &spec.with_defaults(kinds), kind);
     }
@@ -155,8 +158,8 @@ fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, ki
 
 fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &Description) {
     let mut known = vec!["nodes"];
-    known.extend(kind.set.keys().map(String::as_str));
-    known.extend(kind.switches.is_some().then_some("set"));
+    known.extend(kind.general.set.keys().map(String::as_str));
+    known.extend(kind.general.switches.is_some().then_some("set"));
     problems
         .add(path, format!("the target `{}` has no setting `{name}`", kind.name()))
         .label(one_of(&known))
@@ -164,7 +167,7 @@ fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &D
 }
 
 fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
-    let Some(switches) = &kind.switches else {
+    let Some(switches) = &kind.general.switches else {
         // The `set` of a run also changes settings.
         for name in spec.set.keys() {
             add_unknown_setting(problems, path.key("set").name(name), name, kind);
@@ -180,7 +183,7 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
         if !known.is_empty() {
             problem.label(one_of(&known));
         }
-        let names = known.iter().copied().chain(kind.set.keys().map(String::as_str));
+        let names = known.iter().copied().chain(kind.general.set.keys().map(String::as_str));
         problem.help = similar(name, names, "`splitbrain list switches` explains each");
     }
 }
@@ -235,13 +238,13 @@ pub(super) fn check_files(
 ) {
     for (path, spec) in all_faults(path, run) {
         let Some(role) =
-            spec.fault.needs().files.filter(|role| !description.on_disk.contains_key(role))
+            spec.fault.needs().files.filter(|role| !description.launch.on_disk.contains_key(role))
         else {
             continue;
         };
         let (name, known) = (
             role.name(),
-            one_of(&Vec::from_iter(description.on_disk.keys().map(|role| role.name()))),
+            one_of(&Vec::from_iter(description.launch.on_disk.keys().map(|role| role.name()))),
         );
         let message = format!(
             "the target `{}` does not say which files its {name} is in",
@@ -257,7 +260,7 @@ pub(super) fn check_files(
 /// Checks that the target has a spare node if a fault needs one.
 pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
     // If the target cannot start a spare, `check_faults` has refused the fault.
-    let can_have = spec.own.as_ref().is_none_or(|own| own.spare.is_some());
+    let can_have = spec.own.as_ref().is_none_or(|own| own.launch.spare.is_some());
     if spec.spares() > 0 || spec.settings.contains_key(SPARES) || !can_have {
         return;
     }

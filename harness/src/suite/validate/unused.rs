@@ -6,7 +6,7 @@
 use crate::config::{Path, Problem, Problems};
 use crate::store::KnownTargets;
 use crate::store::description::Description;
-use crate::store::spec::{SPARES, TargetSpec};
+use crate::store::loading::spec::{SPARES, TargetSpec};
 use crate::store::template;
 use crate::suite::Suite;
 
@@ -22,7 +22,8 @@ pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &Know
         let Some(spec) = spec else { continue };
         let Some(kind) = spec.kind_in(kinds) else { continue };
         for (name, value) in &spec.settings {
-            let is_changed = kind.set.get(name).is_some_and(|setting| setting.default != *value);
+            let is_changed =
+                kind.general.set.get(name).is_some_and(|setting| setting.default != *value);
             if is_changed && !is_used(name, kind, suite) {
                 problems.0.push(problem(&path, name));
             }
@@ -38,14 +39,16 @@ pub(in crate::suite) fn of_declared(written: Option<&TargetSpec>, suite: &Suite)
         return Vec::new();
     };
 
-    let has_value = |name| kind.set.get(name).is_some_and(|setting| !setting.default.is_empty());
-    let unused = written.set.keys().filter(|name| has_value(*name) && !is_used(name, kind, suite));
+    let has_value =
+        |name| kind.general.set.get(name).is_some_and(|setting| !setting.default.is_empty());
+    let unused =
+        written.general.set.keys().filter(|name| has_value(*name) && !is_used(name, kind, suite));
     unused.map(|name| problem(&Path::of(&["target"]), name)).collect()
 }
 
 fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {
     // The check of a description with `compose` reports every unused setting, with its own advice.
-    if name == SPARES || kind.compose.is_some() || kind.uses_setting(name) {
+    if name == SPARES || kind.containers.compose.is_some() || kind.uses_setting(name) {
         return true;
     }
 

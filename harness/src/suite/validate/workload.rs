@@ -8,9 +8,9 @@ use splitbrain_workloads::operation::Op;
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use crate::config::{Path, Problems};
+use crate::store::client::omissions;
 use crate::store::description::Description;
-use crate::store::omissions;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 use crate::suite::Run;
 
 /// Checks that the parameters are in their ranges.

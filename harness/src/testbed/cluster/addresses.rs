@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 
 use crate::results::directory::RunDirectory;
 use crate::store::{Endpoints, Port, Target, Topology, template};
-use crate::testbed::host::local::namespace::Namespace;
+use crate::testbed::local::namespace::Namespace;
 use crate::testbed::network::Proxies;
 use crate::testbed::placement::{Kind, Placement};
 
@@ -54,15 +54,15 @@ pub(super) async fn assign(
         let owner = topology.owner(node);
         let namespace = namespaces.get(&owner);
         let address = namespace.map_or(proxies.address(), Namespace::address);
-        let client = match description.addresses.get(usize::from(node.0) - 1) {
+        let client = match description.external.addresses.get(usize::from(node.0) - 1) {
             Some(given) => *given,
-            None => address.port_at(description.host, format!("{node} client"))?,
+            None => address.port_at(description.launch.host, format!("{node} client"))?,
         };
         let has_one_port = !has_peer_port || node.0 > members;
         let peer = if has_one_port {
             client
         } else {
-            address.port_at(description.host, format!("{node} peer"))?
+            address.port_at(description.launch.host, format!("{node} peer"))?
         };
         // The links of a sidecar are those of its node.
         if owner == node {
@@ -84,8 +84,8 @@ pub(super) async fn assign(
             open_port(proxies, owner, endpoints.client, &callers)?;
         }
         let address = namespace.map_or(proxies.address(), Namespace::address);
-        for name in &description.ports {
-            let listen = address.port_at(description.host, format!("{node} {name}"))?;
+        for name in &description.launch.ports {
+            let listen = address.port_at(description.launch.host, format!("{node} {name}"))?;
             endpoints.ports.insert(name.clone(), open_port(proxies, owner, listen, &callers)?);
         }
     }

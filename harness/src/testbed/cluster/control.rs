@@ -13,10 +13,10 @@ use splitbrain_workloads::operation::NodeId;
 use super::launch::append;
 use super::{Cluster, lock};
 use crate::results::secret;
+use crate::store::description::files::{FilePattern, FileRole};
+use crate::store::description::request::{Check, Request};
+use crate::store::description::task::Task;
 use crate::store::disk::{DiskControl, DiskReport, PowerCut};
-use crate::store::files::{FilePattern, FileRole};
-use crate::store::request::{Check, Request};
-use crate::store::task::Task;
 use crate::store::{MemberChange, Members, RequestError, Timeouts};
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
@@ -94,7 +94,7 @@ impl Testbed for Cluster {
     }
 
     async fn end_fencing(&self, victims: &[NodeId]) -> anyhow::Result<()> {
-        if !self.target.description().exits_by_design.cut_off.is_empty() {
+        if !self.target.description().launch.exits_by_design.cut_off.is_empty() {
             tokio::time::sleep(EXIT_GRACE).await;
         }
 
@@ -105,7 +105,7 @@ impl Testbed for Cluster {
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
         let result = self.target.promote(&self.topology, node, self.timeouts().command).await;
-        refusal("promote", self.target.description().promote.as_ref(), node, result)
+        refusal("promote", self.target.description().admin.promote.as_ref(), node, result)
     }
 
     async fn change_members(
@@ -115,7 +115,7 @@ impl Testbed for Cluster {
     ) -> anyhow::Result<Option<String>> {
         let description = self.target.description();
         if let MemberChange::Remove(node) = change {
-            self.exits.expected().removes(node, &description.exits_when_removed);
+            self.exits.expected().removes(node, &description.admin.exits_when_removed);
         }
         let (key, request) = change.request(description);
         let limit = self.members_timeout(request);
@@ -124,7 +124,7 @@ impl Testbed for Cluster {
     }
 
     async fn members(&self, node: NodeId) -> Result<Members, String> {
-        let limit = self.members_timeout(self.target.description().members.as_ref());
+        let limit = self.members_timeout(self.target.description().status.members.as_ref());
         self.target.members(&self.topology, node, limit).await
     }
 
@@ -161,7 +161,7 @@ impl Testbed for Cluster {
     }
 
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
-        if !self.target.description().leaders.is_one() {
+        if !self.target.description().general.leaders.is_one() {
             return Ok(());
         }
         let (began, mut status) = (Instant::now(), self.status());
@@ -258,7 +258,7 @@ impl Testbed for Cluster {
     }
 
     fn leaders(&self) -> Leaders {
-        self.target.description().leaders
+        self.target.description().general.leaders
     }
 
     fn spares(&self) -> Vec<NodeId> {
@@ -276,11 +276,11 @@ impl Testbed for Cluster {
     }
 
     fn task(&self, name: &str) -> Option<Task> {
-        self.target.description().tasks.get(name).cloned()
+        self.target.description().admin.tasks.get(name).cloned()
     }
 
     fn files_with(&self, role: FileRole) -> Option<FilePattern> {
-        self.target.description().on_disk.get(&role).cloned()
+        self.target.description().launch.on_disk.get(&role).cloned()
     }
 }
 
@@ -323,7 +323,7 @@ impl Cluster {
             self.events.emit(Event::StopOverdue { node });
             return Ok(());
         }
-        let signal = self.target.description().stop.as_deref().unwrap_or("SIGTERM");
+        let signal = self.target.description().launch.stop.as_deref().unwrap_or("SIGTERM");
         for sidecar in self.with_sidecars(node) {
             ensure!(
                 self.exit(sidecar).await.is_some(),
@@ -361,7 +361,7 @@ impl Cluster {
     }
 
     async fn join(&self, node: NodeId) -> anyhow::Result<()> {
-        if !self.target.description().rejoin_empty {
+        if !self.target.description().admin.rejoin_empty {
             let has_left = self.exits.expected().may_have_left(node);
             let is_down = self.process(node).await.is_none();
             let must_start = is_down && (has_left || self.spares().contains(&node));

@@ -11,16 +11,16 @@ use tokio::sync::RwLock;
 use super::exits::ExitLog;
 use super::{Cluster, ClusterSpec, addresses};
 use crate::results::directory::RunDirectory;
-use crate::store::driver::Driver;
+use crate::store::client::driver::Driver;
 use crate::store::{Target, Topology};
 use crate::testbed::compose::ComposeHost;
 use crate::testbed::events::EventLog;
-use crate::testbed::host::external::ExternalHost;
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::files::LocalFiles;
-use crate::testbed::host::local::process::Processes;
-use crate::testbed::host::local::{LocalHost, RunAddress};
+use crate::testbed::external::ExternalHost;
 use crate::testbed::host::{Host, Instrument};
+use crate::testbed::local::command::Commands;
+use crate::testbed::local::files::LocalFiles;
+use crate::testbed::local::process::Processes;
+use crate::testbed::local::{LocalHost, RunAddress};
 use crate::testbed::network::proxies::check_peer_identification;
 use crate::testbed::network::switch::NamespaceSwitch;
 use crate::testbed::network::{AllLinks, LinkChange, Links as _, Proxies, UnknownPeer};
@@ -62,8 +62,10 @@ impl Cluster {
         proxies.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
 
-        let exits =
-            Arc::new(ExitLog::new(events.clone(), target.description().exits_by_design.clone()));
+        let exits = Arc::new(ExitLog::new(
+            events.clone(),
+            target.description().launch.exits_by_design.clone(),
+        ));
         let links = AllLinks(vec![Arc::new(proxies.clone())]);
         let mut parts = Parts {
             target,
@@ -126,11 +128,11 @@ impl Parts {
 
     /// Starts the driver if the description has one, which completes the topology.
     async fn with_driver(&self, mut topology: Topology) -> anyhow::Result<Arc<Topology>> {
-        if let Some(line) = &self.target.description().driver {
+        if let Some(line) = &self.target.description().client.driver {
             let argv = self.target.argv(line, NodeId(1), &topology)?;
             let driver = Driver::start(&self.commands, self.directory.path(), &argv).await?;
             self.proxies.set_client(driver.pid());
-            for (node, url) in (1..).map(NodeId).zip(&self.target.description().urls) {
+            for (node, url) in (1..).map(NodeId).zip(&self.target.description().external.urls) {
                 let url = self.target.argv(url, node, &topology)?.join(" ");
                 driver.route(topology.nodes[&node].client, url);
             }

@@ -9,7 +9,7 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::time::{Instant, sleep};
 
 use super::Cluster;
-use crate::store::driver::Driver;
+use crate::store::client::driver::Driver;
 use crate::testbed::interface::Testbed as _;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);

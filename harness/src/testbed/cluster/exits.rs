@@ -11,9 +11,9 @@ use super::{Cluster, lock};
 use crate::store::ExitsByDesign;
 use crate::testbed::events::EventLog;
 use crate::testbed::host::exit_kind::ExitKind;
-use crate::testbed::host::local::process::{Exit, Owner};
 use crate::testbed::host::log_tail::LogTail;
 use crate::testbed::host::{ExitStatus, Replacement};
+use crate::testbed::local::process::{Exit, Owner};
 
 /// A note for the exit of a node whose start the tracer has changed.
 const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
@@ -110,14 +110,17 @@ impl Cluster {
             Some(Replacement::File(path)) => path.clone(),
         };
         let tail = self.latest_output(node).await;
-        let what = match self.target.description().services.nodes().get(usize::from(node.0) - 1) {
-            Some(service) => format!("the service {service}"),
-            None if self.target.description().compose.is_some() => "a dependency".to_string(),
-            None => match self.topology.sidecars.get(&node) {
-                Some(sidecar) => format!("`{sidecar}`"),
-                None => program.display().to_string(),
-            },
-        };
+        let what =
+            match self.target.description().launch.services.nodes().get(usize::from(node.0) - 1) {
+                Some(service) => format!("the service {service}"),
+                None if self.target.description().containers.compose.is_some() => {
+                    "a dependency".to_string()
+                }
+                None => match self.topology.sidecars.get(&node) {
+                    Some(sidecar) => format!("`{sidecar}`"),
+                    None => program.display().to_string(),
+                },
+            };
         let note = if self.is_traced { TRACER_NOTE } else { "" };
         tail.failure(format!("{node} ended by itself ({status}) {when}; it was {what}"), note)
     }

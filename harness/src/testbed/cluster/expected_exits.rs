@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 use crate::store::ExitsByDesign;
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
-use crate::testbed::host::local::process::{Exit, Owner};
+use crate::testbed::local::process::{Exit, Owner};
 
 /// The C library's messages for the errors of a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
@@ -212,7 +212,7 @@ mod tests {
     fn by_design(exits: &str) -> ExpectedExits {
         let text = format!("exits-by-design: {exits}");
         let description = crate::store::description::Description::parse(&text).unwrap();
-        ExpectedExits::new(description.exits_by_design)
+        ExpectedExits::new(description.launch.exits_by_design)
     }
 
     #[test]

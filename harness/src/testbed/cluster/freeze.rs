@@ -65,7 +65,10 @@ impl Cluster {
     }
 
     async fn copy_data(&self, node: NodeId) -> anyhow::Result<()> {
-        ensure!(self.target.description().compose.is_none(), "its data is in a container");
+        ensure!(
+            self.target.description().containers.compose.is_none(),
+            "its data is in a container"
+        );
         let files = self.host.files();
         let bytes = files.list_data(node, DataDir::Live).await?.context("there is no data")?.bytes;
         ensure!(

@@ -14,8 +14,8 @@ use super::{Cluster, lock};
 use crate::results::nofollow::{self, Access};
 use crate::results::secret;
 use crate::store::RequestError;
-use crate::store::description::Description;
-use crate::store::request::Request;
+use crate::store::description::Launch;
+use crate::store::description::request::Request;
 use crate::testbed::host::POLL_INTERVAL;
 use crate::testbed::host::files::NodeFile;
 use crate::testbed::host::log_tail::log_tail;
@@ -31,7 +31,7 @@ const STEP_WARNING: Duration = Duration::from_secs(15);
 impl Cluster {
     /// Starts the services, then the members, and then runs the steps that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
-        if !self.target.description().urls.is_empty() {
+        if !self.target.description().external.urls.is_empty() {
             return self.prepare_database().await;
         }
 
@@ -53,7 +53,9 @@ impl Cluster {
             self.start_node(node).await?;
             drop(starting);
             // A fault that ends the node during its first start also starts it again.
-            while self.target.description().one_by_one && !self.wait_until_ready(node).await? {
+            while self.target.description().launch.one_by_one
+                && !self.wait_until_ready(node).await?
+            {
                 let exit = tokio::time::timeout(POLL_INTERVAL, self.unexpected_exit()).await;
                 if exit.is_ok() {
                     bail!(self.exit_before_ready().await);
@@ -80,7 +82,7 @@ impl Cluster {
         let timeout = self.timeouts().start.max(self.timeouts().command);
         let log = self.directory.path().join("after.log");
         let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
-        let Description { after, after_each, .. } = self.target.description();
+        let Launch { after, after_each, .. } = &self.target.description().launch;
         let once = (1..).zip(after).map(|(number, step)| {
             (format!("step {number} of `after` (`{}`)", step.title()), step, NodeId(1))
         });
@@ -99,7 +101,13 @@ impl Cluster {
                 let limit = self.attempt_timeout(step, began.elapsed());
                 let (why, is_final) = match self
                     .target
-                    .try_step(&self.topology, step, &self.target.description().ok, node, limit)
+                    .try_step(
+                        &self.topology,
+                        step,
+                        &self.target.description().client.ok,
+                        node,
+                        limit,
+                    )
                     .await
                 {
                     Ok(answer) => {
@@ -171,7 +179,7 @@ impl Cluster {
 
     /// Writes the description's `copies` into the directory of a node or service.
     async fn copy_inputs(&self, node: NodeId) -> anyhow::Result<()> {
-        for (name, original) in &self.target.description().copies {
+        for (name, original) in &self.target.description().launch.copies {
             let contents = std::fs::read(original)
                 .with_context(|| format!("cannot read {original}, of which {node} needs a copy"))?;
 
@@ -196,7 +204,7 @@ impl Cluster {
             };
             self.host.files().write(node, file, text.as_bytes()).await?;
         }
-        for line in &self.target.description().before {
+        for line in &self.target.description().launch.before {
             let failed = || format!("`before` of {node} failed: `{line}`");
             let (code, output) =
                 self.run_for(node, line, self.timeouts().command).await.with_context(failed)?;

@@ -28,10 +28,10 @@ pub use preview::preview;
 
 use super::events::EventLog;
 use super::host::files::NodeFile;
-use super::host::local::process::Processes;
 use super::host::log_tail::log_tail;
 use super::host::{Host, Instrument, Replacement, run_template};
 use super::interface::Testbed as _;
+use super::local::process::Processes;
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::ssh::HostName;
 use super::status::{ClusterStatus, StatusPoller};
@@ -212,7 +212,7 @@ impl Cluster {
     /// Runs the description's `logs` command for each node, and saves the output that is new since the last
     /// call as the node's log.
     pub async fn fetch_logs(&self) -> anyhow::Result<()> {
-        let Some(line) = &self.target.description().logs else { return Ok(()) };
+        let Some(line) = &self.target.description().external.logs else { return Ok(()) };
         let files = self.host.files();
         for &node in self.topology.nodes.keys() {
             let (code, log) = self.run(node, line).await?;
@@ -227,7 +227,7 @@ impl Cluster {
     /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
     /// that a disk fault explains are skipped.
     pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
-        let listed = &self.target.description().crash;
+        let listed = &self.target.description().launch.crash;
         let mut crashes = Vec::new();
         for &node in self.topology.nodes.keys() {
             let hidden = self.exits.expected().hidden_crash_marker(node);

@@ -9,7 +9,7 @@ use crate::results::directory::RunDirectory;
 use crate::results::secret;
 use crate::store::Target;
 use crate::testbed::Placement;
-use crate::testbed::host::local::RunAddress;
+use crate::testbed::local::RunAddress;
 use crate::testbed::network::Proxies;
 
 /// Returns the commands, variables and files of each process, then the steps and the driver. The
@@ -41,7 +41,7 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
         let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
         text += &format!("==== {node}{name}\n");
         let is_member = node.0 <= target.nodes() + target.spares();
-        for line in description.before.iter().filter(|_| is_member) {
+        for line in description.launch.before.iter().filter(|_| is_member) {
             text += &format!("before: {}\n", expanded(line, node)?);
         }
         // Another program starts containers, and the nodes of an external cluster.
@@ -59,11 +59,11 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
         text.push('\n');
     }
     text += "==== the cluster\n";
-    let once = description.after.iter().map(|step| ("after", step, NodeId(1)));
-    let of_each = description
-        .after_each
-        .iter()
-        .flat_map(|step| NodeId::first(target.nodes()).map(move |node| ("after-each", step, node)));
+    let once = description.launch.after.iter().map(|step| ("after", step, NodeId(1)));
+    let of_each =
+        description.launch.after_each.iter().flat_map(|step| {
+            NodeId::first(target.nodes()).map(move |node| ("after-each", step, node))
+        });
     for (key, step, node) in once.chain(of_each) {
         let line = match &step.command {
             Some(command) => expanded(command, node)?,
@@ -71,7 +71,7 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
         };
         text += &format!("{key}, for {node}: {line}\n");
     }
-    if let Some(driver) = &description.driver {
+    if let Some(driver) = &description.client.driver {
         text += &format!("driver: {}\n", expanded(driver, NodeId(1))?);
     }
     Ok(secret::masked(&text))

@@ -37,11 +37,11 @@ impl Cluster {
 /// A description with `ready` says itself what the next node waits for.
 fn joins_a_leading_seed(description: &Description) -> bool {
     let mut names = description.node_commands().flat_map(template::names);
-    let has_seed = description.first.is_some()
+    let has_seed = description.launch.first.is_some()
         || names.any(|name| name.starts_with("seed.") || name.starts_with("n1."));
 
     has_seed
-        && description.one_by_one
+        && description.launch.one_by_one
         && description.reports_leader()
-        && description.ready.is_none()
+        && description.status.ready.is_none()
 }

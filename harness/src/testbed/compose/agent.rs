@@ -20,8 +20,8 @@ use super::message::{Call, NodeProcesses, ProcessCall};
 use super::wiring;
 use crate::testbed::channel::frame::{self, Heartbeat, MARKER, Sender};
 use crate::testbed::channel::{self, Message};
-use crate::testbed::host::local::limits;
-use crate::testbed::host::local::process_table::{ProcessStat, ProcessTable};
+use crate::testbed::local::limits;
+use crate::testbed::local::process_table::{ProcessStat, ProcessTable};
 use crate::testbed::network::own_backoff;
 use crate::testbed::network::switch::Switch;
 

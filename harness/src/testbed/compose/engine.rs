@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context as _, ensure};
 
 use crate::results::secret;
-use crate::testbed::host::local::process_table::ProcessStat;
+use crate::testbed::local::process_table::ProcessStat;
 
 /// The label on everything that a run creates. Its value is an [`owner`].
 pub(super) const LABEL: &str = "splitbrain.owner";

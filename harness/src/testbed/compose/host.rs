@@ -27,11 +27,11 @@ use crate::results::{directory, secret};
 use crate::store::{Launcher as _, Target, Topology};
 use crate::testbed::events::EventLog;
 use crate::testbed::host::files::NodeFiles;
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::files::LocalFiles;
-use crate::testbed::host::local::process::{Exit, Owner, exit_cause};
-use crate::testbed::host::local::stopping::StopRequest;
 use crate::testbed::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::testbed::local::command::Commands;
+use crate::testbed::local::files::LocalFiles;
+use crate::testbed::local::process::{Exit, Owner, exit_cause};
+use crate::testbed::local::stopping::StopRequest;
 use crate::testbed::network::Links;
 
 /// How long `docker compose up` may take. It may pull or build images.
@@ -132,7 +132,8 @@ impl ComposeHost {
     ) -> anyhow::Result<ComposeHost> {
         let turn = TURN.lock().await;
         let description = target.description();
-        let services = description.services.nodes().iter().chain(&description.dependencies);
+        let services =
+            description.launch.services.nodes().iter().chain(&description.containers.dependencies);
         let mut members = Vec::new();
         for ((&node, endpoints), service) in topology.nodes.iter().zip(services) {
             // A status may name the leader by its service.
@@ -140,9 +141,9 @@ impl ComposeHost {
             let client = (node.0 <= target.nodes()).then_some(endpoints.client);
             members.push(Member { node: node.to_string(), service: service.clone(), client });
         }
-        let file = description.compose.clone().context("the target has no `compose`")?;
+        let file = description.containers.compose.clone().context("the target has no `compose`")?;
         let (env, name) = (target.environment(NodeId(1), &topology), topology.token.clone());
-        let (client_port, owner) = (description.client_port, engine::owner()?);
+        let (client_port, owner) = (description.containers.client_port, engine::owner()?);
         let mode = std::fs::Permissions::from_mode(0o700);
         let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
         let cleanup = Cleanup::start(&owner, private.path())?;
@@ -283,7 +284,7 @@ impl ComposeHost {
 
     /// Returns the description's stop signal, or else the one that `docker stop` would send.
     async fn stop_signal(&self, node: NodeId) -> anyhow::Result<i32> {
-        let name = match &self.target.description().stop {
+        let name = match &self.target.description().launch.stop {
             Some(name) => name.clone(),
             None => {
                 let format = r#"{{or (index .Config "StopSignal") "SIGTERM"}}"#;
@@ -358,7 +359,7 @@ impl Host for ComposeHost {
             Signal::Terminate => {
                 let within = self.target.description().timeouts().stop;
                 let (signal, exits) =
-                    (self.stop_signal(node).await?, self.target.description().exits.clone());
+                    (self.stop_signal(node).await?, self.target.description().launch.exits.clone());
                 process.stop.set((StopRequest { signal, exits, within }, Instant::now())).ok();
                 self.call(node, ProcessCall::SignalMain(signal)).await?;
                 // A slow engine must not make it seem that the node ignored the signal.

@@ -10,8 +10,8 @@ use nix::libc::ARPHRD_ETHER;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
-use crate::testbed::host::local::interfaces::{Mac, set_neighbour};
-use crate::testbed::host::local::packet_socket;
+use crate::testbed::local::interfaces::{Mac, set_neighbour};
+use crate::testbed::local::packet_socket;
 use crate::testbed::network::switch::{SWITCH_MAC, Station, Switch};
 
 /// An Ethernet interface of a container.

@@ -33,7 +33,7 @@ use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 use splitbrain_disk::FaultyDisk;
 
-use super::host::local::namespace::gain_namespace_privileges;
+use super::local::namespace::gain_namespace_privileges;
 use fuse::PassThrough;
 use root::Root;
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::mpsc;
 
-use crate::store::files::FilePattern;
+use crate::store::description::files::FilePattern;
 
 /// A family of system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -105,7 +105,7 @@ impl Breakpoints {
     }
 
     /// Returns whether any breakpoint is set on this family. If not, a host need not find out the file.
-    pub(super) fn has(&self, call: FileCall) -> bool {
+    pub(in crate::testbed) fn has(&self, call: FileCall) -> bool {
         let mut list = self.list();
         list.retain(|breakpoint| !breakpoint.hits.is_closed());
         list.iter().any(|breakpoint| breakpoint.call == call)

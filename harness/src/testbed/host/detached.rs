@@ -32,7 +32,10 @@ impl Drop for Running {
 }
 
 /// Runs a command in the working directory. Returns its exit code, as a shell would, and its output.
-pub(super) async fn run(argv: &[String], timeout: Duration) -> anyhow::Result<(u16, String)> {
+pub(in crate::testbed) async fn run(
+    argv: &[String],
+    timeout: Duration,
+) -> anyhow::Result<(u16, String)> {
     // A server that the command starts would keep a pipe open for ever.
     let mut output = tempfile::tempfile().context("cannot create a file for a command's output")?;
     let mut command = Command::new(&argv[0]);

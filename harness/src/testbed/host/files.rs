@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
 use super::log_tail::LogTail;
-use crate::store::files::FilePattern;
+use crate::store::description::files::FilePattern;
 
 /// The logs, configuration and data of the nodes on a host.
 #[async_trait]
@@ -36,7 +36,7 @@ pub trait NodeFiles: Send + Sync {
 
 /// How many bytes of a node's standard output and standard error have been read.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LogPosition(pub(super) [u64; 2]);
+pub struct LogPosition(pub(in crate::testbed) [u64; 2]);
 
 /// A file of a node.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +72,7 @@ pub enum DataDir {
 
 /// The name of a file, relative to its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct FileName(pub(super) PathBuf);
+pub struct FileName(pub(in crate::testbed) PathBuf);
 
 impl FileName {
     /// Returns whether the name matches a pattern. `None` matches all names.

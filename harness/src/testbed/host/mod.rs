@@ -6,11 +6,9 @@
 //! program has started.
 
 pub mod breakpoints;
-mod detached;
+pub(super) mod detached;
 pub(crate) mod exit_kind;
-pub(super) mod external;
 pub mod files;
-pub mod local;
 pub mod log_tail;
 mod sample;
 

@@ -12,8 +12,8 @@ use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, SocketId, Stat
 use netlink_packet_sock_diag::unix::nlas::UnixDiagName;
 use netlink_packet_sock_diag::unix::{self, ShowFlags, UnixRequest};
 
-use crate::testbed::host::local::namespace::{Namespace, SocketKind};
-use crate::testbed::host::local::netlink::Netlink;
+use crate::testbed::local::namespace::{Namespace, SocketKind};
+use crate::testbed::local::netlink::Netlink;
 
 /// `INET_DIAG_NOCOOKIE`, which matches any socket.
 const ANY_COOKIE: [u8; 8] = [0xff; 8];

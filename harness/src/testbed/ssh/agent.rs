@@ -36,11 +36,11 @@ use crate::testbed::clock::Clock;
 use crate::testbed::events::{EventLog, Subscription};
 use crate::testbed::host::breakpoints::HeldCall;
 use crate::testbed::host::files::NodeFile;
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::files::LocalFiles;
-use crate::testbed::host::local::process::{Processes, Reaper};
-use crate::testbed::host::local::{LocalHost, RunAddress, intercept, limits};
 use crate::testbed::host::{Host as _, Instrument};
+use crate::testbed::local::command::Commands;
+use crate::testbed::local::files::LocalFiles;
+use crate::testbed::local::process::{Processes, Reaper};
+use crate::testbed::local::{LocalHost, RunAddress, intercept, limits};
 use crate::testbed::network::proxies::{
     Proxies, UnknownPeer, check_peer_identification, own_addresses,
 };

@@ -16,9 +16,9 @@ use super::message::Call;
 use crate::store::Topology;
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, Listing, LogPosition, NodeFile, NodeFiles};
-use crate::testbed::host::local::files::LocalFiles;
 use crate::testbed::host::log_tail::LogTail;
 use crate::testbed::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::testbed::local::files::LocalFiles;
 use crate::testbed::tracer::TraceCall;
 
 /// The nodes of one run on hosts that `ssh` reaches.

@@ -25,7 +25,7 @@ use crate::testbed::clock::micros;
 use crate::testbed::events::EventLog;
 use crate::testbed::host::Instrument;
 use crate::testbed::host::breakpoints::{Breakpoints, HeldCall, Waiting};
-use crate::testbed::host::local::process::Exit;
+use crate::testbed::local::process::Exit;
 use crate::testbed::network::proxies::OtherHost;
 use crate::testbed::network::{Links, Proxies};
 

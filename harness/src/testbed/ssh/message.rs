@@ -13,12 +13,12 @@ use splitbrain_workloads::operation::NodeId;
 
 use crate::config::from_json;
 use crate::store::description::to_json;
-use crate::store::spec::TargetSpec;
+use crate::store::loading::spec::TargetSpec;
 use crate::store::{self, Question, Target};
 use crate::testbed::host::breakpoints::FileCall;
 use crate::testbed::host::files::{DataChange, DataDir};
-use crate::testbed::host::local::process::Exit;
 use crate::testbed::host::{Instrument, Replacement, Signal};
+use crate::testbed::local::process::Exit;
 use crate::testbed::network::proxies::{OtherHost, ProxyRoute};
 use crate::testbed::network::remote::LinksCall;
 use crate::testbed::tracer::TraceCall;

@@ -12,7 +12,7 @@ use splitbrain_reports::record::{Bypass, Link, NetworkFinding, Party};
 use super::link_state::{Disconnect, LinkState};
 use super::monitor::Monitor;
 use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
-use crate::testbed::host::local::process_table;
+use crate::testbed::local::process_table;
 use crate::testbed::network::diag::{LISTENING, SockDiag};
 use crate::testbed::network::{LinkChange, LinkEvidence, Links};
 

@@ -47,11 +47,11 @@ pub(crate) use tunnel::own_addresses;
 pub use tunnel::{OtherHost, ProxyRoute};
 
 use super::diag::SockDiag;
-use crate::testbed::host::local::RunAddress;
-use crate::testbed::host::local::address::AddressError;
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::namespace::Namespace;
-use crate::testbed::host::local::process_table::Root;
+use crate::testbed::local::RunAddress;
+use crate::testbed::local::address::AddressError;
+use crate::testbed::local::command::Commands;
+use crate::testbed::local::namespace::Namespace;
+use crate::testbed::local::process_table::Root;
 use connection::LinkPair;
 use link_state::LinkState;
 use monitor::Monitor;

@@ -22,9 +22,9 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::SharedState;
 use super::peer_identity::{PeerIdentity, UnknownProcess};
-use crate::testbed::host::local::address::ephemeral_range;
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::process_table::{self, ProcessTable};
+use crate::testbed::local::address::ephemeral_range;
+use crate::testbed::local::command::Commands;
+use crate::testbed::local::process_table::{self, ProcessTable};
 use crate::testbed::network::diag::{
     CONNECTED, InetSocket, LISTENING, SockDiag, TIME_WAIT, UnixSocket,
 };

@@ -19,8 +19,8 @@ use nix::errno::Errno;
 use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
 use splitbrain_reports::record::Party;
 
-use crate::testbed::host::local::command::Commands;
-use crate::testbed::host::local::process_table::{ProcessStat, ProcessTable, Root, holds};
+use crate::testbed::local::command::Commands;
+use crate::testbed::local::process_table::{ProcessStat, ProcessTable, Root, holds};
 use crate::testbed::network::diag::SockDiag;
 
 /// The source of a connection.

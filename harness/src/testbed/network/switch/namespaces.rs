@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 
 use super::refusals::Refusals;
 use super::{Station, Switch};
-use crate::testbed::host::local::namespace::Namespace;
+use crate::testbed::local::namespace::Namespace;
 use crate::testbed::network::diag::SockDiag;
 use crate::testbed::network::{LinkChange, LinkEvidence, Links};
 

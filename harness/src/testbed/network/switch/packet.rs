@@ -7,8 +7,8 @@ use etherparse::{
     SlicedPacket, TcpHeader, TcpOptionElement, TcpSlice, TransportSlice, icmpv4, icmpv6,
 };
 
-use crate::testbed::host::local::interfaces::Mac;
-use crate::testbed::host::local::packet_socket::OFFLOAD_HEADER;
+use crate::testbed::local::interfaces::Mac;
+use crate::testbed::local::packet_socket::OFFLOAD_HEADER;
 
 /// The offset of the IP header in a frame.
 const IP_OFFSET: usize = OFFLOAD_HEADER + 14;

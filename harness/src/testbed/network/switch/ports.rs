@@ -11,8 +11,8 @@ use splitbrain_reports::record::Link;
 use splitbrain_workloads::operation::NodeId;
 
 use super::packet::Packet;
-use crate::testbed::host::local::interfaces::Mac;
-use crate::testbed::host::local::packet_socket::OFFLOAD_HEADER;
+use crate::testbed::local::interfaces::Mac;
+use crate::testbed::local::packet_socket::OFFLOAD_HEADER;
 
 /// The Ethernet address of a switch whose nodes share a bridge. Their neighbour tables lead all packets
 /// for other nodes to it. No interface has it, so no kernel routes those packets by itself.

@@ -16,8 +16,8 @@ use splitbrain_reports::record::NetworkFinding;
 use splitbrain_workloads::operation::NodeId;
 
 use super::packet::{Control, Kind, Packet};
-use crate::testbed::host::local::namespace::{Namespace, SocketKind};
-use crate::testbed::host::local::packet_socket::OFFLOAD_HEADER;
+use crate::testbed::local::namespace::{Namespace, SocketKind};
+use crate::testbed::local::packet_socket::OFFLOAD_HEADER;
 use crate::testbed::network::diag::{LISTENING, SockDiag};
 
 /// The limit on the refused addresses that are remembered.

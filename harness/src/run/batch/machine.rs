@@ -1,0 +1,40 @@
+//! Checks the kernel features that a run needs: FUSE, seccomp, ptrace and network namespaces.
+
+use splitbrain_reports::Diagnostic;
+
+use crate::store::description::Description;
+use crate::suite::plan::PlannedRun;
+use crate::testbed::Placement;
+use crate::testbed::local::intercept;
+
+/// Returns the reason why this machine cannot execute `run`, if there is one.
+pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnostic> {
+    let placement = Placement::of(description, &run.hosts);
+    if !placement.is_on_this_machine() {
+        return None;
+    }
+    if let Some(subject) = run.needs_switch(description)
+        && let Err(error) = placement.require_switch(&format!("{}: {subject}", run.name))
+    {
+        return Some(error);
+    }
+    if let Some(planned) = run.faults.iter().find(|planned| !planned.start.calls().is_empty())
+        && let Some(why) = intercept::unavailable()
+    {
+        let what =
+            format!("{}: cannot begin {} on a system call: {why}", run.name, planned.fault.kind());
+        let help = "allow seccomp(2) in the container, or leave this run out with --only";
+        return Some(Diagnostic { message: what, help: help.to_string() });
+    }
+    run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
+        let why = fault.needs().unavailable_here(description)?;
+        let what = format!("{}: cannot inject {}: {why}", run.name, fault.kind());
+        let remedy = if fault.needs().is_traced() {
+            "use an x86-64 machine that allows ptrace(2): a container may need `--cap-add SYS_PTRACE`, and \
+             kernel.yama.ptrace_scope must be 0 or 1"
+        } else {
+            "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`"
+        };
+        Some(Diagnostic { message: what, help: format!("{remedy}; or leave this run out with --only") })
+    })
+}

@@ -1,0 +1,85 @@
+//! A job executes one planned run in its own directory, judges it, and cleans up.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use splitbrain_reports::record::{RunRecord, RunResult, RunSetup, TargetRecord};
+use tokio::sync::watch;
+
+use crate::results::compressed;
+use crate::results::directory::{RunDirectory, write};
+use crate::run::by_hand::Prompt;
+use crate::run::evaluate::evaluate;
+use crate::run::recording::Listener;
+use crate::run::{RunContext, execute, setup};
+use crate::store::Target;
+use crate::suite;
+use crate::suite::plan::PlannedRun;
+use crate::testbed::local::process::Processes;
+
+/// A run that is ready for a worker of the pool.
+pub struct Job {
+    pub(crate) plan: PlannedRun,
+    pub(crate) target: Arc<Target>,
+    pub(crate) target_record: TargetRecord,
+    pub(crate) directory: RunDirectory,
+    /// The comment lines at the top of `plan.yaml`.
+    pub(crate) header: Vec<String>,
+    pub(crate) listener: Listener,
+    /// Whether to keep the nodes' data even if the run passes.
+    pub(crate) keep_data: bool,
+    /// See [`RunContext::prompt`].
+    pub(crate) prompt: Option<Prompt>,
+}
+
+impl Job {
+    /// Executes and judges the run. Trouble with the cluster goes into the record; an error means
+    /// that the directory could not be written.
+    pub(crate) async fn execute(
+        self,
+        processes: Arc<Processes>,
+        interrupt: watch::Receiver<bool>,
+    ) -> anyhow::Result<RunRecord> {
+        let Job { plan, target, target_record, directory, header, listener, keep_data, prompt } =
+            self;
+        let path = directory.path().display();
+        directory.create(0).with_context(|| format!("cannot create {path}"))?;
+        write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
+
+        let setup = RunSetup { by_hand: prompt.is_some(), ..setup(&plan, &target, target_record) };
+        let context = RunContext {
+            target,
+            processes,
+            directory: directory.clone(),
+            listener,
+            interrupt,
+            prompt,
+        };
+        let executed = execute(&plan, setup.clone(), context).await;
+        let judged = directory.clone();
+        // The checkers are CPU-bound and would stall the clients of other runs.
+        let mut record = tokio::task::spawn_blocking(move || evaluate(&setup, &judged, executed))
+            .await
+            .with_context(|| format!("the judgement of {path} crashed"))?;
+        if record.result == RunResult::Pass && !keep_data {
+            directory.remove_data().context("cannot remove the nodes' data")?;
+            if let Some(stop) = &mut record.live_check.stopped {
+                // The frozen copies were removed with the data.
+                stop.frozen.clear();
+            }
+        } else {
+            // This only saves space, and fails for a run without nodes.
+            directory.shrink_data().ok();
+        }
+        // A run without nodes has no history.
+        let histories = record.workloads().map(|one| directory.of_workload(one).history());
+        for history in histories.filter(|history| !keep_data && history.is_file()) {
+            let compressed = compressed::compress(&history);
+            // A full disk must not turn a proven violation into an error of the environment.
+            if record.result != RunResult::Fail {
+                compressed.context("cannot compress the history")?;
+            }
+        }
+        Ok(record)
+    }
+}

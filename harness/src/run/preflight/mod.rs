@@ -1,0 +1,180 @@
+//! Checks the description of the target before the load: parses the status, and runs the
+//! [trials](self::trials) of the workload's operations.
+//!
+//! A mistake in the description makes any store look broken. While all nodes are healthy, it can
+//! still be distinguished from a bug of the store.
+
+pub(crate) mod replication;
+pub(crate) mod trials;
+
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use splitbrain_workloads::operation::{NodeId, Op};
+
+use self::trials::{Expect, Probe, Rejection, Runner, Scratch, TRIALS, Trial, Usage};
+use super::Run;
+use crate::results::secret;
+use crate::store::client::omissions;
+use crate::testbed::Testbed as _;
+
+/// The time between two looks at the health of the driver.
+const DRIVER_POLL: Duration = Duration::from_millis(100);
+
+impl Run<'_> {
+    /// Tries every kind of operation of the run.
+    ///
+    /// # Errors
+    ///
+    /// If one of them never works. The message quotes the store's answer.
+    pub(super) async fn preflight(&self) -> anyhow::Result<()> {
+        let topology = self.cluster.topology();
+        let limit = self.target.description().timeouts().settle;
+        if let Some(diagnosis) = self.target.diagnose_status(&topology, false, limit).await {
+            bail!("{diagnosis}\n  = help: docs/targets.md explains the keys of a description");
+        }
+        self.try_process_command().await?;
+        for workload in self.workloads() {
+            workload.await_owners().await?;
+        }
+
+        let try_all = async {
+            for workload in self.workloads() {
+                workload.try_operations().await?;
+            }
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            fault = self.driver_fault() => bail!("the driver is broken: {fault}"),
+            result = try_all => result,
+        }
+    }
+
+    async fn try_operations(&self) -> anyhow::Result<()> {
+        let target = &self.target;
+        let replicas: Vec<NodeId> =
+            NodeId::first(target.nodes()).filter(|node| target.holds_data(*node)).collect();
+        let reads_locally = target.reads_locally() && !replicas.is_empty();
+        let mut usage = Usage::of(&self.plan.workload, self.plan.seed, reads_locally);
+        usage.is_shipped = self.plan.target.own.is_none();
+
+        let connect = |node| self.clients.direct(node);
+        let mut runner = Runner::new(&connect, target.client_nodes(), replicas, &usage, 1);
+
+        for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
+            let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
+            self.require_local_reads(&probes)?;
+
+            let result = if self.would_be_visible(&probes) {
+                runner.send_all(reads_of(probes), self.trial_limit()).await
+            } else {
+                runner.run(trial, self.trial_limit()).await
+            };
+            result.map_err(|rejection| self.explain(trial, &rejection))?;
+        }
+
+        if !usage.is_shipped {
+            self.await_replication(&runner.local_reads).await;
+        }
+        self.try_key_reads(runner.last_write).await;
+        Ok(())
+    }
+
+    /// Returns the time for all attempts at one trial.
+    fn trial_limit(&self) -> Duration {
+        let settle = self.target.description().timeouts().settle;
+        let is_weak = self.plan.consistency.is_some_and(|level| !level.is_strongest());
+
+        // The waits for visibility double, so one of them gets at least a third of the time.
+        if is_weak { 3 * settle } else { settle }
+    }
+
+    /// Returns whether the workload would see the updates of a trial, because the store has only
+    /// one set, counter, lock or log. Registers always need a key, which their trial verifies.
+    fn would_be_visible(&self, probes: &[Probe]) -> bool {
+        let is_of_register = |op: &Op| {
+            matches!(
+                op,
+                Op::Read { .. } | Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. }
+            )
+        };
+        let description = self.target.description();
+        probes.iter().any(|(op, _)| !is_of_register(op) && omissions::ignores_key(description, op))
+    }
+
+    /// Rejects a local read that is sent like an ordinary one. No answer would reveal that.
+    fn require_local_reads(&self, probes: &[Probe]) -> anyhow::Result<()> {
+        if self.target.nodes() == 1 {
+            return Ok(());
+        }
+
+        for (op, _) in probes {
+            if op.is_local() && omissions::ignores_local_level(self.target.description(), op) {
+                bail!(
+                    "the description has `consistency.local`, but its request for `{}` lacks \
+                     `{{consistency}}`, so the leader would be compared with itself\n  \
+                     = help: add `{{consistency}}` to that request, or remove `local`",
+                    op.kind()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn explain(&self, trial: &Trial, rejection: &Rejection) -> anyhow::Error {
+        let node = rejection.node;
+        let (subject, help) = match self.target.description().client.driver {
+            Some(_) => (format!("for {node}, the driver"), "docs/drivers.md explains the answers"),
+            None if rejection.is_unmet_condition() => (
+                node.to_string(),
+                "an answer counts as a mismatch unless it has what `done` says; see docs/targets.md",
+            ),
+            None => {
+                (node.to_string(), "docs/targets.md explains the pointers and checks of `http`")
+            }
+        };
+
+        anyhow!(
+            "the store or its description is wrong, before any fault: {}\n  \
+             = note: the run needs {}, which never worked\n  \
+             = help: {help}; a slow store needs a longer `timeouts.settle`",
+            rejection.describe(&subject),
+            trial.name
+        )
+    }
+
+    /// Waits until the driver has exited or violated the protocol, and says how.
+    async fn driver_fault(&self) -> String {
+        let topology = self.cluster.topology();
+        loop {
+            if let Some(fault) = topology.driver.as_ref().and_then(|driver| driver.fault()) {
+                return fault;
+            }
+            tokio::time::sleep(DRIVER_POLL).await;
+        }
+    }
+
+    /// Requires that the command `process` finds the nodes, which all serve now. During a fault, a
+    /// failure of this command only means that a node is down.
+    async fn try_process_command(&self) -> anyhow::Result<()> {
+        let Some(line) = &self.target.description().external.process else { return Ok(()) };
+        for node in self.target.client_nodes() {
+            if self.cluster.process(node).await.is_none() {
+                let limit = self.target.description().timeouts().command;
+                let (code, output) = self.cluster.run_for(node, line, limit).await?;
+                bail!(
+                    "`process: {line}` printed no ID for {node}, which is running (exit code {code}): {}\n  \
+                     = help: docs/targets.md explains the commands of an external cluster",
+                    secret::masked(&output)
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the reads of a trial whose updates are left out. Their object may not exist yet.
+fn reads_of(probes: Vec<Probe>) -> Vec<Probe> {
+    probes.into_iter().filter(|(op, _)| op.is_read()).map(|(op, _)| (op, Expect::Valid)).collect()
+}

@@ -1,0 +1,129 @@
+//! Reads the response to a watch: one JSON document after a long poll, or an endless stream of them.
+
+use std::time::Duration;
+
+use reqwest::RequestBuilder;
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, Value as Json};
+use splitbrain_workloads::operation::{Outcome, Reason};
+use tokio::time::{Instant, timeout_at};
+
+use super::answer::Answer;
+use super::exchange::indefinite;
+use crate::store::description::request::{NO_CONTENT, Response};
+
+/// Sends a request, and reads its response until it ends, or for `wait` after its first document. The
+/// documents that arrived before a stream broke are a valid response.
+///
+/// # Errors
+///
+/// An indefinite outcome if the response broke before its first document.
+pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
+    let mut response = request.send().await.map_err(|error| indefinite(&error))?;
+    if response.status() == NO_CONTENT {
+        return Ok(Response::new(NO_CONTENT, String::new()));
+    }
+
+    let (mut bytes, mut complete, mut deadline) = (Vec::new(), 0, None);
+    loop {
+        let chunk = match deadline {
+            Some(deadline) => timeout_at(deadline, response.chunk()).await.unwrap_or(Ok(None)),
+            None => response.chunk().await,
+        };
+        match chunk {
+            Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
+            Err(error) if complete == 0 => return Err(indefinite(&error)),
+            Ok(None) | Err(_) => break,
+        }
+        let mut documents = Deserializer::from_slice(&bytes[complete..]).into_iter::<IgnoredAny>();
+        let mut length = 0;
+        while let Some(Ok(_)) = documents.next() {
+            length = documents.byte_offset();
+        }
+        complete += length;
+        if complete > 0 {
+            deadline.get_or_insert_with(|| Instant::now() + wait);
+        }
+    }
+    // Without a length, the end of the connection is no proof that the store sent nothing more.
+    let rest = serde_json::from_slice::<IgnoredAny>(&bytes[complete..]);
+    if rest.is_err_and(|error| error.is_eof()) && response.status().is_success() {
+        if complete == 0 {
+            return Err(Outcome::Info(Reason::new("connection-lost")));
+        }
+        bytes.truncate(complete);
+    }
+    Ok(Response::new(response.status().as_u16(), String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Joins the events of the documents in a response, which `fields` extracts. An error document ends
+/// the watch, and is its outcome only if it comes first.
+pub(super) fn events(
+    response: &Response,
+    fields: impl Fn(&Response) -> Result<Answer, Outcome>,
+) -> Result<Answer, Outcome> {
+    let documents: Result<Vec<Json>, _> =
+        Deserializer::from_str(&response.text).into_iter().collect();
+    let Some(documents) = documents.ok().filter(|documents| documents.len() > 1) else {
+        return fields(response);
+    };
+    let (mut events, mut compacted) = (Vec::new(), None);
+    for (index, document) in documents.iter().enumerate() {
+        match fields(&Response::new(response.status, document.to_string())) {
+            Ok(answer) => {
+                match answer.events {
+                    Some(Json::Array(more)) => events.extend(more),
+                    _ => return Ok(answer),
+                }
+                compacted = answer.compacted.filter(|revision| !revision.is_null()).or(compacted);
+            }
+            Err(outcome) if index == 0 || outcome.as_invalid().is_some() => return Err(outcome),
+            Err(_) => break,
+        }
+    }
+    Ok(Answer { events: Some(Json::Array(events)), compacted, ..Answer::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::store::description::Description;
+
+    /// Returns what is received of a chunked body that never ends. With `breaks` its connection is closed.
+    async fn received(body: &'static str, breaks: bool) -> Result<String, Outcome> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            assert_ne!(socket.read(&mut [0; 1024]).await.unwrap(), 0);
+            let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
+            socket
+                .write_all(format!("{head}{:x}\r\n{body}\r\n", body.len()).as_bytes())
+                .await
+                .unwrap();
+            (!breaks).then_some(socket)
+        });
+        let client =
+            crate::store::client::http::client(Duration::from_secs(60), &Description::default());
+        let response = receive(client.unwrap().get(url), Duration::from_millis(50)).await;
+        drop(server);
+        response.map(|response| response.text)
+    }
+
+    #[tokio::test]
+    async fn a_stream_ends_after_its_last_complete_document() {
+        for breaks in [false, true] {
+            assert_eq!(
+                received("{\"a\":1}\n{\"b\":2}\n{\"c", breaks).await.unwrap(),
+                "{\"a\":1}\n{\"b\":2}"
+            );
+        }
+        assert_eq!(
+            received("{\"c", true).await,
+            Err(Outcome::Info(Reason::new("connection-lost")))
+        );
+    }
+}

@@ -1,0 +1,30 @@
+//! The part of a description about an external cluster.
+
+use std::net::SocketAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The keys for nodes that another program has started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct External {
+    /// The client addresses of an external cluster, which splitbrain does not start.
+    pub addresses: Vec<SocketAddr>,
+    /// Instead of `addresses`: a connection string for each node, to which the driver connects directly.
+    pub urls: Vec<String>,
+    /// The command that starts an external node.
+    pub start: Option<String>,
+    /// The command that kills an external node.
+    pub kill: Option<String>,
+    /// The command that pauses an external node.
+    pub pause: Option<String>,
+    /// The command that resumes an external node.
+    pub resume: Option<String>,
+    /// The command that prints an ID of an external node's current process, and nothing if it has none.
+    pub process: Option<String>,
+    /// The command that succeeds only while an external node is paused.
+    pub paused: Option<String>,
+    /// The command that prints the log of an external node.
+    pub logs: Option<String>,
+}

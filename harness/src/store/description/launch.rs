@@ -1,0 +1,102 @@
+//! The part of a description about the processes of its nodes.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::exits::ExitsByDesign;
+use super::files::{FilePattern, FileRole, Snapshots};
+use super::node_kinds::NodeKind;
+use super::request;
+use super::request::Request;
+use super::services::Services;
+use crate::config::Either;
+
+/// How the processes of the nodes are started and stopped, and where they keep their data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct Launch {
+    /// The command line of a node, at its first start and after every kill.
+    pub run: Option<String>,
+    /// Extra arguments for the very first start of the first node.
+    pub first: Option<String>,
+    /// The command line of a spare node, which joins later.
+    pub spare: Option<String>,
+    /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
+    pub kinds: Vec<NodeKind>,
+    /// The names of the ports that each process has in addition to `{client}` and `{peer}`.
+    pub ports: Vec<String>,
+    /// The command lines of extra processes of each node, such as an agent, by name.
+    pub sidecars: BTreeMap<String, String>,
+    /// Processes that all nodes share, by name, such as a lock service. With `compose`, the list of
+    /// the services that are the nodes.
+    #[schemars(with = "Either<BTreeMap<String, Service>, Vec<String>>")]
+    pub services: Services,
+    /// Environment variables of the nodes, sidecars and services, or of the Compose file.
+    pub env: BTreeMap<String, String>,
+    /// Files to write into each node's directory before its first start, by name.
+    pub files: BTreeMap<String, String>,
+    /// Files from the description's directory, which are moved into `files` when it is loaded.
+    pub include: Vec<String>,
+    /// Files to copy unchanged into each node's directory, from name to absolute path. The input files
+    /// in a node's command line are added when the description is loaded.
+    pub copies: BTreeMap<String, String>,
+    /// Shell variables for scripts. They are written to `vars.sh` in each node's directory.
+    pub vars: BTreeMap<String, String>,
+    /// Commands that run once for each node, before its first start.
+    pub before: Vec<String>,
+    /// Requests and commands that run once, after the first start of all nodes.
+    #[serde(deserialize_with = "request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
+    pub after: Vec<Request>,
+    /// Requests and commands that run once for each node, after `after`.
+    #[serde(deserialize_with = "request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
+    pub after_each: Vec<Request>,
+    /// Whether a node's first start waits until the previous node is ready.
+    pub one_by_one: bool,
+    /// A fixed listen address. By default each run has its own loopback address.
+    pub host: Option<Ipv4Addr>,
+    /// How nodes reach each other.
+    pub links: Links,
+    /// The signal for a graceful shutdown; SIGTERM by default.
+    pub stop: Option<String>,
+    /// The allowed exit codes after that signal; any by default.
+    pub exits: Vec<i32>,
+    /// The exits that are the store's intended reaction to a disk error or a partition.
+    pub exits_by_design: ExitsByDesign,
+    /// Strings in a node's log that indicate a crash or a failed assertion.
+    pub crash: Vec<String>,
+    /// Arguments that enable the store's own disk fault layer, controlled through `{folder}`.
+    pub disk: Option<String>,
+    /// Glob patterns for the log, data, snapshot and metadata files in `{data}`.
+    pub on_disk: BTreeMap<FileRole, FilePattern>,
+    /// How a search makes the store write and send snapshots.
+    pub snapshots: Option<Snapshots>,
+}
+
+/// The path of the traffic between nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Links {
+    /// `namespaces` if the kernel allows them, unless the description has `host` or names a port at
+    /// localhost. Otherwise `proxies`.
+    #[default]
+    Auto,
+    /// Each node is configured with the addresses of proxies.
+    Proxies,
+    /// Each node has its own network namespace, and a packet switch connects them.
+    Namespaces,
+}
+
+/// A process that all nodes share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Service {
+    /// The command line.
+    pub run: String,
+    /// The request that succeeds when the service is ready.
+    pub ready: Option<Request>,
+}

@@ -1,0 +1,20 @@
+//! The form of an error that tells the user what to do next.
+
+use std::fmt::Display;
+
+/// An error with a message and a help text. It prints as the message, and `= help: ...` in a line below.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}\n  = help: {help}")]
+pub struct Diagnostic {
+    /// What is wrong, and where.
+    pub message: String,
+    /// The next step.
+    pub help: String,
+}
+
+impl Diagnostic {
+    /// Creates an error from anything that prints.
+    pub fn new(message: impl Display, help: impl Display) -> Diagnostic {
+        Diagnostic { message: message.to_string(), help: help.to_string() }
+    }
+}
