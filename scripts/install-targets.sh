@@ -9,7 +9,8 @@
 #
 # A store from conda-forge or Maven goes into a directory of the user's, which needs no root. Debian
 # packages need root; their services are not started. Drivers are built into splitbrain's own directory; a
-# release already contains them. Exit code 2 is for wrong arguments, and 4 for something that is missing.
+# release already contains them. Exit code 2 is for wrong arguments, and 4 for something that is missing
+# or a step that failed. A second call continues with what is not installed yet.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -23,7 +24,8 @@ esac
 [ $# -gt 0 ] || { echo "$usage" >&2; exit 2; }
 # Descriptions know this directory as {installed}.
 installed=${XDG_DATA_HOME:-~/.local/share}/splitbrain
-packages=() drivers=() plan=() steps=() last_steps=() problems=()
+packages=() drivers=() steps=() last_steps=() problems=()
+declare -A descriptions=() # of the steps, by their commands
 
 has() { PATH=$PATH:/usr/sbin command -v "$1" >/dev/null; }
 is_root() { [ "$(id -u)" = 0 ]; }
@@ -34,9 +36,10 @@ add() { # array, item; two stores can need the same thing
   array+=("$2")
 }
 step() { # description, command...
-  add plan "$1"
+  local description=$1
   shift
   add steps "${*@Q}"
+  descriptions[${*@Q}]=$description
 }
 problem() { # what is missing, the next step
   add problems "error: $1"$'\n'"  = help: $2"
@@ -50,8 +53,9 @@ need() { # Debian package, program
 need_driver() { # feature of workloads/drivers
   [ ! -e workloads/drivers/Cargo.toml ] || add drivers "$1"
 }
-afterwards() { # function to call once everything but the drivers is installed
+afterwards() { # function to call once everything else is installed
   add last_steps "$1"
+  descriptions[$1]=${1//_/ }
 }
 # Takes a store from conda-forge if Debian's version is too old, and links its programs into a bin directory.
 need_recent() { # package, minimum version, programs...
@@ -77,7 +81,7 @@ need_recent() { # package, minimum version, programs...
 }
 need_from_conda_forge() { # package, version, program, directory if it is not named after the package
   local prefix=$installed/${4:-$1}
-  [ -x "$prefix/bin/$3" ] ||
+  is_complete "$prefix" "$3" ||
     from_conda_forge "$prefix" "$1=$2" "make $prefix/bin/$3 a link to your own $3"
 }
 # Puts Java programs and their libraries into $installed/DIRECTORY/lib.
@@ -87,7 +91,7 @@ need_from_maven() { # directory, group:artifact:version...
   [ ! -e "$installed/$1/lib/$artifact-$version.jar" ] || return 0
   if is_root && has apt-get; then
     need maven mvn
-  elif ! has mvn && [ ! -x "$installed/maven/bin/mvn" ]; then
+  elif ! has mvn && ! is_complete "$installed/maven" mvn; then
     from_conda_forge "$installed/maven" maven "put Maven's mvn on PATH (https://maven.apache.org/install.html)"
   fi
   step "${*:2} and libraries, with Maven, into $installed/$1" install_from_maven "$@"
@@ -102,15 +106,25 @@ need_from_debian_13() { # package, path of the program in it, name to install it
   step "the program of Debian 13's package $1, as /usr/local/bin/$3" install_from_debian_13 "$@"
 }
 
+is_complete() { # prefix, program
+  [ -x "$1/bin/$2" ] && [ ! -e "$1.incomplete" ]
+}
 from_conda_forge() { # prefix, package with version, what the user can do instead
   has micromamba || problem "micromamba is not on PATH; it is needed to get $2 from conda-forge" \
     "install it, which needs no root (https://mamba.readthedocs.io), or $3"
-  step "$2 and its libraries, from conda-forge, into $1" \
-    micromamba create -y -q -p "$1" --override-channels -c conda-forge "$2"
+  step "$2 and its libraries, from conda-forge, into $1" install_from_conda_forge "$1" "$2"
 }
 
 # The steps.
 
+install_from_conda_forge() { # prefix, package with version
+  # The marker tells the next call that the directory is ours, and holds an interrupted installation.
+  [ ! -e "$1.incomplete" ] || rm -rf "$1"
+  mkdir -p "${1%/*}"
+  [ -e "$1" ] || touch "$1.incomplete"
+  micromamba create -y -p "$1" --override-channels -c conda-forge "$2"
+  rm -f "$1.incomplete"
+}
 link_programs() { # from, to, programs...
   local program
   mkdir -p "$2"
@@ -132,7 +146,7 @@ install_from_maven() { # directory, group:artifact:version...
 EOF
   # An interrupted download must not look like an installation, and two versions must not mix.
   rm -rf "${prefix:?}/lib" "$prefix/download"
-  PATH=$PATH:$installed/maven/bin mvn --quiet --batch-mode --strict-checksums --file "$prefix/pom.xml" \
+  PATH=$PATH:$installed/maven/bin mvn --batch-mode --strict-checksums --file "$prefix/pom.xml" \
     -DincludeScope=runtime -DoutputDirectory="$prefix/download" \
     org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
   mv "$prefix/download" "$prefix/lib"
@@ -165,14 +179,40 @@ install_packages() {
     printf '#!/bin/sh\nexit 101\n' >$policy
     chmod +x $policy
   fi
-  apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${packages[@]}"
+  apt-get update -q
+  DEBIAN_FRONTEND=noninteractive apt-get install -y -q "${packages[@]}"
 }
 build_drivers() {
   local driver
   cargo build --locked --manifest-path workloads/drivers/Cargo.toml --features "${drivers[*]}"
   [ -e "$CARGO_TARGET_DIR/release/splitbrain" ] || return 0
   for driver in "${drivers[@]}"; do cp "$CARGO_TARGET_DIR/debug/splitbrain-$driver" "$CARGO_TARGET_DIR/release/"; done
+}
+
+# Running the steps.
+
+# Keeps the newest line of its input on a terminal, and prints nothing elsewhere.
+show_progress() {
+  local line
+  [ -t 1 ] || { cat >/dev/null; return; }
+  while IFS= read -r line; do printf '\r\e[K      %.70s' "$line"; done
+  printf '\r\e[K'
+}
+run_step() { # command, number
+  local title="[$2/${#steps[@]}] ${descriptions[$1]}" code
+  echo "$title"
+
+  # Within `if` or before `||`, bash would let the step go on after a failed command.
+  (set -e; eval "$1") </dev/null 2>&1 | tee "$log" | show_progress
+  code=${PIPESTATUS[0]}
+  [ "$code" != 0 ] || return 0
+
+  {
+    echo "error: this step failed with exit code $code: $title"
+    tail -n 30 "$log" | sed 's/^/  | /'
+    echo "  = help: remove the cause, and run this script again; it keeps what is installed"
+  } >&2
+  exit 4
 }
 
 for name in "$@"; do
@@ -182,7 +222,8 @@ for name in "$@"; do
   . "${recipe[0]}"
 done
 if [ ${#packages[@]} -gt 0 ]; then
-  plan=("the Debian packages ${packages[*]}" "${plan[@]}") steps=(install_packages "${steps[@]}")
+  steps=(install_packages "${steps[@]}")
+  descriptions[install_packages]="the Debian packages ${packages[*]}"
   instead=
   [[ ${packages[*]} != *openjdk* ]] ||
     instead=$'\n'"  = help: Java needs no root: micromamba create -p $installed/java -c conda-forge openjdk=17, and put $installed/java/bin on PATH"
@@ -198,6 +239,8 @@ if [ ${#drivers[@]} -gt 0 ]; then
     "install Rust, which needs no root (https://rustup.rs), or use a release of splitbrain, which contains the drivers"
   step "drivers for ${drivers[*]}, built by cargo, into $CARGO_TARGET_DIR" build_drivers
 fi
+plan=()
+for command in "${steps[@]}"; do plan+=("${descriptions[$command]}"); done
 steps+=("${last_steps[@]}")
 
 if [ ${#plan[@]} = 0 ]; then
@@ -212,4 +255,7 @@ if [ ${#problems[@]} -gt 0 ]; then
   exit 4
 fi
 if $dry_run; then exit; fi
-for command in "${steps[@]}"; do eval "$command"; done
+
+log=$(mktemp)
+trap 'rm -f "$log"' EXIT
+for index in "${!steps[@]}"; do run_step "${steps[index]}" $((index + 1)); done

@@ -23,6 +23,7 @@ mod explore;
 mod faults;
 mod groups;
 mod hosts;
+mod installer;
 mod isolation;
 mod layers;
 mod load;
