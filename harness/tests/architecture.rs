@@ -179,6 +179,7 @@ fn the_top_level_is_what_the_readme_says() {
     let allowed = [
         "ARCHITECTURE.md",
         "CHANGELOG.md",
+        "CONTRIBUTING.md",
         "Cargo.lock",
         "Cargo.toml",
         "LICENSE",

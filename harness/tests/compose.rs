@@ -28,7 +28,7 @@ impl Engine {
         let packages = std::env::var_os("SPLITBRAIN_TEST_ENGINE");
         let Some(packages) = packages.filter(|_| has_etcd && nix::unistd::geteuid().is_root())
         else {
-            let line = "SKIPPED: Compose needs root, etcd and SPLITBRAIN_TEST_ENGINE; see scripts/dev/engine.sh";
+            let line = "SKIPPED compose: it needs root, etcd and SPLITBRAIN_TEST_ENGINE; see scripts/dev/engine.sh";
             // The test runner would capture `eprintln!`.
             let mut stderr = std::io::stderr();
             writeln!(stderr, "{line}").unwrap();

@@ -8,7 +8,7 @@ use std::process::Command;
 fn is_installed() -> bool {
     let installed = Command::new("etcd").arg("--version").output().is_ok();
     if !installed {
-        let line = "SKIPPED: etcd is not on PATH; install it: scripts/install-targets.sh etcd";
+        let line = "SKIPPED etcd: it is not on PATH; install it: scripts/install-targets.sh etcd";
         // The test runner would capture `eprintln!`.
         let mut stderr = std::io::stderr();
         writeln!(stderr, "{line}").unwrap();

@@ -28,7 +28,7 @@ pub(crate) fn on_hosts(directory: &Path, command: &[&str]) {
         let why = stderr.lines().last().unwrap_or_default();
         // The test runner would capture `eprintln!`.
         let mut stderr = std::io::stderr();
-        return writeln!(stderr, "SKIPPED: hosts over SSH; {why}").unwrap();
+        return writeln!(stderr, "SKIPPED ssh: {why}").unwrap();
     }
     assert!(output.status.success(), "{stdout}\n{stderr}");
 }

@@ -12,6 +12,6 @@ pub(crate) fn are_possible(kind: &str) -> bool {
     }
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: a test in a {kind} namespace; users may not make one here").unwrap();
+    writeln!(stderr, "SKIPPED namespaces: users may not make a {kind} namespace").unwrap();
     false
 }

@@ -20,7 +20,7 @@ fn is_possible() -> bool {
     let Some(why) = disk::cannot_mount() else { return true };
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: power cuts of other programs; {why}").unwrap();
+    writeln!(stderr, "SKIPPED fuse: {why}").unwrap();
     false
 }
 

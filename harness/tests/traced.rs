@@ -13,7 +13,7 @@ pub(crate) fn can_trace() -> bool {
     let Some(why) = tracer::unavailable() else { return true };
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: clock faults and stalls; {why}").unwrap();
+    writeln!(stderr, "SKIPPED ptrace: {why}").unwrap();
     false
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn can_intercept() -> bool {
     let Some(why) = intercept::unavailable() else { return true };
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: a trigger on a system call; {why}").unwrap();
+    writeln!(stderr, "SKIPPED seccomp: {why}").unwrap();
     false
 }
 

@@ -44,8 +44,11 @@ fn the_table_is_that_of_a_real_bridge() {
     if !trial.is_ok_and(|trial| trial.status.success()) {
         // The test runner would capture `eprintln!`.
         let mut stderr = std::io::stderr();
-        return writeln!(stderr, "SKIPPED: the reference bridge needs namespaces, ip and nft")
-            .unwrap();
+        return writeln!(
+            stderr,
+            "SKIPPED namespaces: the reference bridge needs namespaces, ip and nft"
+        )
+        .unwrap();
     }
 
     succeeds(in_namespaces().args(["python3", "compare.py", "bridge"]));

@@ -504,7 +504,7 @@ fn a_lock_holder_leads_under_its_token_and_serves_no_stale_read_after_its_lease(
 #[test]
 fn a_lock_holder_in_etcd_serves_no_stale_read_after_its_lease() {
     if Command::new("etcd").arg("--version").output().is_err() {
-        let line = "SKIPPED: etcd is not on PATH; install it: sudo apt-get install etcd-server";
+        let line = "SKIPPED etcd: it is not on PATH; install it: sudo apt-get install etcd-server";
         // The test runner would capture `eprintln!`.
         writeln!(std::io::stderr(), "{line}").expect("stderr takes a line");
         return;

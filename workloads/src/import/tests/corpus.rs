@@ -20,7 +20,8 @@ fn directory() -> PathBuf {
 fn skipped<T>(directory: &Path) -> Option<T> {
     // The test runner would capture `eprintln!`.
     let mut stderr = std::io::stderr();
-    writeln!(stderr, "SKIPPED: no {}; set SPLITBRAIN_HISTORIES", directory.display()).unwrap();
+    writeln!(stderr, "SKIPPED histories: no {}; set SPLITBRAIN_HISTORIES", directory.display())
+        .unwrap();
     None
 }
 

@@ -1,0 +1,28 @@
+# Runs the checks of `.ci/run` on every pull request, and on main.
+name: checks
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: checks-${{ github.ref }}
+  cancel-in-progress: true
+jobs:
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    # The stores come from Debian 12. Namespaces, FUSE, ptrace and the tests of Compose need the privileges.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with: { go-version: stable, cache: false }
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
+      - run: rustup component add clippy rustfmt
+      - run: apt-get update -qq && apt-get install -y -qq cmake fuse3
+      - run: .ci/run
