@@ -54,6 +54,7 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         }
     }
 
+    /// Returns `None` if one of its searches gives up.
     fn search<M: NondeterministicModel<State = S>>(
         model: &StateSets<'_, M>,
         calls: &Calls<M>,
@@ -63,6 +64,7 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         let refused = first_impossible(model, calls, stuck, budget)?;
         let calls = truncated::<M>(calls, calls[refused].ended?);
 
+        // An order that explains all other answers.
         let mut without_answer = calls.clone();
         without_answer[refused].ended = None;
         let mut order = search::witness(model, &without_answer, budget).ok()?.concat();
@@ -77,35 +79,57 @@ impl<S: Clone + PartialEq> Excerpt<S> {
             states.push(step(model, &states[states.len() - 1], &calls[*index])?);
         }
 
-        let since = |position: usize| {
-            let skipped = states[..position]
-                .iter()
-                .rposition(|state| *state != states[position])
-                .unwrap_or(0);
-            let model = StateSets { initial: states[skipped].clone(), ..*model };
-            let mut shrinker = Shrinker {
-                model: &model,
-                calls: &calls,
-                refused,
-                earlier: order[skipped..earlier].iter().copied().collect(),
-                before: &states[earlier],
-                budget: budget.brief(),
-                effort: 0,
-            };
+        let legal =
+            LegalOrder { model, calls: &calls, refused, order: &order, states: &states, budget };
+        let is_legal_in = |state: &Vec<S>| step(model, state, &calls[refused]).is_some();
+        if let Some(last_legal) = states.iter().rposition(is_legal_in) {
+            let excerpt = legal.excerpt_since(last_legal);
+            if excerpt.calls.len() <= CALLS_MAX {
+                return Some(excerpt);
+            }
+        }
+        Some(legal.excerpt_since(earlier))
+    }
+}
 
-            let mut kept = order[skipped..].to_vec();
-            shrinker.shrink(&mut kept);
-            kept.push(refused);
-            kept.sort_unstable();
+/// An order that explains all answers but that of the refused call.
+struct LegalOrder<'a, M: NondeterministicModel> {
+    model: &'a StateSets<'a, M>,
+    calls: &'a Calls<M>,
+    refused: usize,
+    /// The indices of the other calls, in that order.
+    order: &'a [usize],
+    /// The state before each position of the order, up to the one at which the refused call begins.
+    states: &'a [Vec<M::State>],
+    budget: Budget<'a>,
+}
 
-            let start = (skipped > 0).then_some(model.initial);
-            Excerpt { start, calls: kept, refused, before: Some(states[earlier].clone()) }
+impl<M: NondeterministicModel> LegalOrder<'_, M> {
+    /// Returns a shrunk excerpt that begins with the call that led to the state at `position`.
+    fn excerpt_since(&self, position: usize) -> Excerpt<M::State> {
+        let LegalOrder { calls, refused, order, states, .. } = *self;
+        let differs = |state: &Vec<M::State>| *state != states[position];
+        let skipped = states[..position].iter().rposition(differs).unwrap_or(0);
+        let earlier = states.len() - 1;
+
+        let model = StateSets { initial: states[skipped].clone(), ..*self.model };
+        let mut shrinker = Shrinker {
+            model: &model,
+            calls,
+            refused,
+            earlier: order[skipped..earlier].iter().copied().collect(),
+            before: &states[earlier],
+            budget: self.budget.brief(),
+            effort: 0,
         };
 
-        let last_legal =
-            states.iter().rposition(|state| step(model, state, &calls[refused]).is_some());
-        let long = last_legal.map(since).filter(|excerpt| excerpt.calls.len() <= CALLS_MAX);
-        Some(long.unwrap_or_else(|| since(earlier)))
+        let mut kept = order[skipped..].to_vec();
+        shrinker.shrink(&mut kept);
+        kept.push(refused);
+        kept.sort_unstable();
+
+        let start = if skipped > 0 { Some(model.initial) } else { None };
+        Excerpt { start, calls: kept, refused, before: Some(states[earlier].clone()) }
     }
 }
 
@@ -174,6 +198,7 @@ enum Refused {
 impl<M: NondeterministicModel> Shrinker<'_, M> {
     /// Removes chunks of decreasing size from the calls beside the refused one.
     fn shrink(&mut self, kept: &mut Vec<usize>) {
+        // A stale answer is one that would have been right earlier.
         let is_stale = self.decide(kept, Refused::Early) == Decision::Possible;
         let mut size = kept.len();
 
@@ -189,6 +214,7 @@ impl<M: NondeterministicModel> Shrinker<'_, M> {
                 end = start;
             }
 
+            // Repeat the pass over single calls until it removes none.
             if size > 1 || kept.len() == before {
                 size /= 2;
             }

@@ -212,49 +212,87 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
             return Report::undecided("no call was answered, so nothing can be checked");
         }
 
-        let mut parts: BTreeMap<Option<String>, Vec<Recorded<M>>> = BTreeMap::new();
-        for call in recorded {
-            parts.entry(self.partition(&call.input)).or_default().push(call);
-        }
-        if let Some(calls) = parts.get(&None)
-            && parts.len() > 1
-        {
-            let input = &calls[0].input;
-            return Report::undecided(format!(
-                "{input:?} has no partition, although other calls have one"
-            ));
-        }
+        let parts = match split_by_partition(self, recorded) {
+            Ok(parts) => parts,
+            Err(why) => return Report::undecided(why),
+        };
 
         let budget = budget.limited(AT_ONCE, budget.in_all);
-        let mut doubt = None;
-        for (part, recorded) in &parts {
-            let calls: Vec<_> = recorded.iter().map(as_call).collect();
-            let limit = SetLimit::new(budget);
-            let model = StateSets { model: self, initial: self.initial(), limit: &limit };
-
-            match search::decide(&model, &calls, budget) {
-                _ if limit.is_exceeded.get() => {
-                    doubt = Some(
-                        "the search gave up: too many states are possible at once".to_string(),
-                    );
-                }
-                Decision::Possible => {}
-                Decision::Undecided(reason) => doubt = Some(search::adapter::gave_up(&reason)),
-                Decision::Impossible(dead_end) => {
-                    let of_part = part.as_ref().map_or(String::new(), |part| format!(" on {part}"));
-                    let calls_of_part = counted(calls.len() as u64, "call");
-                    let summary =
-                        format!("not linearizable: no order explains the {calls_of_part}{of_part}");
-                    return Report::fail(
-                        summary,
-                        explain(&model, recorded, &calls, &dead_end, budget),
-                    );
-                }
+        let mut undecided_reason = None;
+        for (name, calls) in &parts {
+            match judge_partition(self, name.as_deref(), calls, budget) {
+                PartitionResult::Linearizable => {}
+                PartitionResult::Undecided(why) => undecided_reason = Some(why),
+                PartitionResult::Violation(report) => return report,
             }
         }
 
-        let summary = format!("linearizable: one order explains {}", counted(answered, "answer"));
-        doubt.map_or_else(|| Report::pass(summary), Report::undecided)
+        if let Some(why) = undecided_reason {
+            return Report::undecided(why);
+        }
+        Report::pass(format!("linearizable: one order explains {}", counted(answered, "answer")))
+    }
+}
+
+/// The calls of each partition, by its name.
+type Partitions<M> = BTreeMap<Option<String>, Vec<Recorded<M>>>;
+
+/// Groups calls by partition. Fails if only some of them have one.
+fn split_by_partition<M: NondeterministicModel>(
+    model: &M,
+    recorded: Vec<Recorded<M>>,
+) -> Result<Partitions<M>, String> {
+    let mut parts: Partitions<M> = BTreeMap::new();
+    for call in recorded {
+        parts.entry(model.partition(&call.input)).or_default().push(call);
+    }
+
+    if let Some(calls) = parts.get(&None)
+        && parts.len() > 1
+    {
+        let input = &calls[0].input;
+        return Err(format!("{input:?} has no partition, although other calls have one"));
+    }
+    Ok(parts)
+}
+
+enum PartitionResult {
+    Linearizable,
+    /// The search gave up, for this reason.
+    Undecided(String),
+    Violation(Report),
+}
+
+/// Searches for an order of the calls of the partition `name`.
+fn judge_partition<M: NondeterministicModel>(
+    model: &M,
+    name: Option<&str>,
+    recorded: &[Recorded<M>],
+    budget: Budget<'_>,
+) -> PartitionResult {
+    let calls: Vec<_> = recorded.iter().map(as_call).collect();
+    let limit = SetLimit::new(budget);
+    let state_sets = StateSets { model, initial: model.initial(), limit: &limit };
+
+    let decision = search::decide(&state_sets, &calls, budget);
+    if limit.is_exceeded.get() {
+        let why = "the search gave up: too many states are possible at once";
+        return PartitionResult::Undecided(why.to_string());
+    }
+
+    match decision {
+        Decision::Possible => PartitionResult::Linearizable,
+        Decision::Undecided(reason) => {
+            PartitionResult::Undecided(search::adapter::gave_up(&reason))
+        }
+        Decision::Impossible(dead_end) => {
+            let of_part = name.map_or(String::new(), |part| format!(" on {part}"));
+            let calls_of_part = counted(calls.len() as u64, "call");
+            let summary =
+                format!("not linearizable: no order explains the {calls_of_part}{of_part}");
+            let counterexample = explain(&state_sets, recorded, &calls, &dead_end, budget);
+            PartitionResult::Violation(Report::fail(summary, counterexample))
+        }
     }
 }
 
@@ -267,6 +305,7 @@ fn as_call<I: Clone, O: Clone>(call: &RecordedCall<I, O>) -> Call<I, O> {
     Call { client, input: call.input.clone(), output, began: call.began, ended: call.ended() }
 }
 
+/// Builds the counterexample for a dead end. `calls` are the `recorded` ones, in the same order.
 fn explain<'m, M: NondeterministicModel>(
     model: &StateSets<'m, M>,
     recorded: &[Recorded<M>],

@@ -139,16 +139,8 @@ fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
     };
     let mut operations = calls.iter().map(translate).collect::<Result<Vec<_>, _>>()?;
 
-    // A call of unknown outcome may take effect after the later calls of its client, so it leaves the session.
     if level.needs_sessions() {
-        let used: BTreeSet<u32> = calls.iter().map(|call| call.client).collect();
-        let mut unused = (FIRST_DETACHED..).filter(|number| !used.contains(number));
-        let mut continued = BTreeSet::new();
-        for operation in operations.iter_mut().rev() {
-            if !continued.insert(operation.client) && operation.ended().is_none() {
-                operation.client = ClientId(unused.next().expect("a number is unused"));
-            }
-        }
+        detach_unknown_calls(&mut operations);
     }
 
     let mut header = Header::new(kind, 0);
@@ -157,31 +149,54 @@ fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
     Ok(History { header, operations, complete: true })
 }
 
+/// Gives each call of unknown outcome a client of its own, unless it is the last of its client. It may take
+/// effect after the later calls of its client, so it leaves the session.
+fn detach_unknown_calls(operations: &mut [Operation]) {
+    let used: BTreeSet<u32> = operations.iter().map(|operation| operation.client.0).collect();
+    let mut unused = (FIRST_DETACHED..).filter(|number| !used.contains(number));
+
+    let mut later_clients = BTreeSet::new();
+    for operation in operations.iter_mut().rev() {
+        let is_last_of_client = later_clients.insert(operation.client);
+        if !is_last_of_client && operation.ended().is_none() {
+            operation.client = ClientId(unused.next().expect("a number is unused"));
+        }
+    }
+}
+
 /// Returns the data type of all calls.
 fn kind(calls: &[Recorded]) -> Result<Kind, String> {
-    let is_transaction = |call: &Recorded| matches!(call.input, Request::Transaction(_));
-    let requests = calls.iter().flat_map(|call| match &call.input {
-        Request::Transaction(steps) => steps,
-        single => std::slice::from_ref(single),
-    });
+    let mut requests: Vec<&Request> = Vec::new();
+    let mut register_kind = Kind::Register;
+    for call in calls {
+        if let Request::Transaction(steps) = &call.input {
+            requests.extend(steps);
+            register_kind = Kind::RwRegister;
+        } else {
+            requests.push(&call.input);
+        }
+    }
 
-    let is_of_counters = requests.clone().any(|one| matches!(one, Request::Increment { .. }));
-    let registers =
-        if calls.iter().any(is_transaction) { Kind::RwRegister } else { Kind::Register };
-    let kind_of = |request: &Request| match request {
-        Request::Append { .. } | Request::ReadList { .. } => Kind::Append,
-        Request::Insert { .. } | Request::ReadSet { .. } => Kind::Set,
-        Request::Increment { .. } => Kind::CounterWithoutSums,
-        Request::Read { .. } if is_of_counters => Kind::CounterWithoutSums,
-        _ => registers.clone(),
-    };
+    let has_counters = requests.iter().any(|request| matches!(request, Request::Increment { .. }));
+    let kind_of = |request: &Request| request_kind(request, has_counters, &register_kind);
 
-    let first = requests.clone().next().ok_or("no call was recorded, so nothing can be checked")?;
-    match requests.clone().find(|other| kind_of(other) != kind_of(first)) {
+    let first = *requests.first().ok_or("no call was recorded, so nothing can be checked")?;
+    match requests.into_iter().find(|other| kind_of(other) != kind_of(first)) {
         Some(other) => Err(format!(
             "expected one data type, got {first:?} and {other:?}; use a recorder for each"
         )),
         None => Ok(kind_of(first)),
+    }
+}
+
+/// Returns the data type of one request. A plain read belongs to counters if the history has any.
+fn request_kind(request: &Request, has_counters: bool, register_kind: &Kind) -> Kind {
+    match request {
+        Request::Append { .. } | Request::ReadList { .. } => Kind::Append,
+        Request::Insert { .. } | Request::ReadSet { .. } => Kind::Set,
+        Request::Increment { .. } => Kind::CounterWithoutSums,
+        Request::Read { .. } if has_counters => Kind::CounterWithoutSums,
+        _ => register_kind.clone(),
     }
 }
 
@@ -200,15 +215,19 @@ fn as_transaction(call: &Recorded) -> Recorded {
 fn operation(call: &Recorded) -> Result<Operation, String> {
     let at_event = |what: String| format!("the call at event {}: {what}", call.began);
     let op = op(&call.input).map_err(at_event)?;
-    let outcome =
-        match &call.completion {
-            Completion::Ok(_, response) => Outcome::Ok(reply(&op, response).ok_or_else(|| {
-                at_event(format!("{response:?} is no response to {:?}", call.input))
-            })?),
-            Completion::Fail(_) => Outcome::Fail(Reason::new("failed")),
-            Completion::Unknown => Outcome::Info(Reason::new("unknown")),
-        };
 
+    let outcome = match &call.completion {
+        Completion::Ok(_, response) => {
+            let Some(reply) = reply(&op, response) else {
+                return Err(at_event(format!("{response:?} is no response to {:?}", call.input)));
+            };
+            Outcome::Ok(reply)
+        }
+        Completion::Fail(_) => Outcome::Fail(Reason::new("failed")),
+        Completion::Unknown => Outcome::Info(Reason::new("unknown")),
+    };
+
+    // A recorder has no clock, so each event counts as one millisecond.
     let stamp = |event: u64| Timestamp { seq: event, at: Micros(event * 1000) };
     Ok(Operation {
         id: OperationId(0),
@@ -301,23 +320,20 @@ fn values(numbers: &[i64]) -> Vec<Value> {
 }
 
 fn show(calls: &[Recorded], anomaly: &Anomaly) -> Counterexample {
-    let shown = |id: &OperationId| {
+    let mut shown = Vec::new();
+    for id in &anomaly.operations {
         let call = &calls[id.0 as usize];
         let text = match &call.completion {
             Completion::Ok(_, response) => describe(&call.input, Some(response)),
             Completion::Fail(_) => describe(&call.input, None) + " (failed)",
             Completion::Unknown => describe(&call.input, None) + " (no answer)",
         };
-        ShownCall::new(call, text, *id == anomaly.culprit)
-    };
+        shown.push(ShownCall::new(call, text, *id == anomaly.culprit));
+    }
 
     let mut sentences = anomaly.explanation.clone();
     sentences.push("(Times stand for the numbers of events: event 12 is at 0.012 s.)".to_string());
-    Counterexample {
-        kind: anomaly.kind,
-        calls: anomaly.operations.iter().map(shown).collect(),
-        sentences,
-    }
+    Counterexample { kind: anomaly.kind, calls: shown, sentences }
 }
 
 /// The number of elements above which only the last ones of a read are shown.
@@ -325,32 +341,23 @@ const ELEMENTS_SHOWN: usize = 8;
 
 /// Describes a call: `read x -> 4`.
 fn describe(request: &Request, response: Option<&Response>) -> String {
-    let value = |value: &Option<i64>| value.map_or("absent".to_string(), |value| value.to_string());
     let asked = match request {
         Request::Read { key } | Request::ReadList { key } | Request::ReadSet { key } => {
             format!("read {key}")
         }
         Request::Write { key, value } => format!("write {key}={value}"),
         Request::CompareAndSet { key, expect, value: new } => {
-            format!("cas {key} {}->{new}", value(expect))
+            format!("cas {key} {}->{new}", describe_value(*expect))
         }
         Request::Delete { key } => format!("delete {key}"),
         Request::Append { key, value } => format!("append {value} to {key}"),
         Request::Insert { key, value } => format!("add {value} to {key}"),
         Request::Increment { key } => format!("add 1 to {key}"),
-        Request::Transaction(steps) => {
-            let responses = match response {
-                Some(Response::Transaction(responses)) => &responses[..],
-                _ => &[],
-            };
-            let steps =
-                steps.iter().enumerate().map(|(index, step)| describe(step, responses.get(index)));
-            Vec::from_iter(steps).join(", ")
-        }
+        Request::Transaction(steps) => describe_steps(steps, response),
     };
 
     match response {
-        Some(Response::Value(held)) => format!("{asked} -> {}", value(held)),
+        Some(Response::Value(held)) => format!("{asked} -> {}", describe_value(*held)),
         Some(Response::Elements(all)) if all.len() > ELEMENTS_SHOWN => {
             let last = &all[all.len() - ELEMENTS_SHOWN..];
             format!("{asked} -> {} elements, the last {last:?}", all.len())
@@ -358,4 +365,19 @@ fn describe(request: &Request, response: Option<&Response>) -> String {
         Some(Response::Elements(all)) => format!("{asked} -> {all:?}"),
         Some(Response::Done | Response::Transaction(_)) | None => asked,
     }
+}
+
+/// Describes the steps of a transaction, each with its part of the response.
+fn describe_steps(steps: &[Request], response: Option<&Response>) -> String {
+    let responses = match response {
+        Some(Response::Transaction(responses)) => &responses[..],
+        _ => &[],
+    };
+    let described =
+        steps.iter().enumerate().map(|(index, step)| describe(step, responses.get(index)));
+    Vec::from_iter(described).join(", ")
+}
+
+fn describe_value(value: Option<i64>) -> String {
+    value.map_or("absent".to_string(), |value| value.to_string())
 }

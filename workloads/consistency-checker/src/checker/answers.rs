@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::support::explanation;
-use super::support::findings::Findings;
+use super::support::findings::{Findings, Rank};
 use crate::history::{History, Operation};
 use crate::operation::{InvalidAnswer, OpKind};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
@@ -23,8 +23,11 @@ pub(crate) const NAME: &str = "answers";
 pub fn check(history: &History) -> Option<Judgement> {
     let operations = || history.operations.iter();
     let first = operations().find(|operation| operation.outcome.as_invalid().is_some())?;
-    let understood = operations().filter(|operation| operation.reply().is_some());
-    let understood: BTreeSet<OpKind> = understood.map(|operation| operation.op.kind()).collect();
+    let understood: BTreeSet<OpKind> = operations()
+        .filter(|operation| operation.reply().is_some())
+        .map(|operation| operation.op.kind())
+        .collect();
+
     let mut findings = Findings::new();
     for operation in operations() {
         let kind = match operation.outcome.as_invalid() {
@@ -34,8 +37,9 @@ pub fn check(history: &History) -> Option<Judgement> {
             }
             _ => continue,
         };
-        findings.add(kind, operation.id, (1, 0), ());
+        findings.add(kind, operation.id, Rank::operations(1), ());
     }
+
     let undecided = format!(
         "no answer to `{}` was understood, such as {}; check the target description or the driver",
         first.op.kind(),
@@ -58,6 +62,7 @@ fn explain(operation: &Operation, kind: AnomalyKind) -> String {
         AnomalyKind::Phantom => "the value",
         _ => "success, but sent",
     };
+
     let mut sentence = format!(
         "{node} answered `{}` at {at} with {problem} {}.",
         operation.op,

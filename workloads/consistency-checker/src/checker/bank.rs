@@ -7,13 +7,15 @@
 //! succeed only once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::Peekable;
+use std::slice;
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings};
+use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
 use crate::history::{History, Kind, Operation, OperationId, SEQ_MAX};
 use crate::names::counted;
-use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply};
+use crate::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Transaction};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "bank";
@@ -43,98 +45,176 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let opening = history.operations.iter().find_map(as_opening);
-    let Some((opening, total, accounts)) = opening else {
-        return Judgement::unknown(
-            NAME,
-            "the accounts were never opened, so their total is not known",
-        );
+    let Some(opening) = history.operations.iter().find_map(as_opening) else {
+        let why = "the accounts were never opened, so their total is not known";
+        return Judgement::unknown(NAME, why);
     };
-    let mut findings = Findings::new();
-    let mut reads = 0;
-    let proof = BankViolation {
-        opening,
-        total,
-        sum: total,
-        lowest: 0,
-        absent: 0,
-        unknown: 0,
-        balance: None,
-    };
-    let mut report = |kind, culprit: OperationId, proof| {
-        findings.add(kind, culprit, (2, u64::from(culprit.0)), proof);
-    };
-    // The accounts of an imported history exist from the start.
-    let is_imported = history.operation(opening).client == ClientId::INITIAL;
-    // The first successful opening, and the first time at which the accounts were known to exist.
-    let (mut opened_by, mut open_since) = (None, SEQ_MAX);
+
+    let mut checker = TotalChecker::new(history, opening, is_solvent);
     for operation in &history.operations {
-        let ended = operation.ended().unwrap_or(SEQ_MAX);
-        if as_opening(operation).is_some()
-            && matches!(operation.reply(), Some(Reply::Transacted { succeeded: true, .. }))
-        {
-            open_since = open_since.min(ended);
-            let opening = *opened_by.get_or_insert(operation.id);
-            if opening != operation.id {
-                report(AnomalyKind::LostUpdate, operation.id, BankViolation { opening, ..proof });
-            }
-        }
-        let Some(read) = totals(operation).filter(|read| is_imported || read.accounts == accounts)
-        else {
-            continue;
-        };
-        let unknown =
-            if is_imported { unknown_accounts(operation, history.operation(opening)) } else { 0 };
-        let is_empty = read.absent == read.accounts;
-        if !is_empty {
-            open_since = open_since.min(ended);
-        } else if !(is_imported || operation.is_final && open_since < operation.invoked.seq) {
-            continue;
-        }
-        reads += 1;
-        let ReadTotals { sum, lowest, .. } = read;
-        let absent = (read.absent + accounts + unknown).saturating_sub(read.accounts);
-        let proof = BankViolation { sum, lowest, absent, unknown, ..proof };
-        if sum != total || is_empty || is_solvent && absent + unknown > 0 {
-            report(AnomalyKind::WrongTotal, operation.id, proof);
-        } else if is_solvent && lowest < 0 {
-            report(AnomalyKind::Overdraft, operation.id, proof);
-        }
+        checker.check_opening(operation);
+        checker.check_read(operation);
     }
+    let TotalChecker { mut findings, reads, .. } = checker;
+
     // A wrong total does not show which account is wrong.
     if findings.is_empty()
-        && let Some((culprit, balance)) = find_impossible_balance(history, opening)
+        && let Some((culprit, balance)) = find_impossible_balance(history, opening.id)
     {
-        let proof = BankViolation { balance: Some(balance), ..proof };
-        findings.add(AnomalyKind::Phantom, culprit, (2, 0), proof);
+        let proof = BankViolation { balance: Some(balance), ..BankViolation::new(opening) };
+        findings.add(AnomalyKind::Phantom, culprit, Rank::operations(2), proof);
     }
-    let (verdict, summary) = match reads {
-        0 => {
-            (Verdict::Unknown, "no read found the accounts, so nothing can be checked".to_string())
-        }
-        _ => {
-            let reads = counted(reads, "read");
-            (
-                Verdict::Pass,
-                format!("{reads} of all {accounts} accounts, each with the sum {total}"),
-            )
-        }
-    };
+
+    let (verdict, summary) = summarize(opening, reads);
     findings
         .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
         .with_counts(&[("reads", reads)])
 }
 
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(opening: Opening, reads: u64) -> (Verdict, String) {
+    if reads == 0 {
+        let why = "no read found the accounts, so nothing can be checked";
+        return (Verdict::Unknown, why.to_string());
+    }
+
+    let Opening { total, accounts, .. } = opening;
+    let reads = counted(reads, "read");
+    (Verdict::Pass, format!("{reads} of all {accounts} accounts, each with the sum {total}"))
+}
+
+/// A transaction that opens the accounts.
+#[derive(Clone, Copy)]
+pub(super) struct Opening {
+    pub(super) id: OperationId,
+    /// The sum of the initial balances.
+    total: i128,
+    accounts: usize,
+}
+
+/// Compares the total of each read with that of the opening, in one pass over the history.
+struct TotalChecker<'h> {
+    history: &'h History,
+    /// The first attempt to open the accounts.
+    opening: Opening,
+    /// Whether no balance may be negative or `nil`.
+    is_solvent: bool,
+    /// Whether the history is imported. Its accounts then exist from the start.
+    is_imported: bool,
+    /// The first successful opening.
+    opened_by: Option<OperationId>,
+    /// The first time at which the accounts were known to exist.
+    open_since: u64,
+    /// The number of reads that were judged.
+    reads: u64,
+    findings: Findings<BankViolation>,
+}
+
+impl<'h> TotalChecker<'h> {
+    fn new(history: &'h History, opening: Opening, is_solvent: bool) -> Self {
+        TotalChecker {
+            history,
+            opening,
+            is_solvent,
+            is_imported: history.operation(opening.id).client == ClientId::INITIAL,
+            opened_by: None,
+            open_since: SEQ_MAX,
+            reads: 0,
+            findings: Findings::new(),
+        }
+    }
+
+    /// Reports an operation that opens the accounts for a second time.
+    fn check_opening(&mut self, operation: &Operation) {
+        let has_succeeded =
+            matches!(operation.reply(), Some(Reply::Transacted { succeeded: true, .. }));
+        if !has_succeeded || as_opening(operation).is_none() {
+            return;
+        }
+
+        self.record_accounts_exist(operation);
+        let first = *self.opened_by.get_or_insert(operation.id);
+        if first != operation.id {
+            let proof = BankViolation { opening: first, ..BankViolation::new(self.opening) };
+            self.report(AnomalyKind::LostUpdate, operation.id, proof);
+        }
+    }
+
+    /// Reports an operation that reads all accounts and finds a wrong total or an overdraft.
+    fn check_read(&mut self, operation: &Operation) {
+        let Some(read) = totals(operation) else { return };
+        if !self.is_imported && read.accounts != self.opening.accounts {
+            return;
+        }
+
+        let is_empty = read.absent == read.accounts;
+        if !is_empty {
+            self.record_accounts_exist(operation);
+        } else if !self.must_find_accounts(operation) {
+            return;
+        }
+        self.reads += 1;
+
+        let opening = self.history.operation(self.opening.id);
+        let unknown = if self.is_imported { unknown_accounts(operation, opening) } else { 0 };
+        // An opened account that the read does not list is absent too.
+        let absent = (read.absent + self.opening.accounts + unknown).saturating_sub(read.accounts);
+        let ReadTotals { sum, lowest, .. } = read;
+        let proof =
+            BankViolation { sum, lowest, absent, unknown, ..BankViolation::new(self.opening) };
+
+        let has_other_accounts = absent + unknown > 0;
+        if sum != self.opening.total || is_empty || (self.is_solvent && has_other_accounts) {
+            self.report(AnomalyKind::WrongTotal, operation.id, proof);
+        } else if self.is_solvent && lowest < 0 {
+            self.report(AnomalyKind::Overdraft, operation.id, proof);
+        }
+    }
+
+    /// Returns whether a read may not show the state from before the opening.
+    fn must_find_accounts(&self, read: &Operation) -> bool {
+        self.is_imported || (read.is_final && self.open_since < read.invoked.seq)
+    }
+
+    /// Records that the accounts existed by the end of an operation.
+    fn record_accounts_exist(&mut self, operation: &Operation) {
+        self.open_since = self.open_since.min(operation.ended().unwrap_or(SEQ_MAX));
+    }
+
+    fn report(&mut self, kind: AnomalyKind, culprit: OperationId, proof: BankViolation) {
+        let rank = Rank { operations: 2, span: u64::from(culprit.0) };
+        self.findings.add(kind, culprit, rank, proof);
+    }
+}
+
+/// The proof of an anomaly, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 struct BankViolation {
     opening: OperationId,
+    /// The total with which the accounts were opened.
     total: i128,
+    /// The sum and the lowest of the balances that were read.
     sum: i128,
     lowest: i64,
     /// The number of accounts without a balance, and of accounts that were never opened.
     absent: usize,
     unknown: usize,
     balance: Option<ImpossibleBalance>,
+}
+
+impl BankViolation {
+    /// Returns a proof in which nothing differs from the opening yet.
+    fn new(opening: Opening) -> BankViolation {
+        BankViolation {
+            opening: opening.id,
+            total: opening.total,
+            sum: opening.total,
+            lowest: 0,
+            absent: 0,
+            unknown: 0,
+            balance: None,
+        }
+    }
 }
 
 /// A balance outside the range that the transfers allow.
@@ -160,66 +240,103 @@ fn find_impossible_balance(
     history: &History,
     opening: OperationId,
 ) -> Option<(OperationId, ImpossibleBalance)> {
-    let opened = history.operation(opening);
-    let Op::Transaction(opened_by) = &opened.op else { return None };
-    let mut bounds: BTreeMap<&Key, BalanceRange> = BTreeMap::new();
-    for step in &opened_by.then {
-        let Step::Write(key, value) = step else { continue };
-        bounds.insert(key, BalanceRange { first: i128::from(value.0), ..BalanceRange::default() });
-    }
-    let mut transfers = history.operations.iter().filter(|other| other.id != opening).peekable();
-    let mut apply = |until: u64, bounds: &mut BTreeMap<&Key, BalanceRange>| {
-        while let Some(transfer) = transfers.next_if(|next| next.invoked.seq < until) {
-            for (key, change) in balance_changes(transfer) {
-                let Some(bounds) = bounds.get_mut(key) else { continue };
-                bounds.withdrawn += change.min(0);
-                bounds.deposited += change.max(0);
-            }
-        }
-    };
-    // An imported history takes its initial balances from the first read. Transfers before that
-    // read may or may not be included in them, so they widen the range in both directions.
-    if opened.client == ClientId::INITIAL {
+    let mut balances = PossibleBalances::new(history, opening)?;
+    if history.operation(opening).client == ClientId::INITIAL {
         let reads = history.operations.iter().filter(|operation| totals(operation).is_some());
-        let first = reads.min_by_key(|read| read.ended())?;
-        apply(first.ended()?, &mut bounds);
-        for range in bounds.values_mut() {
-            (range.withdrawn, range.deposited) =
-                (range.withdrawn - range.deposited, range.deposited - range.withdrawn);
-        }
-        let (Op::Transaction(request), Some(Reply::Transacted { results, .. })) =
-            (&first.op, first.reply())
-        else {
-            return None;
-        };
-        for (step, seen) in request.then.iter().zip(results) {
-            if *seen == StepReply::Read(None) {
-                bounds.remove(step.key());
-            }
-        }
+        let first_read = reads.min_by_key(|read| read.ended())?;
+        balances.start_from_read(first_read)?;
     }
+
     let mut ended = 0;
     for operation in &history.operations {
         let Some(Reply::Transacted { results, succeeded }) = operation.reply() else { continue };
         let Op::Transaction(transaction) = &operation.op else { continue };
+
         // Transfers are only ever added, so use the latest end so far. That can only widen the
         // range.
         ended = ended.max(operation.ended().unwrap_or(SEQ_MAX));
-        apply(ended, &mut bounds);
-        for (account, (step, seen)) in transaction.side(*succeeded).iter().zip(results).enumerate()
-        {
-            let (Step::Read(key), StepReply::Read(Some(held))) = (step, seen) else { continue };
-            let Some(BalanceRange { first, withdrawn, deposited }) = bounds.get(key).copied()
-            else {
-                continue;
-            };
-            let (held, min, max) = (i128::from(held.0), first + withdrawn, first + deposited);
-            if !(min..=max).contains(&held) {
-                return Some((operation.id, ImpossibleBalance { account, held, min, max }));
-            }
+        balances.include_transfers_before(ended);
+
+        if let Some(balance) = balances.find_impossible(transaction.side(*succeeded), results) {
+            return Some((operation.id, balance));
         }
     }
     None
+}
+
+/// The balances that the accounts can have, given the transfers that are included so far.
+struct PossibleBalances<'h> {
+    ranges: BTreeMap<&'h Key, BalanceRange>,
+    /// The operations that are not included yet, in order of invocation.
+    pending: Peekable<slice::Iter<'h, Operation>>,
+    opening: OperationId,
+}
+
+impl<'h> PossibleBalances<'h> {
+    /// Starts with the balances that the transaction `opening` writes.
+    fn new(history: &'h History, opening: OperationId) -> Option<Self> {
+        let Op::Transaction(transaction) = &history.operation(opening).op else { return None };
+
+        let mut ranges = BTreeMap::new();
+        for step in &transaction.then {
+            let Step::Write(key, value) = step else { continue };
+            let range = BalanceRange { first: i128::from(value.0), ..BalanceRange::default() };
+            ranges.insert(key, range);
+        }
+        Some(PossibleBalances { ranges, pending: history.operations.iter().peekable(), opening })
+    }
+
+    /// Includes the transfers that were invoked before the event `until`.
+    fn include_transfers_before(&mut self, until: u64) {
+        while let Some(transfer) = self.pending.next_if(|next| next.invoked.seq < until) {
+            if transfer.id == self.opening {
+                continue;
+            }
+            for (key, change) in balance_changes(transfer) {
+                let Some(range) = self.ranges.get_mut(key) else { continue };
+                range.withdrawn += change.min(0);
+                range.deposited += change.max(0);
+            }
+        }
+    }
+
+    /// Allows for an imported history, which takes its initial balances from the first read.
+    /// Returns `None` if `read` is not an answered transaction.
+    fn start_from_read(&mut self, read: &Operation) -> Option<()> {
+        // Transfers before that read may or may not be included in the initial balances, so they
+        // widen the range in both directions.
+        self.include_transfers_before(read.ended()?);
+        for range in self.ranges.values_mut() {
+            let width = range.deposited - range.withdrawn;
+            range.withdrawn = -width;
+            range.deposited = width;
+        }
+
+        let Op::Transaction(transaction) = &read.op else { return None };
+        let Reply::Transacted { results, .. } = read.reply()? else { return None };
+        for (step, seen) in transaction.then.iter().zip(results) {
+            if *seen == StepReply::Read(None) {
+                self.ranges.remove(step.key());
+            }
+        }
+        Some(())
+    }
+
+    /// Returns the first balance that the steps of a transaction read, and that is out of range.
+    fn find_impossible(&self, steps: &[Step], results: &[StepReply]) -> Option<ImpossibleBalance> {
+        for (account, (step, seen)) in steps.iter().zip(results).enumerate() {
+            let (Step::Read(key), StepReply::Read(Some(held))) = (step, seen) else { continue };
+            let Some(range) = self.ranges.get(key) else { continue };
+
+            let held = i128::from(held.0);
+            let min = range.first + range.withdrawn;
+            let max = range.first + range.deposited;
+            if !(min..=max).contains(&held) {
+                return Some(ImpossibleBalance { account, held, min, max });
+            }
+        }
+        None
+    }
 }
 
 /// Returns the amounts that a transfer adds to accounts, unless it certainly had no effect.
@@ -233,31 +350,38 @@ pub(super) fn balance_changes(operation: &Operation) -> impl Iterator<Item = (&K
         Op::Transaction(transaction) if is_done => Some(transaction),
         _ => None,
     };
+
     transaction.into_iter().flat_map(|transaction| {
-        transaction.then.iter().filter_map(move |step| match step {
-            Step::Increment(key, by) => Some((key, i128::from(*by))),
-            Step::Write(key, value) => {
-                let held = transaction.conditions.iter().find(|condition| condition.0 == *key)?.1?;
-                Some((key, i128::from(value.0) - i128::from(held.0)))
-            }
-            _ => None,
-        })
+        transaction.then.iter().filter_map(move |step| balance_change(transaction, step))
     })
 }
 
-/// Recognizes a transaction that opens the accounts, and returns its ID, the total and the number
-/// of accounts. All openings of a run write the same balances.
-pub(super) fn as_opening(operation: &Operation) -> Option<(OperationId, i128, usize)> {
+/// Returns the account that a step of a transfer changes, and the amount that it adds.
+fn balance_change<'t>(transfer: &Transaction, step: &'t Step) -> Option<(&'t Key, i128)> {
+    match step {
+        Step::Increment(key, by) => Some((key, i128::from(*by))),
+        Step::Write(key, value) => {
+            // The condition on the account names its old balance.
+            let held = transfer.conditions.iter().find(|condition| condition.0 == *key)?.1?;
+            Some((key, i128::from(value.0) - i128::from(held.0)))
+        }
+        _ => None,
+    }
+}
+
+/// Recognizes a transaction that opens the accounts. All openings of a run write the same balances.
+pub(super) fn as_opening(operation: &Operation) -> Option<Opening> {
     let Op::Transaction(transaction) = &operation.op else { return None };
     let must_be_absent = transaction.conditions.iter().all(|condition| condition.1.is_none());
     if transaction.conditions.is_empty() || !must_be_absent {
         return None;
     }
+
     let amounts = transaction.then.iter().filter_map(|step| match step {
         Step::Write(_, value) => Some(i128::from(value.0)),
         _ => None,
     });
-    Some((operation.id, amounts.clone().sum(), amounts.count()))
+    Some(Opening { id: operation.id, total: amounts.clone().sum(), accounts: amounts.count() })
 }
 
 /// Counts the accounts of a read that the opening did not create.
@@ -265,12 +389,14 @@ fn unknown_accounts(read: &Operation, opening: &Operation) -> usize {
     let (Op::Transaction(read), Op::Transaction(opening)) = (&read.op, &opening.op) else {
         return 0;
     };
-    let (read, opened) = (read.then.iter().map(Step::key), opening.then.iter().map(Step::key));
-    if read.clone().eq(opened.clone()) {
+    let read_keys = read.then.iter().map(Step::key);
+    let opened_keys = opening.then.iter().map(Step::key);
+    if read_keys.clone().eq(opened_keys.clone()) {
         return 0;
     }
-    let opened: BTreeSet<&Key> = opened.collect();
-    read.filter(|account| !opened.contains(account)).count()
+
+    let opened: BTreeSet<&Key> = opened_keys.collect();
+    read_keys.filter(|account| !opened.contains(account)).count()
 }
 
 struct ReadTotals {
@@ -300,43 +426,52 @@ fn totals(operation: &Operation) -> Option<ReadTotals> {
 }
 
 fn explain(history: &History, candidate: &Candidate<BankViolation>) -> Anomaly {
-    let BankViolation { opening, total, sum, lowest, absent, unknown, balance } = candidate.proof;
     let read = history.operation(candidate.culprit);
-    let account = |index: usize| match &read.op {
-        Op::Transaction(transaction) => transaction.then.get(index).map(Step::key),
+    let problem = match candidate.proof.balance {
+        Some(balance) => explain_balance(read, balance),
+        None => explain_total(candidate.kind, candidate.proof),
+    };
+
+    let explanation = vec![format!("{}.", explanation::operation(read)), problem];
+    candidate.anomaly(read.op.key(), [candidate.proof.opening], explanation)
+}
+
+/// Explains why a single balance of a read is impossible.
+fn explain_balance(read: &Operation, balance: ImpossibleBalance) -> String {
+    let ImpossibleBalance { account: index, held, min, max } = balance;
+    let step = match &read.op {
+        Op::Transaction(transaction) => transaction.then.get(index),
         _ => None,
     };
-    let explanation = vec![
-        format!("{}.", explanation::operation(read)),
-        match (balance, candidate.kind) {
-            (Some(ImpossibleBalance { account: index, held, min, max }), _) => {
-                let account = account(index).unwrap_or(read.op.key());
-                format!(
-                    "Account {account} holds {held}, but whichever transfers were done until then, it can \
-                     only hold {min} to {max}."
-                )
-            }
-            (_, AnomalyKind::Overdraft) => format!(
-                "An account holds {lowest}, but in this bank no account may fall below zero: a \
-                 transfer took more than there was."
-            ),
-            (_, AnomalyKind::LostUpdate) => {
-                "It found no accounts and opened them again, although they \
-                had been opened before: all balances were lost."
-                    .to_string()
-            }
-            _ if sum == total && absent == 0 => {
-                format!("Accounts that the first read with this total did not have: {unknown}.")
-            }
-            _ if sum == total => format!(
-                "Accounts without a balance: {absent}. No account is ever closed, so the total \
-                 cannot be compared."
-            ),
-            _ => format!(
-                "The total is {sum}, but the accounts were opened with {total}, and transfers \
-                 cannot change the total."
-            ),
-        },
-    ];
-    candidate.anomaly(read.op.key(), [opening], explanation)
+    let account = step.map_or(read.op.key(), Step::key);
+
+    format!(
+        "Account {account} holds {held}, but whichever transfers were done until then, it can \
+         only hold {min} to {max}."
+    )
+}
+
+/// Explains an anomaly that [`TotalChecker`] found.
+fn explain_total(kind: AnomalyKind, proof: BankViolation) -> String {
+    let BankViolation { total, sum, lowest, absent, unknown, .. } = proof;
+    match kind {
+        AnomalyKind::Overdraft => format!(
+            "An account holds {lowest}, but in this bank no account may fall below zero: a \
+             transfer took more than there was."
+        ),
+        AnomalyKind::LostUpdate => "It found no accounts and opened them again, although they \
+                                    had been opened before: all balances were lost."
+            .to_string(),
+        _ if sum == total && absent == 0 => {
+            format!("Accounts that the first read with this total did not have: {unknown}.")
+        }
+        _ if sum == total => format!(
+            "Accounts without a balance: {absent}. No account is ever closed, so the total \
+             cannot be compared."
+        ),
+        _ => format!(
+            "The total is {sum}, but the accounts were opened with {total}, and transfers \
+             cannot change the total."
+        ),
+    }
 }

@@ -23,67 +23,91 @@ use crate::verdict::{AnomalyKind, Judgement, Verdict};
 /// Checks one level. Returns `Unknown` for an empty history, for a truncated one without a
 /// violation, and for a data type to which the level does not apply.
 pub fn judge(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    let name = level.name();
     if level.is_convergent() {
-        let severity =
-            |one: &Judgement| (one.verdict != Verdict::Fail, one.verdict == Verdict::Pass);
-        let worst = super::run_convergent(history, level, budget).into_iter().min_by_key(severity);
-        return Judgement {
-            checker: name.to_string(),
-            ..worst.expect("every level has a checker")
-        };
+        let judgements = super::run_convergent(history, level, budget);
+        let worst = judgements.into_iter().min_by_key(|judgement| worst_first(judgement.verdict));
+        return named_after(level, worst.expect("every level has a checker"));
     }
-    let beginning = truncated::as_whole(history);
-    let by_rule = |history: &History| match (level.spec.rule, level.bound) {
-        _ if history.header.lacks_real_time && level.spec.needs_real_time() => {
-            by_dependencies(history, level, budget)
+
+    let prefix = truncated::as_whole(history);
+    let check = |history: &History| judge_complete(history, level, budget);
+    guarded(level.name(), history, prefix.as_ref(), check)
+}
+
+/// Returns a key that sorts verdicts from the worst to the best.
+fn worst_first(verdict: Verdict) -> u8 {
+    match verdict {
+        Verdict::Fail => 0,
+        Verdict::Unknown => 1,
+        Verdict::Pass => 2,
+    }
+}
+
+/// Checks a complete, non-empty history at a level that is not convergent.
+fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+    let judgement = if let Some(judgement) = judge_bank(history, level) {
+        judgement
+    } else if history.header.kind == Kind::Set && !level.applies_to_sets() {
+        judge_set(history, level, budget)
+    } else {
+        judge_by_rule(history, level, budget)
+    };
+
+    if judgement.verdict == Verdict::Fail && misses_rows(history, level.spec) {
+        let why =
+            "a transaction missed something, which this level allows if it read by a condition";
+        return Judgement::unknown(level.name(), why);
+    }
+    if judgement.verdict != Verdict::Unknown {
+        return judgement;
+    }
+
+    if has_only_writes(history) {
+        return named_after(level, check_linearizability(history, budget));
+    }
+    // The graph has no place for a refusal that does not say what it saw, but a linearizable
+    // history keeps every level.
+    if has_silent_mismatch(history) && !has_transactions(history) {
+        let strongest = check_linearizability(history, budget);
+        if strongest.verdict == Verdict::Pass {
+            return named_after(level, strongest);
         }
-        (Rule::Session(kind), _) => match sessions::check_one(history, kind, budget) {
-            // The guarantee may still follow from a stronger level.
-            unknown if unknown.verdict == Verdict::Unknown => {
-                by_dependencies(history, level, budget)
+    }
+    judgement
+}
+
+/// Runs the checker that the rule of a level calls for.
+fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+    if history.header.lacks_real_time && level.spec.needs_real_time() {
+        return judge_by_dependencies(history, level, budget);
+    }
+
+    let name = level.name();
+    match (level.spec.rule, level.bound) {
+        (Rule::Session(guarantee), _) => {
+            let judgement = sessions::check_one(history, guarantee, budget);
+            if judgement.verdict != Verdict::Unknown {
+                return judgement;
             }
-            judgement => judgement,
-        },
-        (Rule::WriteOrder, _) => by_dependencies(&without_mismatches(history), level, budget),
+            // The guarantee may still follow from a stronger level.
+            judge_by_dependencies(history, level, budget)
+        }
+        (Rule::WriteOrder, _) => judge_by_dependencies(&without_mismatches(history), level, budget),
         (Rule::Atomicity, Some(Bound::Versions(versions))) => {
             k_atomicity::check(history, versions, budget)
         }
         (Rule::Stale, Some(Bound::Age(age))) => bounded::check(name, history, Some(age), budget),
         (Rule::Stale, _) => bounded::check(name, history, None, budget),
         (Rule::Linearizable, _) if !has_transactions(history) => {
-            Judgement { checker: name.to_string(), ..linearizability(history, budget) }
+            named_after(level, check_linearizability(history, budget))
         }
-        _ => by_dependencies(history, level, budget),
-    };
-    guarded(name, history, beginning.as_ref(), |history| {
-        let judgement = match judge_bank(history, level) {
-            Some(judgement) => judgement,
-            None if history.header.kind == Kind::Set && !level.applies_to_sets() => {
-                judge_set(history, level, budget)
-            }
-            None => by_rule(history),
-        };
-        if judgement.verdict == Verdict::Fail && misses_rows(history, level.spec) {
-            let why =
-                "a transaction missed something, which this level allows if it read by a condition";
-            return Judgement::unknown(name, why);
-        }
-        if judgement.verdict == Verdict::Unknown && has_only_writes(history) {
-            return Judgement { checker: name.to_string(), ..linearizability(history, budget) };
-        }
+        _ => judge_by_dependencies(history, level, budget),
+    }
+}
 
-        // The graph has no place for such a refusal, but a linearizable history keeps every level.
-        if judgement.verdict == Verdict::Unknown
-            && has_silent_mismatch(history)
-            && !has_transactions(history)
-            && let strongest = linearizability(history, budget)
-            && strongest.verdict == Verdict::Pass
-        {
-            return Judgement { checker: name.to_string(), ..strongest };
-        }
-        judgement
-    })
+/// Presents the judgement of some checker as that of a level.
+fn named_after(level: Level, judgement: Judgement) -> Judgement {
+    Judgement { checker: level.name().to_string(), ..judgement }
 }
 
 /// Returns whether a compare-and-set failed without saying what it saw.
@@ -101,11 +125,12 @@ fn without_mismatches(history: &History) -> Cow<'_, History> {
     if !has_silent_mismatch(history) {
         return Cow::Borrowed(history);
     }
+
     let mut operations = history.operations.to_vec();
-    for operation in
-        operations.iter_mut().filter(|operation| is_silent_mismatch(&operation.outcome))
-    {
-        operation.outcome = Outcome::Fail(Reason::new("refused"));
+    for operation in &mut operations {
+        if is_silent_mismatch(&operation.outcome) {
+            operation.outcome = Outcome::Fail(Reason::new("refused"));
+        }
     }
     Cow::Owned(history.translated(history.header.kind.clone(), operations))
 }
@@ -126,12 +151,14 @@ fn judge_set(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
     };
     let judgement = judge(&registers, level, budget);
     let Some(first) = judgement.anomalies.first() else { return judgement };
+
     // Check again with only the counterexample's elements, for a shorter explanation.
     let writes = first.operations.iter().filter_map(|id| match &history.operation(*id).op {
         Op::Write { key, .. } => Some(key),
         _ => None,
     });
     let proof: Vec<&Key> = writes.chain([&first.key]).collect();
+
     let small = elements::as_registers(history, |key| proof.contains(&key));
     match small.map(|small| judge(&small, level, budget)) {
         Ok(small) if small.verdict == Verdict::Fail => {
@@ -149,23 +176,22 @@ fn judge_bank(history: &History, level: Level) -> Option<Judgement> {
     }
 
     let judgement = bank::check_either(history)?;
-    let name = level.name();
     Some(match judgement.verdict {
         Verdict::Pass => {
             let why = "but a bank does not show more of this level";
-            Judgement::unknown(name, format!("{}, {why}", judgement.summary))
+            Judgement::unknown(level.name(), format!("{}, {why}", judgement.summary))
         }
-        _ => Judgement { checker: name.to_string(), ..judgement },
+        _ => named_after(level, judgement),
     })
 }
 
 /// Returns whether a checker checks the strongest level, so that a target's declared level replaces
 /// it.
-fn replaces(checker: &str) -> bool {
+fn checks_strongest_level(checker: &str) -> bool {
     registry::role_of(checker) == Some(Role::Order)
 }
 
-fn linearizability(history: &History, budget: Budget<'_>) -> Judgement {
+fn check_linearizability(history: &History, budget: Budget<'_>) -> Judgement {
     (registry::for_linearizability(history).check)(history, budget)
 }
 
@@ -178,45 +204,50 @@ fn strongest_level(history: &History) -> &'static LevelSpec {
 }
 
 /// Checks a level on the dependency graph, and falls back to a search if values repeat.
-fn by_dependencies(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    let mut read = match Analysis::of(history, budget) {
-        Ok(read) => read,
-        Err(why) => return by_search(history, level, why, budget),
+fn judge_by_dependencies(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
+    let mut analysis = match Analysis::of(history, budget) {
+        Ok(analysis) => analysis,
+        Err(why) => return judge_by_search(history, level, why, budget),
     };
-    let Some(why) = read.ambiguity().map(str::to_string) else {
-        return read.judge_level(level.spec);
+    let Some(ambiguity) = analysis.ambiguity().map(str::to_string) else {
+        return analysis.judge_level(level.spec);
     };
+
     // For the strongest levels the search is exact, and its counterexamples are clearer.
-    let searched = level.is_strongest().then(|| by_search(history, level, why.clone(), budget));
-    if let Some(decided) = searched.clone().filter(|searched| searched.verdict != Verdict::Unknown)
-    {
-        return decided;
-    }
-    match read.judge_level(level.spec) {
-        undecided if undecided.verdict == Verdict::Unknown => {
-            searched.unwrap_or_else(|| by_search(history, level, undecided.summary, budget))
+    if level.is_strongest() {
+        let searched = judge_by_search(history, level, ambiguity, budget);
+        if searched.verdict != Verdict::Unknown {
+            return searched;
         }
-        decided => decided,
+        let by_graph = analysis.judge_level(level.spec);
+        return if by_graph.verdict == Verdict::Unknown { searched } else { by_graph };
     }
+
+    let by_graph = analysis.judge_level(level.spec);
+    if by_graph.verdict != Verdict::Unknown {
+        return by_graph;
+    }
+    judge_by_search(history, level, by_graph.summary, budget)
 }
 
 /// Searches for a linearization. If one exists, every level holds; if not, only the strongest level
 /// is refuted. `why` is the reason for an `Unknown` result.
-fn by_search(history: &History, level: Level, why: String, budget: Budget<'_>) -> Judgement {
-    let name = level.name();
+fn judge_by_search(history: &History, level: Level, why: String, budget: Budget<'_>) -> Judgement {
     if history.header.lacks_real_time {
-        return Judgement::unknown(name, why);
+        return Judgement::unknown(level.name(), why);
     }
+
     let judgement = if has_transactions(history) {
         rw_register::check(history, budget)
     } else {
-        linearizability(history, budget)
+        check_linearizability(history, budget)
     };
-    match judgement.verdict {
-        // Linearizability is compositional, so an order for each object proves every level.
-        Verdict::Pass => Judgement { checker: name.to_string(), ..judgement },
-        _ if level.is_strongest() => Judgement { checker: name.to_string(), ..judgement },
-        _ => Judgement::unknown(name, why),
+
+    // Linearizability is compositional, so an order for each object proves every level.
+    if judgement.verdict == Verdict::Pass || level.is_strongest() {
+        named_after(level, judgement)
+    } else {
+        Judgement::unknown(level.name(), why)
     }
 }
 
@@ -246,15 +277,19 @@ pub fn judged(
     if let Some(level) = history.header.consistency.filter(Level::is_convergent) {
         return Some(level.name());
     }
-    let judgements = judgements.iter().filter(|judgement| judgement.verdict == verdict);
-    let names = judgements.map(|judgement| judgement.checker.as_str()).collect::<Vec<_>>();
-    let requested = LEVELS.iter().copied().find(|row| names.contains(&row.name));
-    let decide = |name: &&str| replaces(name) || [counter::NAME, queue::NAME].contains(name);
-    match requested {
-        Some(row) => Some(row.name),
-        None if !names.iter().any(decide) => None,
-        None => Some(strongest_level(history).name),
+
+    let names: Vec<&str> = judgements
+        .iter()
+        .filter(|judgement| judgement.verdict == verdict)
+        .map(|judgement| judgement.checker.as_str())
+        .collect();
+    if let Some(requested) = LEVELS.iter().find(|spec| names.contains(&spec.name)) {
+        return Some(requested.name);
     }
+
+    let decides_level =
+        |name: &&str| checks_strongest_level(name) || [counter::NAME, queue::NAME].contains(name);
+    if names.iter().any(decides_level) { Some(strongest_level(history).name) } else { None }
 }
 
 /// Determines which levels a history of registers or lists satisfies; `None` for other histories.
@@ -270,132 +305,172 @@ pub fn summarize_run(
     budget: Budget<'_>,
 ) -> Option<LevelSummary> {
     let summary = summarize_with(history, judgements, None, budget)?;
-    let mut of_final_state = judgements.iter().filter(|one| super::needs_final_reads(&one.checker));
-    let is_lost = of_final_state.any(|one| one.found.contains_key(&AnomalyKind::LostWrite));
-    Some(if is_lost { LevelSummary::of_lost_write() } else { summary })
+    let is_lost = judgements
+        .iter()
+        .filter(|judgement| super::needs_final_reads(&judgement.checker))
+        .any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
+    Some(if is_lost { LevelSummary::for_lost_write() } else { summary })
 }
 
 /// Like [`summarize_levels`], but reuses an existing analysis of the transactions.
 pub(crate) fn summarize_with<'h>(
     history: &'h History,
     judgements: &[Judgement],
-    read: Option<Analysis<'h>>,
+    analysis: Option<Analysis<'h>>,
     budget: Budget<'h>,
 ) -> Option<LevelSummary> {
-    let has_levels = |op: &Op| {
-        matches!(
-            op,
-            Op::Read { .. }
-                | Op::Write { .. }
-                | Op::CompareAndSet { .. }
-                | Op::Delete { .. }
-                | Op::Append { .. }
-                | Op::ReadList { .. }
-                | Op::Transaction(_)
-        )
-    };
     let all_have_levels = history.operations.iter().all(|operation| has_levels(&operation.op));
     if !history.complete || history.operations.is_empty() || !all_have_levels {
         return None;
     }
-    let LevelSpec { scope, name: first, .. } = *strongest_level(history);
-    if !judgements.iter().any(|judgement| replaces(&judgement.checker)) {
-        return None;
-    }
-    let strongest = judgements
+
+    let strongest = strongest_level(history);
+    let verdict = judgements
         .iter()
-        .filter(|judgement| replaces(&judgement.checker))
-        .map(|judgement| judgement.verdict);
-    let strongest = strongest.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
-    if strongest == Verdict::Pass {
-        return Some(LevelSummary { proven: vec![first], ..LevelSummary::default() });
+        .filter(|judgement| checks_strongest_level(&judgement.checker))
+        .map(|judgement| judgement.verdict)
+        .reduce(Verdict::and)?;
+    if verdict == Verdict::Pass {
+        return Some(LevelSummary { proven: vec![strongest.name], ..LevelSummary::default() });
     }
-    let candidates =
-        LEVELS.iter().copied().filter(|row| row.scope == scope || row.scope == Scope::Both);
-    let candidates = candidates.filter(|row| !matches!(row.rule, Rule::Atomicity | Rule::Stale));
+    let refuted = if verdict == Verdict::Fail { Some(strongest.name) } else { None };
+
     // An anomaly that every level forbids settles all of them.
-    let found = judgements.iter().flat_map(|judgement| judgement.found.keys());
-    let mut by_all = found.filter(|kind| candidates.clone().all(|row| forbids(row, **kind)));
-    if let Some(kind) = by_all.next() {
-        let name =
-            if scope == Scope::Transactions { forbidden_by(*kind).name } else { "any of them" };
-        let why = kind.meaning().to_string();
-        return Some(LevelSummary { broken: vec![name], why, ..LevelSummary::default() });
+    let levels = summarized_levels(strongest.scope);
+    let mut found = judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
+    if let Some(kind) = found.find(|kind| levels.iter().all(|spec| forbids(spec, *kind))) {
+        return Some(LevelSummary::for_universal_anomaly(kind, strongest.scope));
     }
-    let mut levels = match read.map_or_else(|| Analysis::of(history, budget), Ok) {
-        Ok(read) => read,
-        Err(why) => {
-            let is_broken = |name: &&'static str| strongest == Verdict::Fail && *name == first;
-            let (broken, open) = candidates.map(|row| row.name).partition(is_broken);
-            return Some(LevelSummary {
-                broken,
-                open,
-                why_open: Some(why),
-                ..LevelSummary::default()
-            });
-        }
+
+    let mut analysis = match analysis.map_or_else(|| Analysis::of(history, budget), Ok) {
+        Ok(analysis) => analysis,
+        Err(why) => return Some(LevelSummary::without_analysis(&levels, refuted, why)),
     };
-    levels.lower_budget();
-    let proof = if scope == Scope::Operations { proof(history, judgements) } else { None };
-    let kept = candidates.map(|row| {
-        let is_broken = strongest == Verdict::Fail && row.name == first;
-        match proof {
-            Some(_) if is_broken => (row, Holds::named(AnomalyKind::NonLinearizable)),
-            _ => match levels.holds(row) {
-                // A violation that the checkers have proven always stands.
-                Holds::Unknown | Holds::Yes if is_broken => {
-                    (row, Holds::named(AnomalyKind::NonLinearizable))
-                }
-                kept => (row, kept),
-            },
-        }
-    });
-    let kept: Vec<(&LevelSpec, Holds)> = kept.collect();
-    let are = |predicate: fn(&Holds) -> bool| {
-        kept.iter()
-            .filter(move |(_, kept)| predicate(kept))
-            .map(|(row, _)| *row)
-            .collect::<Vec<_>>()
-    };
-    let (yes, no) =
-        (are(|status| *status == Holds::Yes), are(|status| matches!(status, Holds::No(_))));
-    let is_alone =
-        |row: &LevelSpec, others: &[&LevelSpec], is_above: fn(&LevelSpec, &LevelSpec) -> bool| {
-            !others.iter().any(|other| other.name != row.name && is_above(other, row))
-        };
-    let strongest = yes.iter().filter(|row| is_alone(row, &yes, LevelSpec::implies));
-    let weakest: Vec<&LevelSpec> = no
-        .iter()
-        .filter(|row| is_alone(row, &no, |other, row| row.implies(other)))
-        .copied()
-        .collect();
-    let why = kept.iter().find_map(|(row, kept)| match kept {
-        Holds::No(cycle) if weakest.first().is_some_and(|first| first.name == row.name) => {
-            let proof = proof.clone().filter(|_| row.name == first);
-            Some(proof.unwrap_or_else(|| levels.brief(cycle)))
-        }
+    analysis.lower_budget();
+
+    let proof = match strongest.scope {
+        Scope::Operations => explain_non_linearizable(history, judgements),
         _ => None,
-    });
-    let open: Vec<&str> = are(|kept| *kept == Holds::Unknown).iter().map(|row| row.name).collect();
-    Some(LevelSummary {
-        proven: strongest.map(|row| row.name).collect(),
-        broken: weakest.iter().map(|row| row.name).collect(),
-        why: why.unwrap_or_default(),
-        why_open: levels.ambiguity().filter(|_| !open.is_empty()).map(str::to_string),
-        open,
-    })
+    };
+    let statuses = decide_levels(&mut analysis, &levels, refuted, proof.is_some());
+    Some(summarize_statuses(&statuses, &analysis, strongest, proof))
+}
+
+/// Returns whether the levels are defined for an operation.
+fn has_levels(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::Read { .. }
+            | Op::Write { .. }
+            | Op::CompareAndSet { .. }
+            | Op::Delete { .. }
+            | Op::Append { .. }
+            | Op::ReadList { .. }
+            | Op::Transaction(_)
+    )
+}
+
+/// Returns the levels that the summary of a history of this scope can mention.
+fn summarized_levels(scope: Scope) -> Vec<&'static LevelSpec> {
+    LEVELS
+        .iter()
+        .copied()
+        .filter(|spec| spec.scope == scope || spec.scope == Scope::Both)
+        .filter(|spec| !matches!(spec.rule, Rule::Atomicity | Rule::Stale))
+        .collect()
+}
+
+/// A level, and whether it holds for a history.
+struct LevelStatus {
+    spec: &'static LevelSpec,
+    holds: Holds,
+}
+
+/// Decides each of `levels`. `refuted` names the level that the checkers have refuted, if any. With
+/// `has_proof`, that is explained already, and the analysis need not look for a cycle.
+fn decide_levels(
+    analysis: &mut Analysis<'_>,
+    levels: &[&'static LevelSpec],
+    refuted: Option<&str>,
+    has_proof: bool,
+) -> Vec<LevelStatus> {
+    let mut statuses = Vec::new();
+    for &spec in levels {
+        let is_refuted = refuted == Some(spec.name);
+        let analyzed = if is_refuted && has_proof { Holds::Unknown } else { analysis.holds(spec) };
+        let holds = match analyzed {
+            // A violation that the checkers have proven always stands.
+            Holds::Unknown | Holds::Yes if is_refuted => Holds::named(AnomalyKind::NonLinearizable),
+            analyzed => analyzed,
+        };
+        statuses.push(LevelStatus { spec, holds });
+    }
+    statuses
+}
+
+/// Names the strongest levels that hold and the weakest that do not. `proof` explains a violation of
+/// the level `strongest`.
+fn summarize_statuses(
+    statuses: &[LevelStatus],
+    analysis: &Analysis<'_>,
+    strongest: &LevelSpec,
+    proof: Option<String>,
+) -> LevelSummary {
+    let holding = levels_where(statuses, |holds| *holds == Holds::Yes);
+    let violated = levels_where(statuses, |holds| matches!(holds, Holds::No(_)));
+    let undecided = levels_where(statuses, |holds| *holds == Holds::Unknown);
+
+    let proven = without_redundant(&holding, |spec, other| other.implies(spec));
+    let broken = without_redundant(&violated, |spec, other| spec.implies(other));
+    let open: Vec<&str> = undecided.iter().map(|spec| spec.name).collect();
+
+    let first_broken = statuses.iter().find(|status| broken.first() == Some(&status.spec.name));
+    let why = match first_broken {
+        Some(LevelStatus { spec, holds: Holds::No(cycle) }) => match proof {
+            Some(proof) if spec.name == strongest.name => proof,
+            _ => analysis.brief(cycle),
+        },
+        _ => String::new(),
+    };
+    let why_open = if open.is_empty() { None } else { analysis.ambiguity().map(str::to_string) };
+
+    LevelSummary { proven, broken, why, open, why_open }
+}
+
+fn levels_where(
+    statuses: &[LevelStatus],
+    is_wanted: fn(&Holds) -> bool,
+) -> Vec<&'static LevelSpec> {
+    statuses.iter().filter(|status| is_wanted(&status.holds)).map(|status| status.spec).collect()
+}
+
+/// Returns the names of `levels`, without each level for which `follows_from(level, other)` holds
+/// for another one of them.
+fn without_redundant(
+    levels: &[&'static LevelSpec],
+    follows_from: fn(&LevelSpec, &LevelSpec) -> bool,
+) -> Vec<&'static str> {
+    let is_redundant = |spec: &LevelSpec| {
+        levels.iter().any(|other| other.name != spec.name && follows_from(spec, other))
+    };
+    levels.iter().filter(|spec| !is_redundant(spec)).map(|spec| spec.name).collect()
 }
 
 /// Explains a violation of linearizability from the counterexample alone, which is faster than
 /// analyzing the whole history.
-fn proof(history: &History, judgements: &[Judgement]) -> Option<String> {
-    let judgements = judgements.iter().filter(|judgement| replaces(&judgement.checker));
-    let small =
-        minimal::part(history, judgements.flat_map(|judgement| &judgement.anomalies).next()?);
-    let mut read =
-        Analysis::of(&small, Budget::default()).ok().filter(|read| read.ambiguity().is_none())?;
-    match read.keeps(STRICT) {
-        Holds::No(cycle) => Some(read.brief(&cycle)),
+fn explain_non_linearizable(history: &History, judgements: &[Judgement]) -> Option<String> {
+    let anomaly = judgements
+        .iter()
+        .filter(|judgement| checks_strongest_level(&judgement.checker))
+        .find_map(|judgement| judgement.anomalies.first())?;
+    let counterexample = minimal::part(history, anomaly);
+
+    let mut analysis = Analysis::of(&counterexample, Budget::default()).ok()?;
+    if analysis.ambiguity().is_some() {
+        return None;
+    }
+    match analysis.keeps(STRICT) {
+        Holds::No(cycle) => Some(analysis.brief(&cycle)),
         _ => None,
     }
 }
@@ -412,7 +487,7 @@ impl LevelSummary {
     }
 
     /// Returns the summary of a history whose final reads lack an acknowledged write.
-    pub(super) fn of_lost_write() -> LevelSummary {
+    pub(super) fn for_lost_write() -> LevelSummary {
         LevelSummary::without_any("the final reads lack an acknowledged write")
     }
 
@@ -425,6 +500,27 @@ impl LevelSummary {
         }
     }
 
+    /// Returns the summary of a history with an anomaly that all levels of its scope forbid.
+    fn for_universal_anomaly(kind: AnomalyKind, scope: Scope) -> LevelSummary {
+        let mut summary = LevelSummary::without_any(kind.meaning());
+        if scope == Scope::Transactions {
+            summary.broken = vec![forbidden_by(kind).name];
+        }
+        summary
+    }
+
+    /// Returns the summary of a history that cannot be analyzed, for this reason. All `levels` but
+    /// the `refuted` one are undecided.
+    fn without_analysis(
+        levels: &[&'static LevelSpec],
+        refuted: Option<&str>,
+        why: String,
+    ) -> LevelSummary {
+        let names = levels.iter().map(|spec| spec.name);
+        let (broken, open) = names.partition(|name| refuted == Some(*name));
+        LevelSummary { broken, open, why_open: Some(why), ..LevelSummary::default() }
+    }
+
     /// Returns a level that holds, to suggest after the strongest one was refuted.
     pub fn weaker(&self) -> Option<&'static str> {
         self.proven.first().copied()
@@ -433,23 +529,21 @@ impl LevelSummary {
 
 impl fmt::Display for LevelSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Also name the level without real-time or session order, which is better known.
-        let plain = |name: &str| {
-            let plain = name.strip_prefix("strong-session-").or(name.strip_prefix("strong-"))?;
-            Some(format!("{name}, and so {plain}"))
-        };
-        let proven = self.proven.iter().map(|name| plain(name).unwrap_or(name.to_string()));
-        let proven = proven.collect::<Vec<_>>().join(" and ");
+        let proven: Vec<String> = self.proven.iter().map(|name| describe_proven(name)).collect();
+        let proven = proven.join(" and ");
         let broken = self.broken.join(" and not ");
         let known = match (proven.is_empty(), broken.is_empty()) {
             (_, true) => proven,
             (true, false) => format!("not {broken}"),
             (false, false) => format!("{proven}, but not {broken}"),
         };
-        let open = match self.open.is_empty() {
-            true => String::new(),
-            false => format!("undecided: {}", self.open.join(", ")),
+
+        let open = if self.open.is_empty() {
+            String::new()
+        } else {
+            format!("undecided: {}", self.open.join(", "))
         };
+
         let colon = if self.why.is_empty() { "" } else { ": " };
         let semicolon = if known.is_empty() || open.is_empty() { "" } else { "; " };
         write!(f, "{known}{colon}{}{semicolon}{open}", self.why)?;
@@ -457,5 +551,13 @@ impl fmt::Display for LevelSummary {
             Some(why) => write!(f, ", because {why}"),
             None => Ok(()),
         }
+    }
+}
+
+/// Names a level, and also its variant without real-time or session order, which is better known.
+fn describe_proven(name: &str) -> String {
+    match name.strip_prefix("strong-session-").or(name.strip_prefix("strong-")) {
+        Some(plain) => format!("{name}, and so {plain}"),
+        None => name.to_string(),
     }
 }

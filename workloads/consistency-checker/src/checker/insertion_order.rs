@@ -23,6 +23,31 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
+    let mut sets = match group_by_set(history) {
+        Ok(sets) => sets,
+        Err(why) => return Judgement::unknown(NAME, why),
+    };
+    sets.retain(|_, operations| count_reads(operations) > 0);
+    if sets.is_empty() {
+        return Judgement::unknown(NAME, "nothing was read, so nothing can be checked");
+    }
+
+    let reads: usize = sets.values().map(|operations| count_reads(operations)).sum();
+    let summary = format!(
+        "{} of {}, none without what had been inserted before the rest",
+        counted(reads as u64, "read"),
+        counted(sets.len() as u64, "set")
+    );
+
+    let mut total = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, summary) };
+    for (name, operations) in &sets {
+        merge(&mut total, judge(history, operations, budget), name);
+    }
+    total
+}
+
+/// Returns the operations by the name of their set, or the reason why the history cannot be judged.
+fn group_by_set(history: &History) -> Result<BTreeMap<&str, Vec<&Operation>>, String> {
     let mut sets: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
         let name = match &operation.op {
@@ -30,51 +55,42 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
             Op::List { prefix, .. } => Some(prefix.as_str()),
             _ => None,
         };
-        match name {
-            Some(name) => sets.entry(name).or_default().push(operation),
-            None => {
-                let why = format!("a set with \"{}\" is undecided", operation.op);
-                return Judgement::unknown(NAME, why);
-            }
-        }
+        let Some(name) = name else {
+            return Err(format!("a set with \"{}\" is undecided", operation.op));
+        };
+        sets.entry(name).or_default().push(operation);
     }
-    let is_read = |operation: &&Operation| {
-        matches!(operation.op, Op::List { .. }) && operation.reply().is_some()
-    };
-    sets.retain(|_, operations| operations.iter().any(is_read));
-    let reads: usize =
-        sets.values().map(|set| set.iter().filter(|operation| is_read(operation)).count()).sum();
-    let mut total = Judgement::unknown(NAME, "nothing was read, so nothing can be checked");
-    if !sets.is_empty() {
-        let (reads, sets) = (counted(reads as u64, "read"), counted(sets.len() as u64, "set"));
-        total.verdict = Verdict::Pass;
-        total.summary =
-            format!("{reads} of {sets}, none without what had been inserted before the rest");
-    }
-    for (name, operations) in &sets {
-        merge(&mut total, judge(history, operations, budget), name);
-    }
-    total
+    Ok(sets)
+}
+
+/// Counts the answered reads among the operations of a set.
+fn count_reads(operations: &[&Operation]) -> usize {
+    let reads = operations.iter().filter(|operation| matches!(operation.op, Op::List { .. }));
+    reads.filter(|read| read.reply().is_some()).count()
 }
 
 /// Judges one set. The judgement refers to the operation IDs of the whole history.
 fn judge(history: &History, operations: &[&Operation], budget: Budget<'_>) -> Judgement {
     let ids: Vec<OperationId> = operations.iter().map(|operation| operation.id).collect();
     let numbered = (0..).map(OperationId).zip(operations);
-    let own = numbered.map(|(id, &operation)| Operation { id, ..operation.clone() }).collect();
-    let own = history.translated(Kind::Set, own);
-    findings::restore_ids(consistency::judge(&own, CONSISTENT_PREFIX.level(), budget), &ids)
+    let renumbered = numbered.map(|(id, &operation)| Operation { id, ..operation.clone() });
+    let set_history = history.translated(Kind::Set, renumbered.collect());
+
+    let judgement = consistency::judge(&set_history, CONSISTENT_PREFIX.level(), budget);
+    findings::restore_ids(judgement, &ids)
 }
 
 /// Merges the judgement of the set `name` into the total.
 fn merge(total: &mut Judgement, judgement: Judgement, name: &str) {
-    for (kind, culprit) in
-        judgement.culprits.iter().flat_map(|(kind, ids)| ids.iter().map(|id| (*kind, *id)))
-    {
-        total.count(kind, culprit);
+    for (kind, culprits) in &judgement.culprits {
+        for culprit in culprits {
+            total.count(*kind, *culprit);
+        }
     }
+
     let room = Judgement::ANOMALIES_MAX.saturating_sub(total.anomalies.len());
     total.anomalies.extend(judgement.anomalies.into_iter().take(room));
+
     if judgement.verdict == Verdict::Fail {
         total.summary = findings::summarize(&total.found);
     } else if judgement.verdict == Verdict::Unknown && total.verdict == Verdict::Pass {

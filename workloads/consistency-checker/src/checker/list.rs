@@ -15,7 +15,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings};
+use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{ForcedOrder, Interval, NEVER};
 use super::unjudged;
 use crate::history::{History, Operation, OperationId};
@@ -35,12 +35,13 @@ pub fn check(history: &History) -> Judgement {
         Ok(lists) => lists,
         Err(why) => return Judgement::unknown(NAME, why),
     };
-    let judged = || lists.iter().filter(|list| list.undecided.is_none());
-    let is_acknowledged = |append: &&Append| append.is_acknowledged();
-    let appends = judged().map(|list| list.appends.values().filter(is_acknowledged).count() as u64);
-    let reads = judged().map(|list| list.reads.len() as u64);
-    let counts =
-        ListCounts { appends: appends.sum(), reads: reads.sum(), lists: lists.len() as u64 };
+
+    let mut counts = ListCounts { appends: 0, reads: 0, lists: lists.len() as u64 };
+    for list in lists.iter().filter(|list| list.undecided.is_none()) {
+        let acknowledged = list.appends.values().filter(|append| append.is_acknowledged());
+        counts.appends += acknowledged.count() as u64;
+        counts.reads += list.reads.len() as u64;
+    }
     counts.judge(history, &lists)
 }
 
@@ -74,29 +75,33 @@ impl ListCounts {
         for (index, list) in lists.iter().enumerate().filter(|(_, list)| list.undecided.is_none()) {
             ListChecker { history, list, index, findings: &mut findings }.check();
         }
-        let undecided = lists.iter().find_map(|list| list.undecided.clone());
-        if let Some(why) = undecided.filter(|_| findings.is_empty()) {
+
+        if findings.is_empty()
+            && let Some(why) = lists.iter().find_map(|list| list.undecided.clone())
+        {
             return Judgement::unknown(NAME, why);
         }
+
+        let (verdict, summary) = self.verdict_without_anomalies();
         let explain =
-            |found: &Candidate<KeyedViolation>| explain(history, &lists[found.proof.0], found);
-        let ListCounts { appends, reads, lists } = self;
-        let (verdict, summary) = match reads {
-            0 => (Verdict::Unknown, "no list was read, so nothing can be checked".to_string()),
-            _ => {
-                let [appends, reads, lists] =
-                    [(appends, "append"), (reads, "read"), (lists, "list")]
-                        .map(|(number, noun)| counted(number, noun));
-                let summary =
-                    format!("one order of {appends} and {reads} of {lists} exists, key by key");
-                (Verdict::Pass, summary)
-            }
-        };
+            |found: &Candidate<KeyedViolation>| explain(history, &lists[found.proof.list], found);
         findings.judge(NAME, verdict, summary, explain).with_counts(&[
-            ("appends", appends),
-            ("lists", lists),
-            ("reads", reads),
+            ("appends", self.appends),
+            ("lists", self.lists),
+            ("reads", self.reads),
         ])
+    }
+
+    /// Returns the verdict and the summary that apply if no list has an anomaly.
+    fn verdict_without_anomalies(self) -> (Verdict, String) {
+        if self.reads == 0 {
+            return (Verdict::Unknown, "no list was read, so nothing can be checked".to_string());
+        }
+
+        let appends = counted(self.appends, "append");
+        let reads = counted(self.reads, "read");
+        let lists = counted(self.lists, "list");
+        (Verdict::Pass, format!("one order of {appends} and {reads} of {lists} exists, key by key"))
     }
 }
 
@@ -131,6 +136,10 @@ pub(super) struct ListRead<'h> {
 }
 
 impl<'h> List<'h> {
+    fn new(key: Key) -> Self {
+        List { key, appends: FxHashMap::default(), reads: Vec::new(), undecided: None }
+    }
+
     /// Returns the first of the longest reads.
     pub(super) fn longest(&self) -> Option<&ListRead<'h>> {
         self.reads.iter().rev().max_by_key(|read| read.values.len())
@@ -144,14 +153,17 @@ impl<'h> List<'h> {
         if failed {
             append.time.end = NEVER;
         }
+
         let Some(before) = self.appends.get_mut(&value) else {
             self.appends.insert(value, append);
             return;
         };
+
         // A failed append had no effect, so it does not make the element ambiguous.
         if !before.failed && !failed && !matches!(operation.op, Op::Once { .. }) {
             self.undecided = Some(format!("{value} was appended to {} twice: undecided", self.key));
         }
+
         // Explanations name the attempt that was acknowledged first.
         if before.failed {
             *before = append;
@@ -180,12 +192,13 @@ fn all_lists<'h>(
     let mut index: FxHashMap<&str, usize> = FxHashMap::default();
     let mut lists: Vec<List<'_>> = Vec::new();
     let mut deleted: FxHashSet<&str> = FxHashSet::default();
+
     for operation in operations.filter(|operation| !operation.op.is_local()) {
-        deleted.extend(deletes(operation).map(Key::as_str));
+        deleted.extend(deletes(operation).into_iter().map(Key::as_str));
+
         for (key, access) in accesses(operation).into_iter().filter(|(key, _)| is_selected(key)) {
             let position = *index.entry(key.as_str()).or_insert_with(|| {
-                let (appends, reads) = (FxHashMap::default(), Vec::new());
-                lists.push(List { key: key.clone(), appends, reads, undecided: None });
+                lists.push(List::new(key.clone()));
                 lists.len() - 1
             });
             match access {
@@ -196,6 +209,7 @@ fn all_lists<'h>(
             }
         }
     }
+
     match deleted.into_iter().find(|key| index.contains_key(key)) {
         Some(key) => Err(format!("{key} is a list that was deleted: undecided")),
         None => Ok(lists),
@@ -203,22 +217,26 @@ fn all_lists<'h>(
 }
 
 /// Returns the keys that an operation may have deleted.
-fn deletes(operation: &Operation) -> impl Iterator<Item = &Key> {
-    let mut op = &operation.op;
+fn deletes(operation: &Operation) -> Vec<&Key> {
+    if matches!(operation.outcome, Outcome::Fail(_)) {
+        return Vec::new();
+    }
+
+    match without_idempotency_key(&operation.op) {
+        Op::Delete { key } => vec![key],
+        Op::Transaction(transaction) => {
+            let steps = transaction.then.iter().chain(&transaction.otherwise);
+            steps.filter(|step| matches!(step, Step::Delete(_))).map(Step::key).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn without_idempotency_key(mut op: &Op) -> &Op {
     while let Op::Once { op: inner, .. } = op {
         op = inner;
     }
-    let happened = !matches!(operation.outcome, Outcome::Fail(_));
-    let describe = if let Op::Delete { key } = op { Some(key) } else { None };
-    let steps = match op {
-        Op::Transaction(transaction) => [&transaction.then[..], &transaction.otherwise[..]],
-        _ => [&[][..], &[][..]],
-    };
-    let in_steps = steps.into_iter().flatten().filter_map(|step| match step {
-        Step::Delete(key) => Some(key),
-        _ => None,
-    });
-    describe.into_iter().chain(in_steps).filter(move |_| happened)
+    op
 }
 
 /// An access to a list.
@@ -231,11 +249,7 @@ pub(super) enum Access<'h> {
 /// Returns an operation's accesses to lists, in order. For a transaction of unknown outcome these
 /// are the appends that it makes if its conditions hold; its reads are not known.
 pub(super) fn accesses(operation: &Operation) -> Vec<(&Key, Access<'_>)> {
-    let mut op = &operation.op;
-    while let Op::Once { op: inner, .. } = op {
-        op = inner;
-    }
-    match (op, operation.reply()) {
+    match (without_idempotency_key(&operation.op), operation.reply()) {
         (Op::Append { key, value }, _) => vec![(key, Access::Append(*value))],
         (Op::ReadList { key, .. }, Some(Reply::Listed(values))) => {
             vec![(key, Access::Read(values))]
@@ -264,8 +278,19 @@ fn appended(step: &Step) -> Option<(&Key, Access<'_>)> {
     }
 }
 
-/// The index of a list, and a violation in it.
-type KeyedViolation = (usize, ListViolation);
+/// A violation, and the index of its list.
+#[derive(Clone, Copy, Debug)]
+struct KeyedViolation {
+    list: usize,
+    violation: ListViolation,
+}
+
+/// An element, and the operation that appended it.
+#[derive(Clone, Copy, Debug)]
+struct Element {
+    value: Value,
+    by: OperationId,
+}
 
 #[derive(Clone, Copy, Debug)]
 enum ListViolation {
@@ -274,7 +299,7 @@ enum ListViolation {
     /// A read saw an element that was never appended, or whose append failed.
     Unwritten { read: OperationId, value: Value, failed: Option<OperationId> },
     /// Two reads differ at the same position.
-    IncompatibleOrder { one: OperationId, other: OperationId, values: (Value, Value) },
+    IncompatibleOrder { longest: OperationId, other: OperationId, values: [Value; 2] },
     /// A read saw an element whose append began only after it.
     FutureRead { read: OperationId, by: OperationId, value: Value },
     /// A read lacks an element that was appended before it began and that another read contains.
@@ -282,9 +307,49 @@ enum ListViolation {
     /// A read lacks what an earlier read saw.
     MissedEarlierRead { read: OperationId, earlier: OperationId, value: Value },
     /// An element precedes one that was acknowledged before it was sent.
-    OutOfOrder { first: (OperationId, Value), second: (OperationId, Value), read: OperationId },
+    OutOfOrder { first: Element, second: Element, read: OperationId },
     /// An acknowledged element is in no read, although a read began after it.
     Lost { by: OperationId, value: Value, read: OperationId },
+}
+
+impl ListViolation {
+    /// Returns about how many operations prove it.
+    fn operation_count(self) -> u64 {
+        match self {
+            ListViolation::Unwritten { failed: None, .. } => 1,
+            ListViolation::Unwritten { failed: Some(_), .. }
+            | ListViolation::Duplicate { .. }
+            | ListViolation::FutureRead { .. }
+            | ListViolation::Lost { .. } => 2,
+            ListViolation::MissedAppend { .. }
+            | ListViolation::MissedEarlierRead { .. }
+            | ListViolation::OutOfOrder { .. } => 3,
+            ListViolation::IncompatibleOrder { .. } => 4,
+        }
+    }
+
+    /// Returns the operations that prove it.
+    fn operations(self, list: &List<'_>) -> Vec<OperationId> {
+        let appender = |value: Value| list.appends.get(&value).map(|append| append.time.by);
+        match self {
+            ListViolation::Duplicate { read, by, .. }
+            | ListViolation::Unwritten { read, failed: by, .. } => {
+                [read].into_iter().chain(by).collect()
+            }
+            ListViolation::IncompatibleOrder { longest, other, values } => [longest, other]
+                .into_iter()
+                .chain(values.into_iter().filter_map(appender))
+                .collect(),
+            ListViolation::FutureRead { read, by, .. } | ListViolation::Lost { read, by, .. } => {
+                vec![read, by]
+            }
+            ListViolation::MissedAppend { read, by, seen, .. } => vec![read, by, seen],
+            ListViolation::MissedEarlierRead { read, earlier, value } => {
+                [read, earlier].into_iter().chain(appender(value)).collect()
+            }
+            ListViolation::OutOfOrder { first, second, read } => vec![first.by, second.by, read],
+        }
+    }
 }
 
 /// The state of the check of one list.
@@ -307,152 +372,174 @@ impl ListChecker<'_, '_> {
     fn check(&mut self) {
         let list = self.list;
         let Some(longest) = list.longest() else { return };
+
         let mut is_one_order = true;
-        for read in &list.reads {
-            if longest.values.starts_with(read.values) {
-                continue;
-            }
+        for read in list.reads.iter().filter(|read| !longest.values.starts_with(read.values)) {
             is_one_order = false;
             self.report_fork(longest, read);
             self.check_elements(read);
         }
         is_one_order &= self.check_elements(longest);
         self.check_lost(longest);
+
         // If the reads disagree, there is no forced order to compare with real time.
         if is_one_order {
-            self.check_order(longest);
+            let order = self.check_order(longest);
+            self.check_unread_appends(longest, &order);
         }
     }
 
-    fn push(
+    /// Records a violation whose operations span `span` events.
+    fn report(
         &mut self,
         kind: AnomalyKind,
         culprit: OperationId,
-        rank: (u64, u64),
-        proof: ListViolation,
+        span: u64,
+        violation: ListViolation,
     ) {
-        self.findings.add(kind, culprit, rank, (self.index, proof));
+        let proof = KeyedViolation { list: self.index, violation };
+        let rank = Rank { operations: violation.operation_count(), span };
+        self.findings.add(kind, culprit, rank, proof);
     }
 
+    /// Reports the first position at which a read differs from the longest one.
     fn report_fork(&mut self, longest: &ListRead<'_>, read: &ListRead<'_>) {
-        let at = longest.values.iter().zip(read.values).position(|(one, other)| one != other);
-        let Some(at) = at else { return };
-        let values = (longest.values[at], read.values[at]);
-        let is_valid = |value| self.list.appends.get(&value).is_some_and(|append| !append.failed);
+        let mut pairs = longest.values.iter().zip(read.values);
+        let Some((left, right)) = pairs.find(|(left, right)| left != right) else { return };
+
         // A phantom or an aborted read is a clearer explanation than the order.
-        if !is_valid(values.0) || !is_valid(values.1) {
+        let is_valid =
+            |value: &Value| self.list.appends.get(value).is_some_and(|append| !append.failed);
+        if !is_valid(left) || !is_valid(right) {
             return;
         }
-        let (one, other) = (longest.time.by, read.time.by);
-        let culprit = if read.time.begin > longest.time.begin { other } else { one };
+
+        let later_read =
+            if read.time.begin > longest.time.begin { read.time.by } else { longest.time.by };
         let span = read.time.begin.abs_diff(longest.time.begin);
-        self.push(
-            AnomalyKind::IncompatibleOrder,
-            culprit,
-            (4, span),
-            ListViolation::IncompatibleOrder { one, other, values },
-        );
+        let violation = ListViolation::IncompatibleOrder {
+            longest: longest.time.by,
+            other: read.time.by,
+            values: [*left, *right],
+        };
+        self.report(AnomalyKind::IncompatibleOrder, later_read, span, violation);
     }
 
     /// Reports the duplicate, failed and unwritten elements of a read. Returns whether it has none.
     fn check_elements(&mut self, read: &ListRead<'_>) -> bool {
+        let reader = read.time.by;
         let mut seen: FxHashSet<Value> = FxHashSet::default();
         let mut is_valid = true;
-        for value in read.values {
-            let append = self.list.appends.get(value).copied();
-            if !seen.insert(*value) {
-                is_valid = false;
+
+        for value in read.values.iter().copied() {
+            let is_repeated = !seen.insert(value);
+            match self.list.appends.get(&value).copied() {
                 // An element that was never appended is reported as a phantom, not as a duplicate.
-                if append.is_none() {
-                    continue;
+                None if is_repeated => {}
+                None => {
+                    let violation = ListViolation::Unwritten { read: reader, value, failed: None };
+                    self.report(AnomalyKind::Phantom, reader, 0, violation);
                 }
-                let read = self.first_read_with_duplicate(*value).unwrap_or(*read);
-                let by = append.map(|append| append.time.by);
-                let proof = ListViolation::Duplicate { read: read.time.by, value: *value, by };
-                self.push(AnomalyKind::Duplicate, read.time.by, (2, 0), proof);
-                continue;
+                Some(append) if is_repeated => {
+                    let read = self.first_read_with_duplicate(value).unwrap_or(reader);
+                    let violation =
+                        ListViolation::Duplicate { read, value, by: Some(append.time.by) };
+                    self.report(AnomalyKind::Duplicate, read, 0, violation);
+                }
+                Some(append) if append.failed => {
+                    let failed = Some(append.time.by);
+                    let violation = ListViolation::Unwritten { read: reader, value, failed };
+                    self.report(AnomalyKind::AbortedRead, reader, 0, violation);
+                }
+                Some(_) => continue,
             }
-            let failed = match append {
-                Some(append) if !append.failed => continue,
-                Some(append) => Some(append.time.by),
-                None => None,
-            };
             is_valid = false;
-            let kind = match failed {
-                Some(_) => AnomalyKind::AbortedRead,
-                None => AnomalyKind::Phantom,
-            };
-            let proof = ListViolation::Unwritten { read: read.time.by, value: *value, failed };
-            self.push(kind, read.time.by, (1 + u64::from(failed.is_some()), 0), proof);
         }
         is_valid
     }
 
-    fn first_read_with_duplicate(&self, value: Value) -> Option<ListRead<'_>> {
+    fn first_read_with_duplicate(&self, value: Value) -> Option<OperationId> {
         let twice =
             |read: &&ListRead<'_>| read.values.iter().filter(|other| **other == value).count() > 1;
-        self.list.reads.iter().find(twice).copied()
+        self.list.reads.iter().find(twice).map(|read| read.time.by)
     }
 
     /// Reports acknowledged elements that no read contains, although a read began after them.
     fn check_lost(&mut self, longest: &ListRead<'_>) {
-        let Some(last) = self.list.reads.iter().max_by_key(|read| read.time.begin).copied() else {
+        let list = self.list;
+        let Some(last_read) = list.reads.iter().map(|read| read.time).max_by_key(|time| time.begin)
+        else {
             return;
         };
+
         let mut seen: FxHashSet<Value> = FxHashSet::default();
-        for read in &self.list.reads {
+        for read in &list.reads {
             // Prefixes of the longest read add no elements.
             if read.time.by == longest.time.by || !longest.values.starts_with(read.values) {
                 seen.extend(read.values);
             }
         }
-        for (value, append) in &self.list.appends {
-            if append.is_acknowledged()
-                && !seen.contains(value)
-                && append.time.end < last.time.begin
-            {
-                let (by, span) = (append.time.by, last.time.begin - append.time.begin);
-                let proof = ListViolation::Lost { by, value: *value, read: last.time.by };
-                if self.history.shows_final_state(last.time.by) {
-                    self.push(AnomalyKind::LostWrite, by, (2, span), proof);
-                } else {
-                    self.push(AnomalyKind::StaleRead, last.time.by, (2, span), proof);
-                }
+
+        for (value, append) in &list.appends {
+            let is_missing = append.is_acknowledged() && !seen.contains(value);
+            if !is_missing || append.time.end >= last_read.begin {
+                continue;
+            }
+
+            let by = append.time.by;
+            let span = last_read.begin - append.time.begin;
+            let violation = ListViolation::Lost { by, value: *value, read: last_read.by };
+            if self.history.shows_final_state(last_read.by) {
+                self.report(AnomalyKind::LostWrite, by, span, violation);
+            } else {
+                self.report(AnomalyKind::StaleRead, last_read.by, span, violation);
             }
         }
     }
 
-    /// Compares the order that the reads force with real time.
-    fn check_order(&mut self, longest: &ListRead<'_>) {
-        let mut reads: Vec<Vec<ListRead<'_>>> = vec![Vec::new(); longest.values.len() + 1];
+    /// Compares the order that the reads force with real time, and returns that order.
+    fn check_order(&mut self, longest: &ListRead<'_>) -> ForcedOrder<Position> {
+        let mut reads_by_length: Vec<Vec<Interval>> = vec![Vec::new(); longest.values.len() + 1];
         for read in &self.list.reads {
-            reads[read.values.len()].push(*read);
+            reads_by_length[read.values.len()].push(read.time);
         }
+
+        // For each length, first the append that reached it, and then the reads that saw it.
         let mut order = ForcedOrder::new();
-        for (length, reads) in reads.iter().enumerate() {
-            let append = length.checked_sub(1).map(|last| self.list.appends[&longest.values[last]]);
-            let append = append.map(|append| (append.time, Position { length, is_read: false }));
-            let reads = reads.iter().map(|read| (read.time, Position { length, is_read: true }));
-            order.push_group(append, |ended, began| self.report_inversion(longest, ended, began));
+        for (length, reads) in reads_by_length.iter().enumerate() {
+            if length > 0 {
+                let time = self.list.appends[&longest.values[length - 1]].time;
+                let append = [(time, Position { length, is_read: false })];
+                order.push_group(append, |ended, began| {
+                    self.report_inversion(longest, ended, began)
+                });
+            }
+
+            let reads = reads.iter().map(|time| (*time, Position { length, is_read: true }));
             order.push_group(reads, |ended, began| self.report_inversion(longest, ended, began));
         }
-        // Acknowledged appends that no read saw come after all others.
+        order
+    }
+
+    /// Acknowledged appends that no read saw come after all others. Reports those that ended before
+    /// an append in `order` began.
+    fn check_unread_appends(&mut self, longest: &ListRead<'_>, order: &ForcedOrder<Position>) {
+        let list = self.list;
         let seen: FxHashSet<Value> = longest.values.iter().copied().collect();
-        for (value, unseen) in &self.list.appends {
-            if unseen.is_acknowledged()
+
+        for (value, unread) in &list.appends {
+            if unread.is_acknowledged()
                 && !seen.contains(value)
                 && let Some((began, Position { length, is_read: false })) =
-                    order.began_after(unseen.time.end)
+                    order.began_after(unread.time.end)
             {
-                let (first, second) =
-                    ((began.by, longest.values[length - 1]), (unseen.time.by, *value));
-                let proof = ListViolation::OutOfOrder { first, second, read: longest.time.by };
-                self.push(
-                    AnomalyKind::OutOfOrder,
-                    began.by,
-                    (3, began.begin - unseen.time.begin),
-                    proof,
-                );
+                let violation = ListViolation::OutOfOrder {
+                    first: Element { value: longest.values[length - 1], by: began.by },
+                    second: Element { value: *value, by: unread.time.by },
+                    read: longest.time.by,
+                };
+                let span = began.begin - unread.time.begin;
+                self.report(AnomalyKind::OutOfOrder, began.by, span, violation);
             }
         }
     }
@@ -465,109 +552,94 @@ impl ListChecker<'_, '_> {
         (began, earlier): (Interval, Position),
     ) {
         let element = |length: usize| longest.values[length - 1];
-        let (kind, culprit, operations, proof) = match (earlier.is_read, later.is_read) {
+        let span = began.begin - ended.end;
+
+        match (earlier.is_read, later.is_read) {
             (true, false) => {
-                let (by, value) = (ended.by, element(later.length));
-                let proof = ListViolation::MissedAppend {
+                let violation = ListViolation::MissedAppend {
                     read: began.by,
-                    by,
-                    value,
+                    by: ended.by,
+                    value: element(later.length),
                     seen: longest.time.by,
                 };
-                (AnomalyKind::StaleRead, began.by, 3, proof)
+                self.report(AnomalyKind::StaleRead, began.by, span, violation);
             }
             (true, true) => {
                 let value = element(earlier.length + 1);
-                let proof =
+                let violation =
                     ListViolation::MissedEarlierRead { read: began.by, earlier: ended.by, value };
-                (AnomalyKind::StaleRead, began.by, 3, proof)
+                self.report(AnomalyKind::StaleRead, began.by, span, violation);
             }
             (false, true) => {
                 let value = element(earlier.length);
-                let proof = ListViolation::FutureRead { read: ended.by, by: began.by, value };
-                (AnomalyKind::FutureRead, ended.by, 2, proof)
+                let violation = ListViolation::FutureRead { read: ended.by, by: began.by, value };
+                self.report(AnomalyKind::FutureRead, ended.by, span, violation);
             }
             (false, false) => {
-                let first = (began.by, element(earlier.length));
-                let second = (ended.by, element(later.length));
-                let proof = ListViolation::OutOfOrder { first, second, read: longest.time.by };
-                (AnomalyKind::OutOfOrder, began.by, 3, proof)
+                let first = Element { value: element(earlier.length), by: began.by };
+                let second = Element { value: element(later.length), by: ended.by };
+                let violation = ListViolation::OutOfOrder { first, second, read: longest.time.by };
+                self.report(AnomalyKind::OutOfOrder, began.by, span, violation);
             }
-        };
-        self.push(kind, culprit, (operations, began.begin - ended.end), proof);
+        }
     }
 }
 
 fn explain(history: &History, list: &List<'_>, candidate: &Candidate<KeyedViolation>) -> Anomaly {
+    let violation = candidate.proof.violation;
+    candidate.anomaly(&list.key, violation.operations(list), vec![sentence(history, violation)])
+}
+
+fn sentence(history: &History, violation: ListViolation) -> String {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
     let saw = |id: OperationId| explanation::saw(history.operation(id));
     let later = |id: OperationId| explanation::later(history.operation(id));
-    let by = |value: Value| list.appends.get(&value).map(|append| append.time.by);
-    let (operations, sentence): (Vec<OperationId>, _) = match candidate.proof.1 {
+
+    match violation {
         ListViolation::Duplicate { read, value, by } => {
             let append = by.map(|by| format!("{}; ", describe(by))).unwrap_or_default();
-            let once = by.and_then(|by| describe_retries(history, by));
-            let once = once.unwrap_or_else(|| "it was appended once".to_string());
-            (
-                [Some(read), by].into_iter().flatten().collect(),
-                format!("{append}{}, which includes {value} twice, although {once}.", saw(read)),
-            )
+            let retries = by.and_then(|by| describe_retries(history, by));
+            let once = retries.unwrap_or_else(|| "it was appended once".to_string());
+            format!("{append}{}, which includes {value} twice, although {once}.", saw(read))
         }
-        ListViolation::Unwritten { read, value, failed: None } => (
-            vec![read],
-            format!("{}, which includes {value}, but no client ever appended it.", saw(read)),
+        ListViolation::Unwritten { read, value, failed: None } => {
+            format!("{}, which includes {value}, but no client ever appended it.", saw(read))
+        }
+        ListViolation::Unwritten { read, value, failed: Some(failed) } => {
+            format!("{}; {}, which includes {value}.", describe(failed), saw(read))
+        }
+        ListViolation::IncompatibleOrder { longest, other, values: [left, right] } => format!(
+            "{}; {}: both begin alike, but then one continues with {left} and the other with \
+             {right}. A list never loses or moves an element.",
+            saw(longest),
+            saw(other)
         ),
-        ListViolation::Unwritten { read, value, failed: Some(failed) } => (
-            vec![read, failed],
-            format!("{}; {}, which includes {value}.", describe(failed), saw(read)),
+        ListViolation::FutureRead { read, by, value } => {
+            format!("{}, which includes {value}; only then {}.", saw(read), later(by))
+        }
+        ListViolation::MissedAppend { read, by, value, seen } => format!(
+            "{}; {}, without {value}, which the read of {} contains.",
+            describe(by),
+            saw(read),
+            history.operation(seen).client
         ),
-        ListViolation::IncompatibleOrder { one, other, values: (left, right) } => (
-            [Some(one), Some(other), by(left), by(right)].into_iter().flatten().collect(),
-            format!(
-                "{}; {}: both begin alike, but then one continues with {left} and the other with \
-                 {right}. A list never loses or moves an element.",
-                saw(one),
-                saw(other)
-            ),
+        ListViolation::MissedEarlierRead { read, earlier, value } => format!(
+            "{}; then {}, without {value}, which the earlier read contained.",
+            saw(earlier),
+            saw(read)
         ),
-        ListViolation::FutureRead { read, by, value } => (
-            vec![read, by],
-            format!("{}, which includes {value}; only then {}.", saw(read), later(by)),
+        ListViolation::OutOfOrder { first, second, read } => format!(
+            "{}; only then {}; but {}, with {} before {}.",
+            describe(second.by),
+            later(first.by),
+            saw(read),
+            first.value,
+            second.value
         ),
-        ListViolation::MissedAppend { read, by, value, seen } => (
-            vec![read, by, seen],
-            format!(
-                "{}; {}, without {value}, which the read of {} contains.",
-                describe(by),
-                saw(read),
-                history.operation(seen).client
-            ),
-        ),
-        ListViolation::MissedEarlierRead { read, earlier, value } => (
-            [Some(read), Some(earlier), by(value)].into_iter().flatten().collect(),
-            format!(
-                "{}; then {}, without {value}, which the earlier read contained.",
-                saw(earlier),
-                saw(read)
-            ),
-        ),
-        ListViolation::OutOfOrder { first, second, read } => (
-            vec![first.0, second.0, read],
-            format!(
-                "{}; only then {}; but {}, with {} before {}.",
-                describe(second.0),
-                later(first.0),
-                saw(read),
-                first.1,
-                second.1
-            ),
-        ),
-        ListViolation::Lost { by, value, read } => (
-            vec![by, read],
-            format!("{}; {}, without {value}, and no read contains it.", describe(by), saw(read)),
-        ),
-    };
-    candidate.anomaly(&list.key, operations, vec![sentence])
+        ListViolation::Lost { by, value, read } => {
+            format!("{}; {}, without {value}, and no read contains it.", describe(by), saw(read))
+        }
+    }
 }
 
 /// Describes the retries of a request with an idempotency key, if there were any.

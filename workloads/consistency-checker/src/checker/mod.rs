@@ -74,6 +74,7 @@ pub fn run_all(history: &History, budget: Budget<'_>) -> Vec<Judgement> {
         );
         return vec![Judgement::unknown("workload", reason)];
     }
+
     run_each(
         registry::for_promise(&history.header.kind, history.header.consistency),
         history,
@@ -92,10 +93,12 @@ pub(crate) fn run_convergent(
     if history.header.consistency != Some(level) {
         history.to_mut().header.consistency = Some(level);
     }
+
     let mut judgements = run_all(&history, budget);
     if *level.spec == level::REGULAR {
-        judgements
-            .retain(|one| one.verdict != Verdict::Unknown || !needs_final_reads(&one.checker));
+        judgements.retain(|judgement| {
+            judgement.verdict != Verdict::Unknown || !needs_final_reads(&judgement.checker)
+        });
     }
     judgements
 }
@@ -104,18 +107,23 @@ pub(crate) fn run_convergent(
 fn run_each(checkers: &[Checker], history: &History, budget: Budget<'_>) -> Vec<Judgement> {
     let prefix = truncated::as_whole(history);
     let level = history.header.consistency.filter(|level| !level.is_convergent());
-    let by_level = level.map(|level| consistency::judge(history, level, budget));
-    let others: Vec<Judgement> = checkers
-        .iter()
-        .filter(|checker| checker.name != agreement::NAME || agreement::is_asked(history))
-        .filter(|checker| by_level.is_none() || checker.role != Role::Order)
-        .map(|checker| {
-            guarded(checker.name, history, prefix.as_ref(), |history| {
-                (checker.check)(history, budget)
-            })
-        })
-        .collect();
-    by_level.into_iter().chain(others).chain(answers::check(history)).collect()
+
+    let mut judgements = Vec::new();
+    if let Some(level) = level {
+        judgements.push(consistency::judge(history, level, budget));
+    }
+
+    for checker in checkers {
+        let applies = checker.name != agreement::NAME || agreement::is_asked(history);
+        let is_replaced = level.is_some() && checker.role == Role::Order;
+        if applies && !is_replaced {
+            let check = |history: &History| (checker.check)(history, budget);
+            judgements.push(guarded(checker.name, history, prefix.as_ref(), check));
+        }
+    }
+
+    judgements.extend(answers::check(history));
+    judgements
 }
 
 /// Returns whether a checker judges only the final reads.
@@ -133,16 +141,14 @@ fn run(checker: &Checker, history: &History, budget: Budget<'_>) -> Judgement {
 fn unjudged(name: &str, history: &History) -> Option<Judgement> {
     let count = history.operations.len();
     if !history.complete {
-        return Some(Judgement::unknown(
-            name,
-            format!(
-                "the history is cut off after {}: its trailer is missing",
-                counted(count as u64, "operation")
-            ),
-        ));
+        let operations = counted(count as u64, "operation");
+        let why = format!("the history is cut off after {operations}: its trailer is missing");
+        return Some(Judgement::unknown(name, why));
     }
-    let empty = "the history is empty: it holds no operation";
-    (count == 0).then(|| Judgement::unknown(name, empty))
+    if count == 0 {
+        return Some(Judgement::unknown(name, "the history is empty: it holds no operation"));
+    }
+    None
 }
 
 /// Runs a checker, handling empty and truncated histories and panics. `prefix` is the result of
@@ -156,10 +162,11 @@ fn guarded(
     let check = |history: &History| {
         without_panic(|| check(history)).unwrap_or_else(|why| Judgement::unknown(name, why))
     };
-    match history.complete {
-        false => truncated::judge(name, history, prefix, check),
-        true => unjudged(name, history).unwrap_or_else(|| check(history)),
+
+    if !history.complete {
+        return truncated::judge(name, history, prefix, check);
     }
+    unjudged(name, history).unwrap_or_else(|| check(history))
 }
 
 /// Runs `check`, and converts a panic to an error message.

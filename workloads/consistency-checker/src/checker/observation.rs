@@ -41,13 +41,20 @@ pub(super) fn observe<T>(
     history: &History,
     mut convert: impl FnMut(&Operation) -> Option<T>,
 ) -> (Vec<Observation<T>>, Vec<OperationId>) {
-    let observation = |operation: &Operation| {
-        let (client, began, ended) = (operation.client, operation.invoked.seq, operation.ended());
-        let is_failed = matches!(operation.outcome, Outcome::Fail(_));
-        let what = convert(operation)?;
-        Some((Observation { client, began, ended, is_failed, what }, operation.id))
-    };
-    history.operations.iter().filter_map(observation).unzip()
+    let mut observations = Vec::new();
+    let mut ids = Vec::new();
+    for operation in &history.operations {
+        let Some(what) = convert(operation) else { continue };
+        observations.push(Observation {
+            client: operation.client,
+            began: operation.invoked.seq,
+            ended: operation.ended(),
+            is_failed: matches!(operation.outcome, Outcome::Fail(_)),
+            what,
+        });
+        ids.push(operation.id);
+    }
+    (observations, ids)
 }
 
 /// Pairs operations with their IDs, which are their indices.

@@ -26,7 +26,7 @@ use rustc_hash::FxHashMap;
 use super::final_state::tally;
 use super::search::adapter::{self, SearchResult};
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings, with_anomalies};
+use super::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use super::unjudged;
 use crate::checker::search::Budget;
@@ -45,63 +45,31 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let mut queues: BTreeMap<&Key, QueueHistory> = BTreeMap::new();
-    for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
-        let queue = queues.entry(operation.op.key()).or_default();
-        if let Err(why) = queue.record(operation) {
-            return Judgement::unknown(NAME, why);
-        }
-    }
-    let (mut findings, mut undecided) = (Findings::new(), None);
-    let (mut counts, mut searched) = (BTreeMap::new(), Vec::new());
+    let mut queues = match group_by_queue(history) {
+        Ok(queues) => queues,
+        Err(why) => return Judgement::unknown(NAME, why),
+    };
+
+    let mut findings = Findings::new();
+    let mut counts = BTreeMap::new();
+    let mut searched = Vec::new();
+    let mut undecided = None;
     for (key, queue) in &mut queues {
         for (name, count) in queue.counts() {
             *counts.entry(name.to_string()).or_insert(0) += count;
         }
-        if !queue.needs_search() {
-            let before = findings.count();
-            queue.check(&mut findings);
-            if queue.explained || findings.count() > before {
-                continue;
-            }
+        if queue.decide_by_intervals(&mut findings) {
+            continue;
         }
+
         *counts.entry("searched".to_string()).or_insert(0) += 1;
-        match adapter::search_key(
-            &model::Queue { order: Order::FirstIn },
-            history,
-            budget,
-            key,
-            translate,
-        ) {
-            SearchResult::Linearizable if queue.drained.is_empty() => {}
-            SearchResult::Linearizable => {
-                undecided = Some(format!(
-                    "{key} is undecided: the search does not know the order of what one client took in one \
-                     go"
-                ));
-            }
-            SearchResult::Violation(anomaly) => searched.push(anomaly),
-            SearchResult::Undecided(overrun) => {
-                let why = adapter::gave_up(&overrun);
-                let calls = counted(queue.calls as u64, "call");
-                undecided = Some(format!("{key} with {calls} is undecided: {why}"));
-            }
+        match search_queue(history, key, queue, budget) {
+            Ok(anomaly) => searched.extend(anomaly),
+            Err(why) => undecided = Some(why),
         }
     }
-    let enqueued = counts.get("acknowledged").copied().unwrap_or(0);
-    let dequeued = counts.get("dequeued").copied().unwrap_or(0);
-    let (verdict, summary) = match (enqueued + dequeued, undecided) {
-        (0, _) => (
-            Verdict::Unknown,
-            "no element was added or taken, so nothing can be checked".to_string(),
-        ),
-        (_, Some(why)) => (Verdict::Unknown, why),
-        (_, None) => {
-            let enqueued = counted(enqueued, "enqueue");
-            let dequeued = counted(dequeued, "dequeue");
-            (Verdict::Pass, format!("one order of {enqueued} and {dequeued} exists"))
-        }
-    };
+
+    let (verdict, summary) = summarize(&counts, undecided);
     let judgement = findings.judge(NAME, verdict, summary, |found| {
         explain(history, &queues[history.operation(found.culprit).op.key()], found)
     });
@@ -110,40 +78,98 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     tally::count_messages(history, judgement)
 }
 
+/// Returns the operations by queue, or the reason why the history cannot be judged.
+fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, String> {
+    let mut queues: BTreeMap<&Key, QueueHistory> = BTreeMap::new();
+    for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
+        queues.entry(operation.op.key()).or_default().record(operation)?;
+    }
+    Ok(queues)
+}
+
+/// Runs the general search on one queue, and returns its violation, if it has one. Fails with the
+/// reason why the queue is undecided.
+fn search_queue(
+    history: &History,
+    key: &Key,
+    queue: &QueueHistory,
+    budget: Budget<'_>,
+) -> Result<Option<Anomaly>, String> {
+    let fifo = model::Queue { order: Order::FirstIn };
+    match adapter::search_key(&fifo, history, budget, key, translate) {
+        SearchResult::Linearizable if queue.drains.is_empty() => Ok(None),
+        SearchResult::Linearizable => Err(format!(
+            "{key} is undecided: the search does not know the order of what one client took in one \
+             go"
+        )),
+        SearchResult::Violation(anomaly) => Ok(Some(anomaly)),
+        SearchResult::Undecided(overrun) => {
+            let why = adapter::gave_up(&overrun);
+            let calls = counted(queue.calls as u64, "call");
+            Err(format!("{key} with {calls} is undecided: {why}"))
+        }
+    }
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(counts: &BTreeMap<String, u64>, undecided: Option<String>) -> (Verdict, String) {
+    let enqueued = counts.get("acknowledged").copied().unwrap_or(0);
+    let dequeued = counts.get("dequeued").copied().unwrap_or(0);
+    if enqueued + dequeued == 0 {
+        let why = "no element was added or taken, so nothing can be checked";
+        return (Verdict::Unknown, why.to_string());
+    }
+    if let Some(why) = undecided {
+        return (Verdict::Unknown, why);
+    }
+
+    let enqueues = counted(enqueued, "enqueue");
+    let dequeues = counted(dequeued, "dequeue");
+    (Verdict::Pass, format!("one order of {enqueues} and {dequeues} exists"))
+}
+
 /// An element, with the intervals of its enqueue and dequeue.
 #[derive(Clone, Copy, Debug)]
 struct Element {
-    time: Interval,
+    enqueue: Interval,
     /// Whether its enqueue was acknowledged.
     acknowledged: bool,
     /// Whether its enqueue certainly failed.
     failed: bool,
-    taken: Option<Interval>,
+    /// The first dequeue that returned it, or else the final read if that did.
+    dequeue: Option<Interval>,
+}
+
+impl Element {
+    fn was_returned_by(&self, operation: OperationId) -> bool {
+        self.dequeue.is_some_and(|dequeue| dequeue.by == operation)
+    }
 }
 
 /// The operations on one queue.
 #[derive(Default)]
 struct QueueHistory {
     elements: Vec<Element>,
+    /// The index of each value in `elements`.
     by_value: FxHashMap<Value, usize>,
-    taken: Vec<(Value, Interval)>,
-    /// The elements of each drain in order, and the last dequeue of each client.
-    drained: Vec<Vec<(Value, OperationId)>>,
-    last_taken: FxHashMap<ClientId, (Value, Interval)>,
-    empty: Vec<Interval>,
+    /// The dequeues that returned an element.
+    dequeues: Vec<(Value, Interval)>,
+    /// The elements of each drain in order.
+    drains: Vec<Vec<(Value, OperationId)>>,
+    /// The last dequeue of each client that returned an element.
+    last_dequeues: FxHashMap<ClientId, (Value, Interval)>,
+    /// The dequeues that found the queue empty.
+    empty_dequeues: Vec<Interval>,
     /// The dequeues of unknown outcome, in order of invocation.
-    unknown: Vec<Interval>,
+    unknown_dequeues: Vec<Interval>,
     final_read: Option<(Interval, Vec<Value>)>,
     /// The last completion of an operation other than a final read.
-    last: LogicalTime,
+    last_end: LogicalTime,
     /// Elements that a dequeue of unknown outcome must have taken, the most urgent first.
     missing: Vec<MissingElement>,
-    /// Whether the assignment to dequeues of unknown outcome explains all missing elements and
-    /// empty results.
-    explained: bool,
-    /// The number of operations, and whether an element was enqueued twice or two reads of the
-    /// queue differ.
+    /// The number of operations.
     calls: usize,
+    /// Whether an element was enqueued twice or two reads of the queue differ.
     is_irregular: bool,
 }
 
@@ -155,6 +181,17 @@ struct MissingElement {
     gone: Interval,
 }
 
+/// The time during which an element was certainly in the queue: from the end of its enqueue to the
+/// start of its dequeue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Presence {
+    from: LogicalTime,
+    until: LogicalTime,
+    /// The index of the element.
+    index: usize,
+}
+
+/// The proof of an anomaly, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum QueueViolation {
     /// An element was dequeued, but its enqueue failed or never happened.
@@ -200,36 +237,19 @@ enum QueueViolation {
 impl QueueHistory {
     fn record(&mut self, operation: &Operation) -> Result<(), String> {
         let time = Interval::of(operation);
-        if time.end != NEVER {
-            self.last = self.last.max(if operation.is_final { 0 } else { time.end });
+        if time.end != NEVER && !operation.is_final {
+            self.last_end = self.last_end.max(time.end);
         }
         self.calls += 1;
+
         match (&operation.op, &operation.outcome) {
             (Op::Enqueue { .. } | Op::Dequeue { .. }, Outcome::Ok(Reply::Missed { .. })) => {}
-            (Op::Enqueue { value, .. }, outcome) => {
-                if self.by_value.insert(*value, self.elements.len()).is_some() {
-                    self.is_irregular = true;
-                }
-                let failed = matches!(outcome, Outcome::Fail(_));
-                let acknowledged = matches!(outcome, Outcome::Ok(_));
-                self.elements.push(Element { time, acknowledged, failed, taken: None });
-            }
+            (Op::Enqueue { value, .. }, outcome) => self.record_enqueue(*value, time, outcome),
             (Op::Dequeue { .. }, Outcome::Ok(Reply::Dequeued(Some(value)))) => {
-                self.taken.push((*value, time));
-                // The dequeues of one client overlap only if they are parts of one drain.
-                let before = self.last_taken.insert(operation.client, (*value, time));
-                if let Some((first, before)) = before.filter(|(_, before)| before.end > time.begin)
-                {
-                    match self.drained.last_mut() {
-                        Some(all) if all.last() == Some(&(first, before.by)) => {
-                            all.push((*value, time.by));
-                        }
-                        _ => self.drained.push(vec![(first, before.by), (*value, time.by)]),
-                    }
-                }
+                self.record_dequeue(operation.client, *value, time);
             }
-            (Op::Dequeue { .. }, Outcome::Ok(_)) => self.empty.push(time),
-            (Op::Dequeue { .. }, Outcome::Info(_)) => self.unknown.push(time),
+            (Op::Dequeue { .. }, Outcome::Ok(_)) => self.empty_dequeues.push(time),
+            (Op::Dequeue { .. }, Outcome::Info(_)) => self.unknown_dequeues.push(time),
             (Op::Dequeue { .. }, Outcome::Fail(_)) => {}
             (Op::ReadQueue { .. }, Outcome::Ok(Reply::Listed(values))) => {
                 self.record_read(time, values);
@@ -238,6 +258,32 @@ impl QueueHistory {
             (other, _) => return Err(format!("a queue with \"{other}\" is undecided")),
         }
         Ok(())
+    }
+
+    fn record_enqueue(&mut self, value: Value, enqueue: Interval, outcome: &Outcome) {
+        if self.by_value.insert(value, self.elements.len()).is_some() {
+            self.is_irregular = true;
+        }
+
+        let failed = matches!(outcome, Outcome::Fail(_));
+        let acknowledged = matches!(outcome, Outcome::Ok(_));
+        self.elements.push(Element { enqueue, acknowledged, failed, dequeue: None });
+    }
+
+    /// Records a dequeue that returned `value`.
+    fn record_dequeue(&mut self, client: ClientId, value: Value, time: Interval) {
+        self.dequeues.push((value, time));
+
+        // The dequeues of one client overlap only if they are parts of one drain.
+        if let Some((previous_value, previous)) = self.last_dequeues.insert(client, (value, time))
+            && previous.end > time.begin
+        {
+            let previous_part = (previous_value, previous.by);
+            match self.drains.last_mut() {
+                Some(drain) if drain.last() == Some(&previous_part) => drain.push((value, time.by)),
+                _ => self.drains.push(vec![previous_part, (value, time.by)]),
+            }
+        }
     }
 
     /// The audit reads a queue at every node. After all other operations, reads with equal answers are
@@ -255,127 +301,162 @@ impl QueueHistory {
 
     /// Returns whether comparing intervals cannot decide this queue.
     fn needs_search(&self) -> bool {
-        self.is_irregular
-            || self.final_read.as_ref().is_some_and(|(final_read, _)| final_read.begin < self.last)
+        self.is_irregular || self.final_read_time().is_some_and(|read| read.begin < self.last_end)
+    }
+
+    fn final_read_time(&self) -> Option<Interval> {
+        self.final_read.as_ref().map(|(time, _)| *time)
     }
 
     fn counts(&self) -> [(&'static str, u64); 4] {
+        let acknowledged = self.elements.iter().filter(|element| element.acknowledged).count();
+        let left = self.final_read.as_ref().map_or(0, |(_, values)| values.len());
         [
-            (
-                "acknowledged",
-                self.elements.iter().filter(|element| element.acknowledged).count() as u64,
-            ),
-            ("dequeued", self.taken.len() as u64),
-            ("empty", self.empty.len() as u64),
-            ("left", self.final_read.as_ref().map_or(0, |final_read| final_read.1.len() as u64)),
+            ("acknowledged", acknowledged as u64),
+            ("dequeued", self.dequeues.len() as u64),
+            ("empty", self.empty_dequeues.len() as u64),
+            ("left", left as u64),
         ]
     }
 
-    fn check(&mut self, findings: &mut Findings<QueueViolation>) {
-        self.unknown.sort_by_key(|time| time.begin);
+    /// Reports the violations that comparing intervals finds. Returns whether that decides the queue.
+    fn decide_by_intervals(&mut self, findings: &mut Findings<QueueViolation>) -> bool {
+        if self.needs_search() {
+            return false;
+        }
+        let found_before = findings.count();
+        self.unknown_dequeues.sort_by_key(|time| time.begin);
         self.match_dequeues(findings);
+
         self.check_fifo(findings);
         if let Some((time, values)) = &self.final_read {
             self.check_sequence(values.iter().map(|value| (*value, time.by)), findings);
         }
-        for drained in &self.drained {
-            self.check_sequence(drained.iter().copied(), findings);
+        for drain in &self.drains {
+            self.check_sequence(drain.iter().copied(), findings);
         }
-        self.find_missing();
+
+        self.missing = self.find_missing();
         self.report_lost_behind_remaining(findings);
-        self.assign_missing(findings);
-        // First assume that every missing element left with the earliest dequeue of unknown
-        // outcome, which proves violations. Then try the actual assignment, which proves a pass.
-        let earliest = self.unknown.first().map_or(NEVER, |time| time.begin);
-        let widest = self.false_empties(|_| earliest);
-        for (empty, chain) in &widest {
+        self.report_unassigned(findings);
+        self.report_false_empties(findings);
+
+        findings.count() > found_before || self.is_explained_by_assignment()
+    }
+
+    /// Reports the empty results that are wrong even if every missing element left with the
+    /// earliest dequeue of unknown outcome.
+    fn report_false_empties(&self, findings: &mut Findings<QueueViolation>) {
+        let earliest = self.unknown_dequeues.first().map_or(NEVER, |time| time.begin);
+        for (empty, chain) in self.false_empties(|_| earliest) {
             let kind = match chain.len() {
                 1 => AnomalyKind::StaleRead,
                 _ => AnomalyKind::NonLinearizable,
             };
-            let time = empty.begin.abs_diff(self.elements[chain[0]].time.begin);
-            let count = 1 + 2 * chain.len() as u64;
-            findings.add(kind, empty.by, (count, time), QueueViolation::NotEmpty { earliest });
+            let span = empty.begin.abs_diff(self.elements[chain[0]].enqueue.begin);
+            let rank = Rank { operations: 1 + 2 * chain.len() as u64, span };
+            findings.add(kind, empty.by, rank, QueueViolation::NotEmpty { earliest });
         }
-        let assigned: FxHashMap<usize, LogicalTime> = self
+    }
+
+    /// Returns whether the assignment to dequeues of unknown outcome explains all missing elements
+    /// and empty results, which proves a pass.
+    fn is_explained_by_assignment(&self) -> bool {
+        if self.missing.len() > self.unknown_dequeues.len() {
+            return false;
+        }
+
+        let removed_at: FxHashMap<usize, LogicalTime> = self
             .missing
             .iter()
-            .zip(&self.unknown)
-            .map(|(missing, unknown)| (missing.index, unknown.begin))
+            .zip(&self.unknown_dequeues)
+            .map(|(missing, dequeue)| (missing.index, dequeue.begin))
             .collect();
-        self.explained = self.missing.len() <= self.unknown.len()
-            && self
-                .false_empties(|index| assigned.get(&index).copied().unwrap_or(NEVER))
-                .is_empty();
+        self.false_empties(|index| removed_at.get(&index).copied().unwrap_or(NEVER)).is_empty()
     }
 
     /// Matches each dequeue with its element, and reports those that have none.
     fn match_dequeues(&mut self, findings: &mut Findings<QueueViolation>) {
-        let mut taken = self.taken.clone();
-        taken.sort_by_key(|(_, time)| time.begin);
+        let mut dequeues = self.dequeues.clone();
+        dequeues.sort_by_key(|(_, time)| time.begin);
         if let Some((time, values)) = &self.final_read {
-            taken.extend(values.iter().map(|value| (*value, *time)));
+            dequeues.extend(values.iter().map(|value| (*value, *time)));
         }
-        for (value, time) in taken {
-            let Some(element) = self.by_value.get(&value).map(|index| &mut self.elements[*index])
-            else {
-                let proof = QueueViolation::Unwritten { value, failed: None };
-                findings.add(AnomalyKind::Phantom, time.by, (1, 0), proof);
-                continue;
-            };
-            if element.failed {
-                let proof = QueueViolation::Unwritten { value, failed: Some(element.time.by) };
-                findings.add(AnomalyKind::AbortedRead, time.by, (2, 0), proof);
-            }
-            if time.end < element.time.begin {
-                let span = element.time.begin - time.end;
-                let proof = QueueViolation::FutureRead { by: element.time.by };
-                findings.add(AnomalyKind::FutureRead, time.by, (2, span), proof);
-            }
-            match element.taken {
-                Some(first) => {
-                    let proof = QueueViolation::Duplicate { value, first: first.by };
-                    let span = time.begin - first.begin;
-                    findings.add(AnomalyKind::Duplicate, time.by, (3, span), proof);
-                }
-                None => {
-                    element.taken = Some(time);
-                    // The enqueue took effect before the dequeue ended, whenever it was
-                    // acknowledged.
-                    if time.end > element.time.begin {
-                        element.time.end = element.time.end.min(time.end);
-                    }
-                }
-            }
+
+        for (value, dequeue) in dequeues {
+            self.match_dequeue(value, dequeue, findings);
+        }
+    }
+
+    fn match_dequeue(
+        &mut self,
+        value: Value,
+        dequeue: Interval,
+        findings: &mut Findings<QueueViolation>,
+    ) {
+        let Some(&index) = self.by_value.get(&value) else {
+            let proof = QueueViolation::Unwritten { value, failed: None };
+            findings.add(AnomalyKind::Phantom, dequeue.by, Rank::operations(1), proof);
+            return;
+        };
+        let element = &mut self.elements[index];
+
+        if element.failed {
+            let proof = QueueViolation::Unwritten { value, failed: Some(element.enqueue.by) };
+            findings.add(AnomalyKind::AbortedRead, dequeue.by, Rank::operations(2), proof);
+        }
+        if dequeue.end < element.enqueue.begin {
+            let rank = Rank { operations: 2, span: element.enqueue.begin - dequeue.end };
+            let proof = QueueViolation::FutureRead { by: element.enqueue.by };
+            findings.add(AnomalyKind::FutureRead, dequeue.by, rank, proof);
+        }
+        if let Some(first) = element.dequeue {
+            let rank = Rank { operations: 3, span: dequeue.begin - first.begin };
+            let proof = QueueViolation::Duplicate { value, first: first.by };
+            findings.add(AnomalyKind::Duplicate, dequeue.by, rank, proof);
+            return;
+        }
+
+        element.dequeue = Some(dequeue);
+        // The enqueue took effect before the dequeue ended, whenever it was acknowledged.
+        if dequeue.end > element.enqueue.begin {
+            element.enqueue.end = element.enqueue.end.min(dequeue.end);
         }
     }
 
     /// Compares each element with the one that was dequeued last among those enqueued before it.
     fn check_fifo(&self, findings: &mut Findings<QueueViolation>) {
-        let is_taken = |index: &usize| self.elements[*index].taken.is_some();
-        let mut by_begin: Vec<usize> = (0..self.elements.len()).filter(is_taken).collect();
+        // The enqueue and the dequeue of each element that has both.
+        let mut by_begin: Vec<(Interval, Interval)> = self
+            .elements
+            .iter()
+            .filter_map(|element| Some((element.enqueue, element.dequeue?)))
+            .collect();
         let mut by_end = by_begin.clone();
-        by_begin.sort_by_key(|index| self.elements[*index].time.begin);
-        by_end.sort_by_key(|index| self.elements[*index].time.end);
+        by_begin.sort_by_key(|(enqueue, _)| enqueue.begin);
+        by_end.sort_by_key(|(enqueue, _)| enqueue.end);
+
         let mut earlier = by_end.into_iter().peekable();
-        let mut latest: Option<(LogicalTime, usize)> = None;
-        for index in by_begin {
-            let second = &self.elements[index];
-            while let Some(first) =
-                earlier.next_if(|first| self.elements[*first].time.end < second.time.begin)
+        let mut dequeued_last: Option<(Interval, Interval)> = None;
+        for (enqueue, dequeue) in by_begin {
+            while let Some((other_enqueue, other_dequeue)) =
+                earlier.next_if(|(other, _)| other.end < enqueue.begin)
             {
-                let taken = self.elements[first].taken.map_or(NEVER, |time| time.begin);
-                if latest.is_none_or(|(begin, _)| taken > begin) {
-                    latest = Some((taken, first));
+                if dequeued_last.is_none_or(|(_, last)| other_dequeue.begin > last.begin) {
+                    dequeued_last = Some((other_enqueue, other_dequeue));
                 }
             }
-            let (Some((taken, first)), Some(gone)) = (latest, second.taken) else { continue };
-            if gone.end < taken {
-                let first = &self.elements[first];
-                let Some(late) = first.taken else { continue };
-                let (one, two) = (first.time.by, second.time.by);
-                let proof = QueueViolation::Overtaken { first: one, second: two, taken: late.by };
-                findings.add(AnomalyKind::OutOfOrder, gone.by, (4, taken - gone.end), proof);
+
+            if let Some((first, late)) = dequeued_last
+                && dequeue.end < late.begin
+            {
+                let rank = Rank { operations: 4, span: late.begin - dequeue.end };
+                let proof = QueueViolation::Overtaken {
+                    first: first.by,
+                    second: enqueue.by,
+                    taken: late.by,
+                };
+                findings.add(AnomalyKind::OutOfOrder, dequeue.by, rank, proof);
             }
         }
     }
@@ -388,135 +469,174 @@ impl QueueHistory {
     ) {
         let mut order = ForcedOrder::new();
         for (value, by) in listed {
-            let now = self.by_value.get(&value).map(|index| &self.elements[*index]);
+            let Some(element) = self.element(value) else { continue };
             // `match_dequeues` reports an element that was already dequeued.
-            let is_left = |now: &&Element| now.taken.is_some_and(|taken| taken.by == by);
-            let Some(now) = now.filter(is_left) else { continue };
-            order.push_group([(now.time, ())], |(first, ()), (second, ())| {
+            if !element.was_returned_by(by) {
+                continue;
+            }
+
+            order.push_group([(element.enqueue, ())], |(first, ()), (second, ())| {
                 let proof =
                     QueueViolation::Overtaken { first: first.by, second: second.by, taken: by };
-                findings.add(AnomalyKind::OutOfOrder, by, (3, 0), proof);
+                findings.add(AnomalyKind::OutOfOrder, by, Rank::operations(3), proof);
             });
         }
     }
 
+    fn element(&self, value: Value) -> Option<&Element> {
+        self.by_value.get(&value).map(|index| &self.elements[*index])
+    }
+
     /// Finds the acknowledged elements that no dequeue returned, but that are absent at the end or
     /// precede an element that was dequeued.
-    fn find_missing(&mut self) {
+    fn find_missing(&self) -> Vec<MissingElement> {
+        let enqueue = |index: usize| self.elements[index].enqueue;
         let mut by_begin: Vec<usize> = (0..self.elements.len()).collect();
-        by_begin.sort_by_key(|index| self.elements[*index].time.begin);
+        by_begin.sort_by_key(|index| enqueue(*index).begin);
         let mut by_end: Vec<usize> = by_begin.clone();
-        by_end.sort_by_key(|index| self.elements[*index].time.end);
+        by_end.sort_by_key(|index| enqueue(*index).end);
+
         // Walk backwards, and track the first dequeue of any element that was enqueued later.
-        let mut gone = self.final_read.as_ref().map(|(time, _)| *time);
+        let mut gone = self.final_read_time();
         let mut later = by_begin.into_iter().rev().peekable();
         let mut missing = Vec::new();
         for index in by_end.into_iter().rev() {
             let element = self.elements[index];
             while let Some(other) =
-                later.next_if(|other| self.elements[*other].time.begin > element.time.end)
+                later.next_if(|other| enqueue(*other).begin > element.enqueue.end)
             {
-                let taken = self.elements[other].taken;
-                if let Some(taken) =
-                    taken.filter(|taken| gone.is_none_or(|gone| taken.end < gone.end))
+                if let Some(dequeue) = self.elements[other].dequeue
+                    && gone.is_none_or(|gone| dequeue.end < gone.end)
                 {
-                    gone = Some(taken);
+                    gone = Some(dequeue);
                 }
             }
-            if let (true, None, Some(gone)) = (element.acknowledged, element.taken, gone) {
+
+            if element.acknowledged
+                && element.dequeue.is_none()
+                && let Some(gone) = gone
+            {
                 missing.push(MissingElement { index, gone });
             }
         }
-        missing.sort_by_key(|missing| (missing.gone.end, self.elements[missing.index].time.end));
-        self.missing = missing;
+
+        missing.sort_by_key(|missing| (missing.gone.end, enqueue(missing.index).end));
+        missing
     }
 
     /// Reports missing elements that follow an element that is still in the queue. No dequeue can
     /// have removed them.
     fn report_lost_behind_remaining(&mut self, findings: &mut Findings<QueueViolation>) {
-        let Some((final_read, _)) = &self.final_read else { return };
-        let is_left =
-            |element: &&Element| element.taken.is_some_and(|taken| taken.by == final_read.by);
-        let first = self.elements.iter().filter(is_left).map(|element| element.time.end).min();
-        let Some(first) = first else { return };
+        let Some(final_read) = self.final_read_time() else { return };
+        let remaining =
+            self.elements.iter().filter(|element| element.was_returned_by(final_read.by));
+        let Some(first_end) = remaining.map(|element| element.enqueue.end).min() else { return };
+
         for MissingElement { index, .. } in &self.missing {
-            let element = self.elements[*index].time;
-            if first < element.begin {
-                let span = final_read.begin.abs_diff(element.begin);
+            let enqueue = self.elements[*index].enqueue;
+            if first_end < enqueue.begin {
+                let rank = Rank { operations: 2, span: final_read.begin.abs_diff(enqueue.begin) };
                 let proof = QueueViolation::Lost { seen: final_read.by };
-                findings.add(AnomalyKind::LostWrite, element.by, (2, span), proof);
+                findings.add(AnomalyKind::LostWrite, enqueue.by, rank, proof);
             }
         }
-        self.missing.retain(|missing| first >= self.elements[missing.index].time.begin);
+        self.missing.retain(|missing| first_end >= self.elements[missing.index].enqueue.begin);
     }
 
     /// Assigns the missing elements to dequeues of unknown outcome, and reports those left over.
-    fn assign_missing(&self, findings: &mut Findings<QueueViolation>) {
-        let begun = |end| self.unknown.partition_point(|time| time.begin < end);
+    fn report_unassigned(&self, findings: &mut Findings<QueueViolation>) {
+        let unknown_before = |end| self.unknown_dequeues.partition_point(|time| time.begin < end);
+
+        // The element at each position needs the dequeue at that position.
         for (position, MissingElement { index, gone }) in self.missing.iter().enumerate() {
-            if position < begun(gone.end) {
+            if position < unknown_before(gone.end) {
                 continue;
             }
+
             // Prefer the proof by the final read to that by an element that overtook this one.
-            let final_read = self.final_read.as_ref().map(|(time, _)| *time);
-            let (seen, kind) =
-                match final_read.filter(|final_read| position >= begun(final_read.end)) {
-                    Some(final_read) => (final_read, AnomalyKind::LostWrite),
-                    None => (*gone, AnomalyKind::OutOfOrder),
-                };
-            let element = self.elements[*index].time;
-            let span = seen.begin.abs_diff(element.begin);
-            let (proof, culprit) = match begun(seen.end) {
-                0 if kind == AnomalyKind::OutOfOrder => {
-                    (QueueViolation::Skipped { by: element.by }, seen.by)
-                }
-                0 => (QueueViolation::Lost { seen: seen.by }, element.by),
-                unknown => {
-                    let (gone, unknown) = (position as u64 + 1, unknown as u64);
-                    (QueueViolation::TooManyLost { gone, unknown, seen: seen.by }, element.by)
-                }
-            };
-            let kind = match proof {
-                QueueViolation::TooManyLost { .. } => AnomalyKind::LostWrite,
-                _ => kind,
-            };
-            findings.add(kind, culprit, (2, span), proof);
+            let final_read =
+                self.final_read_time().filter(|read| position >= unknown_before(read.end));
+            let seen = final_read.unwrap_or(*gone);
+            let enqueue = self.elements[*index].enqueue;
+            let rank = Rank { operations: 2, span: seen.begin.abs_diff(enqueue.begin) };
+
+            let unknown = unknown_before(seen.end) as u64;
+            if unknown > 0 {
+                let gone = position as u64 + 1;
+                let proof = QueueViolation::TooManyLost { gone, unknown, seen: seen.by };
+                findings.add(AnomalyKind::LostWrite, enqueue.by, rank, proof);
+            } else if final_read.is_some() {
+                let proof = QueueViolation::Lost { seen: seen.by };
+                findings.add(AnomalyKind::LostWrite, enqueue.by, rank, proof);
+            } else {
+                let proof = QueueViolation::Skipped { by: enqueue.by };
+                findings.add(AnomalyKind::OutOfOrder, seen.by, rank, proof);
+            }
         }
     }
 
     /// Returns the dequeues that found the queue empty although it never was, each with elements
-    /// whose presence covers its interval. `taken` gives the time at which a missing element was
-    /// removed.
-    fn false_empties(&self, taken: impl Fn(usize) -> LogicalTime) -> Vec<(Interval, Vec<usize>)> {
-        // An element is certainly present from the end of its enqueue to the start of its dequeue.
-        let certain = |(index, element): (usize, &Element)| {
-            if element.failed || (element.taken.is_none() && !element.acknowledged) {
+    /// whose presence covers its interval. `removed_at` gives the time at which a missing element
+    /// was removed.
+    fn false_empties(
+        &self,
+        removed_at: impl Fn(usize) -> LogicalTime,
+    ) -> Vec<(Interval, Vec<usize>)> {
+        let mut presences = Vec::new();
+        for (index, element) in self.elements.iter().enumerate() {
+            if element.failed || (element.dequeue.is_none() && !element.acknowledged) {
+                continue;
+            }
+            let from = element.enqueue.end;
+            let until = element.dequeue.map_or_else(|| removed_at(index), |dequeue| dequeue.begin);
+            if from < until {
+                presences.push(Presence { from, until, index });
+            }
+        }
+
+        let occupancy = Occupancy::new(presences);
+        self.empty_dequeues
+            .iter()
+            .filter_map(|empty| Some((*empty, occupancy.cover(*empty)?)))
+            .collect()
+    }
+}
+
+/// The times at which a queue certainly held an element.
+struct Occupancy {
+    /// Sorted by their start.
+    presences: Vec<Presence>,
+    /// For each prefix of `presences`, the end and the index of the element that stays longest.
+    longest: Vec<(LogicalTime, usize)>,
+}
+
+impl Occupancy {
+    fn new(mut presences: Vec<Presence>) -> Occupancy {
+        presences.sort_unstable();
+
+        let mut longest: Vec<(LogicalTime, usize)> = Vec::with_capacity(presences.len());
+        for &Presence { until, index, .. } in &presences {
+            let before = longest.last().copied().unwrap_or((0, index));
+            longest.push(before.max((until, index)));
+        }
+        Occupancy { presences, longest }
+    }
+
+    /// Returns elements whose presences together cover an interval, or `None` if the queue may have
+    /// been empty at some point of it.
+    fn cover(&self, interval: Interval) -> Option<Vec<usize>> {
+        let mut chain = Vec::new();
+        let mut covered = interval.begin;
+        while covered < interval.end {
+            let begun = self.presences.partition_point(|presence| presence.from < covered);
+            let (until, index) = self.longest[begun.checked_sub(1)?];
+            if until <= covered {
                 return None;
             }
-            let until = element.taken.map_or_else(|| taken(index), |time| time.begin);
-            (element.time.end < until).then_some((element.time.end, until, index))
-        };
-        let mut certain: Vec<_> = self.elements.iter().enumerate().filter_map(certain).collect();
-        certain.sort_unstable();
-        // For each prefix, the element that stays longest.
-        let mut longest: Vec<(LogicalTime, usize)> = Vec::with_capacity(certain.len());
-        for (_, until, index) in &certain {
-            let before = longest.last().copied().unwrap_or((0, *index));
-            longest.push(before.max((*until, *index)));
+            covered = until;
+            chain.push(index);
         }
-        let cover = |empty: &Interval| {
-            let (mut at, mut chain) = (empty.begin, Vec::new());
-            while at < empty.end {
-                let begun = certain.partition_point(|presence| presence.0 < at);
-                let (until, index) = *longest.get(begun.checked_sub(1)?)?;
-                if until <= at {
-                    return None;
-                }
-                (at, chain) = (until, [chain, vec![index]].concat());
-            }
-            (!chain.is_empty()).then_some((*empty, chain))
-        };
-        self.empty.iter().filter_map(cover).collect()
+        if chain.is_empty() { None } else { Some(chain) }
     }
 }
 
@@ -537,67 +657,64 @@ fn explain(
 ) -> Anomaly {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
     let later = |id: OperationId| explanation::later(history.operation(id));
-    let culprit = candidate.culprit;
-    let enqueue_of = |value| queue.by_value.get(&value).map(|index| queue.elements[*index].time.by);
-    let enqueue = |id: OperationId| match history.operation(id).reply() {
-        Some(Reply::Dequeued(Some(value))) => enqueue_of(*value),
-        _ => None,
-    };
+    let enqueue_of = |value| queue.element(value).map(|element| element.enqueue.by);
+    let culprit = history.operation(candidate.culprit);
+    let what = describe(culprit.id);
+
     let (operations, sentence) = match candidate.proof {
         QueueViolation::Unwritten { value, failed: None } => {
-            (vec![culprit], format!("{}: no client ever added {value}.", describe(culprit)))
+            (Vec::new(), format!("{what}: no client ever added {value}."))
         }
         QueueViolation::Unwritten { failed: Some(failed), .. } => {
-            (vec![culprit, failed], format!("{}; {}.", describe(failed), describe(culprit)))
+            (vec![failed], format!("{}; {what}.", describe(failed)))
         }
         QueueViolation::FutureRead { by } => {
-            (vec![culprit, by], format!("{}; only then {}.", describe(culprit), later(by)))
+            (vec![by], format!("{what}; only then {}.", later(by)))
         }
-        QueueViolation::Duplicate { value, first } => (
-            [Some(first), Some(culprit), enqueue_of(value)].into_iter().flatten().collect(),
-            format!("{}; {}: {value} was taken out twice.", describe(first), describe(culprit)),
-        ),
-        QueueViolation::Overtaken { first, second, taken } => (
-            vec![first, second, taken, culprit],
-            match taken == culprit {
-                true => {
-                    format!("{}; then {}; but {}.", describe(first), later(second), describe(taken))
-                }
-                false => format!(
-                    "{}; then {}; but {}, and only then {}.",
-                    describe(first),
-                    later(second),
-                    describe(culprit),
-                    describe(taken)
-                ),
-            },
-        ),
-        QueueViolation::Skipped { by } => (
-            [Some(by), Some(culprit), enqueue(culprit)].into_iter().flatten().collect(),
-            format!(
-                "{}; {}, which was added only after it, and no client got the first one.",
-                describe(by),
-                describe(culprit)
-            ),
-        ),
+        QueueViolation::Duplicate { value, first } => {
+            let sentence = format!("{}; {what}: {value} was taken out twice.", describe(first));
+            ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
+        }
+        QueueViolation::Overtaken { first, second, taken } => {
+            let enqueues = format!("{}; then {}", describe(first), later(second));
+            let sentence = if taken == culprit.id {
+                format!("{enqueues}; but {what}.")
+            } else {
+                format!("{enqueues}; but {what}, and only then {}.", describe(taken))
+            };
+            (vec![first, second, taken], sentence)
+        }
+        QueueViolation::Skipped { by } => {
+            let sentence = format!(
+                "{}; {what}, which was added only after it, and no client got the first one.",
+                describe(by)
+            );
+            let overtaking = dequeued_value(culprit).and_then(enqueue_of);
+            ([by].into_iter().chain(overtaking).collect(), sentence)
+        }
         QueueViolation::NotEmpty { earliest } => {
-            explain_occupied(history, queue, culprit, earliest)
+            explain_occupied(history, queue, culprit.id, earliest)
         }
-        QueueViolation::Lost { seen } => (
-            vec![culprit, seen],
-            format!("{}; no client got it, and {} without it.", describe(culprit), describe(seen)),
-        ),
-        QueueViolation::TooManyLost { gone, unknown, seen } => (
-            vec![culprit, seen],
-            format!(
-                "{}; it is one of {gone} elements that no client got and that are not there at the \
+        QueueViolation::Lost { seen } => {
+            (vec![seen], format!("{what}; no client got it, and {} without it.", describe(seen)))
+        }
+        QueueViolation::TooManyLost { gone, unknown, seen } => {
+            let sentence = format!(
+                "{what}; it is one of {gone} elements that no client got and that are not there at the \
                  end ({}), but dequeues without an answer can have taken only {unknown}.",
-                describe(culprit),
                 describe(seen)
-            ),
-        ),
+            );
+            (vec![seen], sentence)
+        }
     };
-    candidate.anomaly(history.operation(culprit).op.key(), operations, vec![sentence])
+    candidate.anomaly(culprit.op.key(), operations, vec![sentence])
+}
+
+fn dequeued_value(operation: &Operation) -> Option<Value> {
+    match operation.reply() {
+        Some(Reply::Dequeued(value)) => *value,
+        _ => None,
+    }
 }
 
 /// Returns the operations and the sentence that explain a false empty result.
@@ -607,23 +724,27 @@ fn explain_occupied(
     culprit: OperationId,
     earliest: LogicalTime,
 ) -> (Vec<OperationId>, String) {
+    const SHOWN_MAX: usize = 4;
     let found =
         queue.false_empties(|_| earliest).into_iter().find(|(empty, _)| empty.by == culprit);
     let (_, chain) = found.expect("what was found is found again");
-    const SHOWN_MAX: usize = 4;
-    let (mut operations, mut sentence) = (vec![culprit], Vec::new());
+
+    let mut operations = vec![culprit];
+    let mut clauses = Vec::new();
     for (position, element) in chain.iter().map(|index| &queue.elements[*index]).enumerate() {
-        operations.push(element.time.by);
-        operations.extend(element.taken.map(|taken| taken.by));
+        operations.push(element.enqueue.by);
+        operations.extend(element.dequeue.map(|dequeue| dequeue.by));
         if position < SHOWN_MAX {
-            sentence.push(describe_presence(history, queue, element, earliest));
+            clauses.push(describe_presence(history, queue, element, earliest));
         }
     }
-    if let more @ 1.. = chain.len().saturating_sub(SHOWN_MAX) {
-        sentence.push(format!("and {more} more"));
+    if chain.len() > SHOWN_MAX {
+        let more = chain.len() - SHOWN_MAX;
+        clauses.push(format!("and {more} more"));
     }
+
     let empty = explanation::operation(history.operation(culprit));
-    (operations, format!("{empty}, but it was never empty in that time: {}.", sentence.join("; ")))
+    (operations, format!("{empty}, but it was never empty in that time: {}.", clauses.join("; ")))
 }
 
 /// Describes the time during which an element was certainly in the queue.
@@ -633,19 +754,20 @@ fn describe_presence(
     element: &Element,
     earliest: LogicalTime,
 ) -> String {
-    let enqueue = history.operation(element.time.by);
+    let enqueue = history.operation(element.enqueue.by);
     let value = match &enqueue.op {
         Op::Enqueue { value, .. } => value.to_string(),
         other => other.to_string(),
     };
-    let end = enqueue.completed.unwrap_or(enqueue.invoked).at;
-    let (client, since) = (enqueue.client, explanation::at(end));
-    let until = match (element.taken, queue.unknown.first()) {
-        (Some(taken), _) => {
-            let taker = history.operation(taken.by);
+    let client = enqueue.client;
+    let since = explanation::at(enqueue.completed.unwrap_or(enqueue.invoked).at);
+
+    let until = match (element.dequeue, queue.unknown_dequeues.first()) {
+        (Some(dequeue), _) => {
+            let taker = history.operation(dequeue.by);
             let what = if taker.op.is_read() { "read of what is left" } else { "dequeue of it" };
-            let (client, begun) = (taker.client, explanation::at(taker.invoked.at));
-            format!("to {begun}, when {client}'s {what} began")
+            let begun = explanation::at(taker.invoked.at);
+            format!("to {begun}, when {}'s {what} began", taker.client)
         }
         (None, Some(unknown)) if unknown.begin == earliest => {
             let begun = explanation::at(history.operation(unknown.by).invoked.at);
@@ -664,7 +786,7 @@ fn translate(operation: &Operation) -> Option<(Input, Option<Output>)> {
     Some(match (&operation.op, &operation.outcome) {
         (_, Outcome::Fail(_) | Outcome::Ok(Reply::Missed { .. })) => return None,
         (Op::Enqueue { value, .. }, outcome) => {
-            let done = matches!(outcome, Outcome::Ok(_)).then_some(Output::Done);
+            let done = if matches!(outcome, Outcome::Ok(_)) { Some(Output::Done) } else { None };
             (Input::Enqueue(element(value)), done)
         }
         (Op::Dequeue { .. }, Outcome::Ok(Reply::Dequeued(taken))) => {

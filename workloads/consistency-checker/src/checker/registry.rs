@@ -92,16 +92,16 @@ pub fn for_promise(kind: &Kind, level: Option<Level>) -> &'static [Checker] {
 
 /// Returns the checker of linearizability for the data type of a history without transactions.
 pub(super) fn for_linearizability(history: &History) -> &'static Checker {
-    let has = |is_wanted: fn(&Op) -> bool| history.operations.iter().any(|one| is_wanted(&one.op));
+    let has = |is_wanted: fn(&Op) -> bool| {
+        history.operations.iter().any(|operation| is_wanted(&operation.op))
+    };
+    let is_on_queue =
+        |op: &Op| matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. });
+
     match history.header.kind {
         Kind::Set => &SET,
         Kind::CounterWithoutSums => &TOTALS,
-        _ if has(|op| {
-            matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. })
-        }) =>
-        {
-            &QUEUE
-        }
+        _ if has(is_on_queue) => &QUEUE,
         _ if has(|op| matches!(op, Op::Increment { .. })) => &COUNTER,
         _ if has(|op| matches!(op, Op::Append { .. } | Op::ReadList { .. })) => &LISTS,
         _ => &REGISTERS,

@@ -35,34 +35,24 @@ pub(crate) fn check_and_keep<'h>(
 
 /// Searches for one order of all transactions that explains every answer.
 fn search(history: &History, budget: Budget<'_>) -> Judgement {
+    let unknown = |summary: &str| Judgement::unknown(transactions::NAME, summary);
     let calls = match calls(history) {
         Ok(calls) => calls,
-        Err(why) => return Judgement::unknown(transactions::NAME, why),
+        Err(why) => return unknown(&why),
     };
+
     let is_answered = |(id, call): &(OperationId, CallOf<MultiRegister>)| {
         call.output.is_some() && history.operation(*id).client != ClientId::INITIAL
     };
     if !calls.iter().any(is_answered) {
-        let why = "no operation was answered, so nothing can be checked";
-        return Judgement::unknown(transactions::NAME, why);
+        return unknown("no operation was answered, so nothing can be checked");
     }
+
     let transactions = counted(calls.len() as u64, "transaction");
-    let result = adapter::search(
-        &model(),
-        history,
-        budget,
-        calls,
-        |anomaly, Counterexample { dead_end, .. }, _| {
-            let culprit = explanation::operation(history.operation(anomaly.culprit));
-            let mut explanation = vec![format!("No order explains these operations: {culprit}.")];
-            let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
-            if dead_end.states == states.len() && !states.is_empty() {
-                explanation.push(format!("Before it the registers were {}.", states.join(", or ")));
-            }
-            Anomaly { explanation, ..anomaly }
-        },
-    );
-    let unknown = |summary: &str| Judgement::unknown(transactions::NAME, summary);
+    let result = adapter::search(&model(), history, budget, calls, |anomaly, counterexample, _| {
+        explain(history, anomaly, counterexample)
+    });
+
     match (result, &history.header.no_pass_reason) {
         (SearchResult::Violation(anomaly), _) => with_anomalies(unknown(""), vec![anomaly]),
         (SearchResult::Undecided(overrun), _) => unknown(&overrun.why),
@@ -74,6 +64,19 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
     }
 }
 
+/// Adds the explanation to an anomaly. The states before the culprit are named only if all are known.
+fn explain(history: &History, anomaly: Anomaly, counterexample: &Counterexample) -> Anomaly {
+    let culprit = explanation::operation(history.operation(anomaly.culprit));
+    let mut explanation = vec![format!("No order explains these operations: {culprit}.")];
+
+    let dead_end = &counterexample.dead_end;
+    let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+    if dead_end.states == states.len() && !states.is_empty() {
+        explanation.push(format!("Before it the registers were {}.", states.join(", or ")));
+    }
+    Anomaly { explanation, ..anomaly }
+}
+
 /// Returns the model in which all registers are absent at first.
 pub fn model() -> MultiRegister {
     MultiRegister { otherwise: Some(Text::from(ABSENT)), ..MultiRegister::default() }
@@ -82,48 +85,66 @@ pub fn model() -> MultiRegister {
 /// Translates the transactions to calls of the model, and omits failed and empty ones. Fails if an
 /// operation is not an unconditional transaction of reads, writes and deletes.
 pub fn calls(history: &History) -> Result<Vec<(OperationId, CallOf<MultiRegister>)>, String> {
-    let calls = history
-        .operations
-        .iter()
-        .filter_map(|operation| Some((operation.id, call(operation).transpose()?)));
-    calls.map(|(id, call)| Ok((id, call?))).collect()
+    let mut calls = Vec::new();
+    for operation in &history.operations {
+        if let Some(call) = to_call(operation)? {
+            calls.push((operation.id, call));
+        }
+    }
+    Ok(calls)
 }
 
-fn call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, String> {
-    let unsupported = || {
-        let op = &operation.op;
-        Err(format!("expected transactions that read and write registers, got \"{op}\""))
+/// Translates one transaction; `None` if it failed or is empty.
+fn to_call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, String> {
+    let op = &operation.op;
+    let Some(input) = to_model_steps(op) else {
+        return Err(format!("expected transactions that read and write registers, got \"{op}\""));
     };
-    let Op::Transaction(transaction) = &operation.op else { return unsupported() };
-    if !transaction.conditions.is_empty() || !transaction.otherwise.is_empty() {
-        return unsupported();
+    if input.is_empty() || matches!(operation.outcome, Outcome::Fail(_)) {
+        return Ok(None);
     }
-    let text = |value: Option<Value>| {
-        value.map_or_else(|| Text::from(ABSENT), |value| Text::from(value.to_string()))
-    };
-    let mut input = Vec::with_capacity(transaction.then.len());
-    for step in &transaction.then {
-        input.push(match step {
-            Step::Read(key) => ModelStep::Read(key.clone()),
-            Step::Write(key, value) => ModelStep::Write(key.clone(), text(Some(*value))),
-            Step::Delete(key) => ModelStep::Write(key.clone(), text(None)),
-            _ => return unsupported(),
-        });
-    }
+
     let output: Option<ReadValues> = match &operation.outcome {
-        Outcome::Fail(_) => return Ok(None),
-        Outcome::Ok(Reply::Transacted { results, .. }) => Some(
-            results
-                .iter()
-                .map(|result| match result {
-                    StepReply::Read(seen) => Some(text(*seen)),
-                    _ => None,
-                })
-                .collect(),
-        ),
+        Outcome::Ok(Reply::Transacted { results, .. }) => {
+            Some(results.iter().map(value_read).collect())
+        }
         _ => None,
     };
-    let (client, began, ended) = (operation.client, operation.invoked.seq, operation.ended());
-    let call = Call { client, input, output, began, ended };
-    Ok((!call.input.is_empty()).then_some(call))
+    Ok(Some(Call {
+        client: operation.client,
+        input,
+        output,
+        began: operation.invoked.seq,
+        ended: operation.ended(),
+    }))
+}
+
+/// Returns the steps of an unconditional transaction on registers, or `None` for any other operation.
+fn to_model_steps(op: &Op) -> Option<Vec<ModelStep>> {
+    let Op::Transaction(transaction) = op else { return None };
+    if !transaction.conditions.is_empty() || !transaction.otherwise.is_empty() {
+        return None;
+    }
+
+    let mut steps = Vec::with_capacity(transaction.then.len());
+    for step in &transaction.then {
+        steps.push(match step {
+            Step::Read(key) => ModelStep::Read(key.clone()),
+            Step::Write(key, value) => ModelStep::Write(key.clone(), to_text(Some(*value))),
+            Step::Delete(key) => ModelStep::Write(key.clone(), to_text(None)),
+            _ => return None,
+        });
+    }
+    Some(steps)
+}
+
+fn value_read(result: &StepReply) -> Option<Text> {
+    match result {
+        StepReply::Read(seen) => Some(to_text(*seen)),
+        _ => None,
+    }
+}
+
+fn to_text(value: Option<Value>) -> Text {
+    value.map_or_else(|| Text::from(ABSENT), |value| Text::from(value.to_string()))
 }

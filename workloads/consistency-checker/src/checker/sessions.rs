@@ -14,7 +14,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::search::Budget;
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings};
+use super::support::findings::{Candidate, Findings, Rank};
 use super::transactions::{Analysis, MissedWrite};
 use super::unjudged;
 use crate::history::level::Guarantee;
@@ -47,6 +47,7 @@ pub(super) fn check_one(history: &History, guarantee: Guarantee, budget: Budget<
     judge(history, Some(guarantee), budget).unwrap_or_else(|why| Judgement::unknown(name, why))
 }
 
+/// Judges the guarantee `only`, or else all three. Fails with the reason why it cannot.
 fn judge(
     history: &History,
     only: Option<Guarantee>,
@@ -57,31 +58,37 @@ fn judge(
     let mut findings = Findings::new();
     find_unwritten(history, &writes, only.is_none(), &mut findings);
 
+    // Each read is reported only once.
     let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
     let sessions = as_sessions(history, &reported, only.is_none());
     let analysis = Analysis::of(&sessions, budget)?;
+    let guarantees = if only.is_some() { only.as_slice() } else { &GUARANTEES[..] };
     let mut is_complete = true;
-
-    for guarantee in only.as_ref().map_or(&GUARANTEES[..], std::slice::from_ref) {
+    for guarantee in guarantees {
         let (missed, are_all_judged) = analysis.missed_writes(*guarantee);
         is_complete &= are_all_judged;
         for proof in missed.into_iter().filter(|proof| reported.insert(proof.reader)) {
-            push(&mut findings, (*guarantee).into(), proof.reader, Some(proof));
+            report(&mut findings, (*guarantee).into(), proof.reader, Some(proof));
         }
     }
 
-    let answered =
-        history.operations.iter().filter(|one| is_in_session(one) && one.reply().is_some());
-    let reads = answered.clone().filter(|one| one.op.is_read()).count() as u64;
+    let answered = history
+        .operations
+        .iter()
+        .filter(|operation| is_in_session(operation) && operation.reply().is_some());
+    let reads = answered.clone().filter(|operation| operation.op.is_read()).count() as u64;
     let writes = answered.count() as u64 - reads;
+
     let (verdict, summary) = if reads == 0 || writes == 0 {
         let why = "nothing was read or nothing was written, so nothing can be checked";
         (Verdict::Unknown, why.to_string())
     } else if !is_complete {
         (Verdict::Unknown, "the budget ended before all reads were judged".to_string())
     } else {
-        let kept = only
-            .map_or("saw their session's own writes and never went back", |_| "kept the promise");
+        let kept = match only {
+            Some(_) => "kept the promise",
+            None => "saw their session's own writes and never went back",
+        };
         (Verdict::Pass, format!("{} {kept}", counted(reads, "read")))
     };
 
@@ -131,26 +138,26 @@ fn find_unwritten(
     for read in history.operations.iter().filter(|operation| is_in_session(operation)) {
         let Some(Reply::Read(Some(value))) = read.reply() else { continue };
         let Some(write) = writes.get(&(read.op.key(), *value)) else {
-            push(findings, AnomalyKind::Phantom, read.id, None);
+            report(findings, AnomalyKind::Phantom, read.id, None);
             continue;
         };
 
         if in_real_time && write.invoked.seq > read.ended().unwrap_or(SEQ_MAX) {
             let write = write.id;
             let proof = MissedWrite { reader: read.id, by: write, seen: write, write, older: None };
-            push(findings, AnomalyKind::FutureRead, read.id, Some(proof));
+            report(findings, AnomalyKind::FutureRead, read.id, Some(proof));
         }
     }
 }
 
-fn push(
+fn report(
     findings: &mut Findings<Option<MissedWrite>>,
     kind: AnomalyKind,
     culprit: OperationId,
     proof: Option<MissedWrite>,
 ) {
     let span = proof.map_or(0, |proof| u64::from(culprit.0.saturating_sub(proof.by.0)));
-    findings.add(kind, culprit, (3, span), proof);
+    findings.add(kind, culprit, Rank { operations: 3, span }, proof);
 }
 
 /// Fails if a session has concurrent operations, because its order is then undefined.
@@ -195,63 +202,57 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
 fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
     let read = history.operation(candidate.culprit);
     let key = read.op.key();
-    let (operations, sentences) = match candidate.proof {
-        None => (
-            vec![read.id],
-            vec![format!("{}, a value that no client wrote to {key}.", explanation::saw(read))],
-        ),
-        Some(MissedWrite { by, seen, write, older, .. }) => {
-            let [earlier, seen_write, missed] = [by, seen, write].map(|id| history.operation(id));
-            let older_write = older.map(|id| history.operation(id));
-            let mut operations = vec![read.id, write];
-            operations.extend(older);
-            let saw = explanation::saw(read);
-            let sentences = match candidate.kind {
-                AnomalyKind::FutureRead => {
-                    vec![format!("{saw}; only then {}.", explanation::later(missed))]
-                }
-                AnomalyKind::ReadYourWrites => {
-                    let older = older_write.map_or_else(String::new, |older| {
-                        format!("{}; ", explanation::changed(older))
-                    });
-                    vec![format!("{older}{}; then {saw}.", explanation::changed(missed))]
-                }
-                // The session had seen a later write to another key.
-                _ if seen != write => {
-                    operations.extend([by, seen]);
-                    vec![
-                        format!(
-                            "{}; then {}.",
-                            explanation::changed(missed),
-                            explanation::later(seen_write)
-                        ),
-                        format!(
-                            "{}, the second of them; then {saw}, without the first.",
-                            explanation::operation(earlier)
-                        ),
-                    ]
-                }
-                _ => {
-                    operations.push(by);
-                    let before = explanation::operation(earlier);
-                    match older_write {
-                        Some(older) => vec![
-                            format!(
-                                "{}; then {}.",
-                                explanation::changed(older),
-                                explanation::later(missed)
-                            ),
-                            format!("{before}; then {saw}, the older of the two."),
-                        ],
-                        None => vec![
-                            format!("{}.", explanation::changed(missed)),
-                            format!("{before}; then {saw}, the value from before that write."),
-                        ],
-                    }
-                }
+    let saw = explanation::saw(read);
+    let Some(proof) = candidate.proof else {
+        let sentence = format!("{saw}, a value that no client wrote to {key}.");
+        return candidate.anomaly(key, [read.id], vec![sentence]);
+    };
+
+    let missed = history.operation(proof.write);
+    let mut operations = vec![read.id, proof.write];
+    operations.extend(proof.older);
+
+    let sentences = match candidate.kind {
+        AnomalyKind::FutureRead => {
+            vec![format!("{saw}; only then {}.", explanation::later(missed))]
+        }
+        AnomalyKind::ReadYourWrites => {
+            let older = match proof.older {
+                Some(older) => format!("{}; ", explanation::changed(history.operation(older))),
+                None => String::new(),
             };
-            (operations, sentences)
+            vec![format!("{older}{}; then {saw}.", explanation::changed(missed))]
+        }
+        _ => {
+            operations.extend([proof.by, proof.seen]);
+            explain_non_monotonic(history, proof, &saw)
         }
     };
     candidate.anomaly(key, operations, sentences)
+}
+
+/// Explains a read that contradicts what its session had seen before. `saw` describes the read.
+fn explain_non_monotonic(history: &History, proof: MissedWrite, saw: &str) -> Vec<String> {
+    let changed = |id: OperationId| explanation::changed(history.operation(id));
+    let later = |id: OperationId| explanation::later(history.operation(id));
+    let before = explanation::operation(history.operation(proof.by));
+
+    // The session had seen a later write to another key.
+    if proof.seen != proof.write {
+        return vec![
+            format!("{}; then {}.", changed(proof.write), later(proof.seen)),
+            format!("{before}, the second of them; then {saw}, without the first."),
+        ];
+    }
+
+    match proof.older {
+        Some(older) => vec![
+            format!("{}; then {}.", changed(older), later(proof.write)),
+            format!("{before}; then {saw}, the older of the two."),
+        ],
+        None => vec![
+            format!("{}.", changed(proof.write)),
+            format!("{before}; then {saw}, the value from before that write."),
+        ],
+    }
 }

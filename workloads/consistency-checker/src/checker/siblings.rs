@@ -14,21 +14,22 @@ use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::final_state::final_reads::FinalReads;
+use super::final_state::final_reads::{FinalReads, ObjectId};
 use super::final_state::lost_write;
 use super::final_state::tally::Tally;
 use super::support::explanation;
-use super::support::findings::Findings;
+use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{begin, end};
 use super::unjudged;
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Siblings, Value};
-use crate::verdict::{AnomalyKind, Judgement, Verdict};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "siblings";
 pub(crate) const SUPERSEDED: &str = "superseded";
 
+/// A write, with the values that its client had read.
 #[derive(Clone, Copy)]
 struct Write<'h> {
     operation: &'h Operation,
@@ -38,7 +39,7 @@ struct Write<'h> {
 
 /// Returns the writes of each key in order of invocation, or the reason why the history cannot be
 /// judged.
-fn writes(history: &History) -> Result<BTreeMap<&Key, Vec<Write<'_>>>, String> {
+fn writes_by_key(history: &History) -> Result<BTreeMap<&Key, Vec<Write<'_>>>, String> {
     let mut writes: BTreeMap<&Key, Vec<Write<'_>>> = BTreeMap::new();
     let mut written = FxHashSet::default();
     for operation in &history.operations {
@@ -69,58 +70,77 @@ pub fn check_reads(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let writes = match writes(history) {
+    let writes = match writes_by_key(history) {
         Ok(writes) => writes,
         Err(why) => return Judgement::unknown(NAME, why),
     };
-    let by_value = writes.values().flatten().map(|write| (write.operation, write.value));
-    let by_value: FxHashMap<(&Key, Value), &Operation> =
-        by_value.map(|(write, value)| ((write.op.key(), value), write)).collect();
-    let (mut findings, mut reads, mut with_siblings) = (Findings::new(), 0, 0);
+    let by_value: FxHashMap<(&Key, Value), &Operation> = writes
+        .values()
+        .flatten()
+        .map(|write| ((write.operation.op.key(), write.value), write.operation))
+        .collect();
+
+    let mut findings = Findings::new();
+    let mut reads = 0;
+    let mut with_siblings = 0;
     for read in history.operations.iter().filter(|read| read.op.is_read() && read.reply().is_some())
     {
         reads += 1;
         with_siblings += u64::from(values(read).count() > 1);
         for value in values(read) {
-            let write = by_value.get(&(read.op.key(), value));
-            let kind = match write {
-                None => AnomalyKind::Phantom,
-                Some(write) if matches!(write.outcome, Outcome::Fail(_)) => {
-                    AnomalyKind::AbortedRead
-                }
-                Some(write) if end(read) < begin(write) => AnomalyKind::FutureRead,
-                Some(_) => continue,
-            };
-            findings.add(kind, read.id, (2, 0), (value, write.map(|write| write.id)));
+            let write = by_value.get(&(read.op.key(), value)).copied();
+            if let Some(kind) = classify_read(read, write) {
+                findings.add(kind, read.id, Rank::operations(2), WrongValue { value, write });
+            }
         }
     }
-    let (verdict, summary) = match reads {
-        0 => (Verdict::Unknown, "no read was answered, so nothing can be checked".to_string()),
-        _ => {
-            let reads = counted(reads, "read");
-            (
-                Verdict::Pass,
-                format!("only written values in {reads}, {with_siblings} with siblings"),
-            )
-        }
+
+    let (verdict, summary) = if reads == 0 {
+        (Verdict::Unknown, "no read was answered, so nothing can be checked".to_string())
+    } else {
+        let reads = counted(reads, "read");
+        (Verdict::Pass, format!("only written values in {reads}, {with_siblings} with siblings"))
     };
-    let judgement = findings.judge(NAME, verdict, summary, |candidate| {
-        let (read, (value, write)) = (history.operation(candidate.culprit), candidate.proof);
-        let (saw, key) = (explanation::saw(read), read.op.key());
-        let sentence = match write.map(|write| history.operation(write)) {
-            None => format!("{saw}, but no client wrote {key}={value}."),
-            Some(write) if candidate.kind == AnomalyKind::FutureRead => {
-                format!("{saw}; only then {}.", explanation::later(write))
-            }
-            Some(write) => format!("{saw}, but {}.", explanation::changed(write)),
-        };
-        candidate.anomaly(key, write, vec![sentence])
-    });
-    judgement.with_counts(&[("reads", reads), ("with-siblings", with_siblings)])
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain_read(history, candidate))
+        .with_counts(&[("reads", reads), ("with-siblings", with_siblings)])
+}
+
+/// A value that a read must not have returned, and its write, if there is one.
+#[derive(Clone, Copy)]
+struct WrongValue<'h> {
+    value: Value,
+    write: Option<&'h Operation>,
+}
+
+/// Returns the anomaly, if any, of a read that returned the value of `write`.
+fn classify_read(read: &Operation, write: Option<&Operation>) -> Option<AnomalyKind> {
+    match write {
+        None => Some(AnomalyKind::Phantom),
+        Some(write) if matches!(write.outcome, Outcome::Fail(_)) => Some(AnomalyKind::AbortedRead),
+        Some(write) if end(read) < begin(write) => Some(AnomalyKind::FutureRead),
+        Some(_) => None,
+    }
+}
+
+fn explain_read(history: &History, candidate: &Candidate<WrongValue<'_>>) -> Anomaly {
+    let WrongValue { value, write } = candidate.proof;
+    let read = history.operation(candidate.culprit);
+    let saw = explanation::saw(read);
+    let key = read.op.key();
+
+    let sentence = match write {
+        None => format!("{saw}, but no client wrote {key}={value}."),
+        Some(write) if candidate.kind == AnomalyKind::FutureRead => {
+            format!("{saw}; only then {}.", explanation::later(write))
+        }
+        Some(write) => format!("{saw}, but {}.", explanation::changed(write)),
+    };
+    candidate.anomaly(key, write.map(|write| write.id), vec![sentence])
 }
 
 /// Counts what became of the writes of one key, given the values that remain on its replicas.
-fn classify(
+fn classify_writes(
     writes: &[Write<'_>],
     remaining: &FxHashSet<Value>,
     tally: &mut Tally,
@@ -139,7 +159,7 @@ fn classify(
             Outcome::Ok(_) if is_superseded => tally.superseded += 1,
             Outcome::Ok(_) => {
                 tally.lost += 1;
-                findings.add(AnomalyKind::LostWrite, operation.id, (2, 0), ());
+                findings.add(AnomalyKind::LostWrite, operation.id, Rank::operations(2), ());
             }
         }
         superseded.extend(&seen.values);
@@ -152,7 +172,7 @@ pub fn check_lost(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let writes = match writes(history) {
+    let writes = match writes_by_key(history) {
         Ok(writes) => writes,
         Err(why) => return Judgement::unknown(NAME, why),
     };
@@ -163,15 +183,15 @@ pub fn check_lost(history: &History) -> Judgement {
     for (key, writes) in writes {
         let operations = writes.iter().map(|write| write.operation);
         let acknowledged: Vec<_> = operations.filter(|write| write.reply().is_some()).collect();
-        if let Some(replicas) = tally.admit(&acknowledged, finals.of_key(key.as_str(), false)) {
+        if let Some(replicas) = tally.admit(&acknowledged, finals.reads_of(key.as_str())) {
             let remaining = replicas.iter().flat_map(|read| values(read)).collect();
-            classify(&writes, &remaining, &mut tally, &mut findings);
+            classify_writes(&writes, &remaining, &mut tally, &mut findings);
         }
     }
 
     tally.judge(NAME, findings, |candidate| {
         let write = history.operation(candidate.culprit);
-        let replicas = &finals.keys[&(write.op.key().as_str(), false)].reads;
+        let replicas = &finals.keys[&ObjectId::for_operation(write)].reads;
         let sentence = format!(
             "{}, and no write that took effect had seen it. At the end {}{}.",
             explanation::changed(write),
@@ -188,73 +208,133 @@ pub fn check_superseded(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(SUPERSEDED, history) {
         return unknown;
     }
-    let writes = match writes(history) {
+    let writes = match writes_by_key(history) {
         Ok(writes) => writes,
         Err(why) => return Judgement::unknown(SUPERSEDED, why),
     };
-    let finals = FinalReads::of(history);
-    let (mut findings, mut undecided, mut superseding) = (Findings::new(), None, 0);
-    // For a write of unknown outcome that does not remain, the write that proves that it took effect.
-    let mut witnesses: FxHashMap<OperationId, OperationId> = FxHashMap::default();
+
+    let finals = FinalReads::for_replicas(history);
+    let mut checker = SupersededChecker::new();
+    let mut undecided = None;
     for (key, writes) in writes {
-        let replicas = match finals.of_key(key.as_str(), false) {
-            Ok(replicas) => replicas,
-            Err(why) => {
-                undecided.get_or_insert(why);
-                continue;
-            }
-        };
-        let mut copies: FxHashMap<Value, usize> = FxHashMap::default();
-        for value in replicas.iter().flat_map(|read| values(read)) {
-            *copies.entry(value).or_default() += 1;
+        match finals.reads_of(key.as_str()) {
+            Ok(replicas) => checker.check_key(&writes, replicas),
+            Err(why) => undecided = undecided.or(Some(why)),
         }
-        let remains = |value: &Value| copies.get(value) == Some(&replicas.len());
-        let remaining = writes.iter().filter(|write| remains(&write.value));
-        let remaining: FxHashMap<Value, OperationId> =
-            remaining.map(|write| (write.value, write.operation.id)).collect();
-        // A write of unknown outcome took effect if it remains, or if one that took effect had seen it.
-        let (mut effective, mut seen_by) = (Vec::new(), FxHashMap::<Value, OperationId>::default());
+    }
+
+    let SupersededChecker { findings, witnesses, overwrites } = checker;
+    let (verdict, summary) = if let Some(why) = undecided {
+        (Verdict::Unknown, why)
+    } else if overwrites == 0 {
+        (Verdict::Unknown, "no write had seen another one".to_string())
+    } else {
+        let overwrites = counted(overwrites, "overwrite");
+        (Verdict::Pass, format!("no replaced value remains, after {overwrites}"))
+    };
+    findings.judge(SUPERSEDED, verdict, summary, |candidate| {
+        explain_resurrection(history, &witnesses, candidate)
+    })
+}
+
+/// The proof that a superseded value remains.
+#[derive(Clone, Copy)]
+struct Resurrection {
+    superseded_by: OperationId,
+    final_read: OperationId,
+}
+
+/// The results of [`check_superseded`] for the keys so far.
+struct SupersededChecker {
+    findings: Findings<Resurrection>,
+    /// For a write of unknown outcome that does not remain, the write that proves that it took effect.
+    witnesses: FxHashMap<OperationId, OperationId>,
+    /// The number of writes that took effect and had seen a value.
+    overwrites: u64,
+}
+
+impl SupersededChecker {
+    fn new() -> Self {
+        SupersededChecker {
+            findings: Findings::new(),
+            witnesses: FxHashMap::default(),
+            overwrites: 0,
+        }
+    }
+
+    /// Checks the writes of one key against the final reads of its replicas.
+    fn check_key(&mut self, writes: &[Write<'_>], replicas: &[&Operation]) {
+        let remaining = on_all_replicas(writes, replicas);
+        for Write { operation: later, seen, .. } in self.find_effective(writes, &remaining) {
+            self.overwrites += u64::from(!seen.values.is_empty());
+            for old in seen.values.iter().filter_map(|value| remaining.get(value)) {
+                let rank = Rank { operations: 3, span: u64::from(later.id.0.abs_diff(old.0)) };
+                let proof = Resurrection { superseded_by: later.id, final_read: replicas[0].id };
+                self.findings.add(AnomalyKind::Resurrected, *old, rank, proof);
+            }
+        }
+    }
+
+    /// Returns the writes that certainly took effect, in order of invocation. A write of unknown
+    /// outcome did if it remains, or if one that took effect had seen it.
+    fn find_effective<'h>(
+        &mut self,
+        writes: &[Write<'h>],
+        remaining: &FxHashMap<Value, OperationId>,
+    ) -> Vec<Write<'h>> {
+        let mut effective = Vec::new();
+        let mut seen_by: FxHashMap<Value, OperationId> = FxHashMap::default();
         for write in writes.iter().rev() {
             match (&write.operation.outcome, seen_by.get(&write.value)) {
                 (Outcome::Ok(_), _) => {}
-                (Outcome::Info(_), _) if remains(&write.value) => {}
+                (Outcome::Info(_), _) if remaining.contains_key(&write.value) => {}
                 (Outcome::Info(_), Some(witness)) => {
-                    witnesses.insert(write.operation.id, *witness);
+                    self.witnesses.insert(write.operation.id, *witness);
                 }
                 _ => continue,
             }
             seen_by.extend(write.seen.values.iter().map(|value| (*value, write.operation.id)));
-            effective.push(write);
+            effective.push(*write);
         }
-        for Write { operation: later, seen, .. } in effective.into_iter().rev() {
-            superseding += u64::from(!seen.values.is_empty());
-            for old in seen.values.iter().filter_map(|value| remaining.get(value)) {
-                let span = u64::from(later.id.0.abs_diff(old.0));
-                findings.add(AnomalyKind::Resurrected, *old, (3, span), (later.id, replicas[0].id));
-            }
-        }
+
+        effective.reverse();
+        effective
     }
-    let (verdict, summary) = match (undecided, superseding) {
-        (Some(why), _) => (Verdict::Unknown, why),
-        (None, 0) => (Verdict::Unknown, "no write had seen another one".to_string()),
-        (None, writes) => (
-            Verdict::Pass,
-            format!("no replaced value remains, after {}", counted(writes, "overwrite")),
-        ),
-    };
-    findings.judge(SUPERSEDED, verdict, summary, |candidate| {
-        let (later, read) = candidate.proof;
-        let old = history.operation(candidate.culprit);
-        let chain: Vec<OperationId> =
-            std::iter::successors(Some(later), |write| witnesses.get(write).copied()).collect();
-        let changes: Vec<String> =
-            chain.iter().map(|write| explanation::changed(history.operation(*write))).collect();
-        let sentence = format!(
-            "{}; then {}. That replaces the first value, but it is still there at the end: {}.",
-            explanation::changed(old),
-            changes.join("; then "),
-            explanation::saw(history.operation(read)),
-        );
-        candidate.anomaly(old.op.key(), chain.into_iter().chain([read]), vec![sentence])
-    })
+}
+
+/// Returns the writes whose values all replicas hold at the end, by value.
+fn on_all_replicas(writes: &[Write<'_>], replicas: &[&Operation]) -> FxHashMap<Value, OperationId> {
+    let mut copies: FxHashMap<Value, usize> = FxHashMap::default();
+    for value in replicas.iter().flat_map(|read| values(read)) {
+        *copies.entry(value).or_default() += 1;
+    }
+
+    writes
+        .iter()
+        .filter(|write| copies.get(&write.value) == Some(&replicas.len()))
+        .map(|write| (write.value, write.operation.id))
+        .collect()
+}
+
+fn explain_resurrection(
+    history: &History,
+    witnesses: &FxHashMap<OperationId, OperationId>,
+    candidate: &Candidate<Resurrection>,
+) -> Anomaly {
+    let Resurrection { superseded_by, final_read } = candidate.proof;
+    let old = history.operation(candidate.culprit);
+
+    // The superseding write, and the writes that prove that it took effect.
+    let chain: Vec<OperationId> =
+        std::iter::successors(Some(superseded_by), |write| witnesses.get(write).copied()).collect();
+    let changes: Vec<String> =
+        chain.iter().map(|write| explanation::changed(history.operation(*write))).collect();
+
+    let sentence = format!(
+        "{}; then {}. That replaces the first value, but it is still there at the end: {}.",
+        explanation::changed(old),
+        changes.join("; then "),
+        explanation::saw(history.operation(final_read)),
+    );
+    candidate.anomaly(old.op.key(), chain.into_iter().chain([final_read]), vec![sentence])
 }

@@ -29,12 +29,7 @@ pub(crate) fn judge(
     as_whole: Option<&History>,
     check: impl FnOnce(&History) -> Judgement,
 ) -> Judgement {
-    let unknown = |why: &str| {
-        let mut unknown = unjudged(name, history)
-            .unwrap_or_else(|| Judgement::unknown(name, "the history is cut off"));
-        unknown.summary.push_str(why);
-        unknown
-    };
+    let unknown = |why: &str| unknown_because_cut_off(name, history, why);
     if !history.is_prefix() {
         return unknown("; earlier events are missing, too, so nothing in it can be checked");
     }
@@ -42,15 +37,24 @@ pub(crate) fn judge(
         return unknown("; this checker needs all reads at the end");
     }
     let Some(prefix) = as_whole else { return unknown("") };
-    let judgement = of_beginning(check(prefix));
+
+    let judgement = from_prefix_judgement(check(prefix));
     match judgement.verdict {
         Verdict::Fail => judgement,
         _ => unknown("; no violation was found in the part that is there"),
     }
 }
 
+/// Returns an `unknown` judgement that says that the history is cut off, followed by `why`.
+fn unknown_because_cut_off(name: &str, history: &History, why: &str) -> Judgement {
+    let mut unknown = unjudged(name, history)
+        .unwrap_or_else(|| Judgement::unknown(name, "the history is cut off"));
+    unknown.summary.push_str(why);
+    unknown
+}
+
 /// Converts a judgement of the prefix to one of the truncated history.
-pub(crate) fn of_beginning(mut judgement: Judgement) -> Judgement {
+pub(crate) fn from_prefix_judgement(mut judgement: Judgement) -> Judgement {
     if judgement.verdict != Verdict::Fail {
         let why = "the history is cut off; no violation was found in the part that is there";
         return Judgement::unknown(&judgement.checker, why);

@@ -3,11 +3,11 @@
 use rustc_hash::FxHashMap;
 
 use super::support::explanation;
-use super::support::findings::Findings;
+use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
 use crate::history::{History, OperationId};
 use crate::operation::{Key, Reply, Value};
-use crate::verdict::{AnomalyKind, Judgement, Verdict};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(super) const NAME: &str = "unique-ids";
 
@@ -16,6 +16,7 @@ pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
+
     let mut given: FxHashMap<(&Key, Value), OperationId> = FxHashMap::default();
     let mut findings = Findings::new();
     let mut count = 0;
@@ -23,23 +24,38 @@ pub fn check(history: &History) -> Judgement {
         let Some(Reply::Incremented(id)) = operation.reply() else { continue };
         count += 1;
         if let Some(before) = given.insert((operation.op.key(), *id), operation.id) {
-            let span = u64::from(operation.id.0 - before.0);
-            findings.add(AnomalyKind::Duplicate, operation.id, (2, span), (before, *id));
+            let rank = Rank { operations: 2, span: u64::from(operation.id.0 - before.0) };
+            let proof = DuplicateId { id: *id, before };
+            findings.add(AnomalyKind::Duplicate, operation.id, rank, proof);
         }
     }
+
     let (verdict, summary) = match count {
         0 => (Verdict::Unknown, "no ID was given out, so nothing can be checked".to_string()),
         _ => (Verdict::Pass, format!("{count} IDs, none of them given out twice")),
     };
-    let judgement = findings.judge(NAME, verdict, summary, |candidate| {
-        let (before, id) = candidate.proof;
-        let (first, second) = (history.operation(before), history.operation(candidate.culprit));
-        let explanation = format!(
-            "{}; {}: {id} was given out twice.",
-            explanation::operation(first),
-            explanation::operation(second)
-        );
-        candidate.anomaly(second.op.key(), [before], vec![explanation])
-    });
-    judgement.with_counts(&[("ids", count)])
+    findings
+        .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
+        .with_counts(&[("ids", count)])
+}
+
+/// The proof that an ID was given out twice.
+#[derive(Clone, Copy)]
+struct DuplicateId {
+    id: Value,
+    /// The earlier increment that returned it.
+    before: OperationId,
+}
+
+fn explain(history: &History, candidate: &Candidate<DuplicateId>) -> Anomaly {
+    let DuplicateId { id, before } = candidate.proof;
+    let first = history.operation(before);
+    let second = history.operation(candidate.culprit);
+
+    let explanation = format!(
+        "{}; {}: {id} was given out twice.",
+        explanation::operation(first),
+        explanation::operation(second)
+    );
+    candidate.anomaly(second.op.key(), [before], vec![explanation])
 }

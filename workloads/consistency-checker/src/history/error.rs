@@ -81,11 +81,13 @@ fn with_help(what: &str) -> String {
 fn on_one_line(what: &str) -> String {
     let mut shown = String::new();
     for character in what.chars() {
-        match character.is_control() {
-            true => shown.extend(character.escape_default()),
-            false => shown.push(character),
+        if character.is_control() {
+            shown.extend(character.escape_default());
+        } else {
+            shown.push(character);
         }
     }
+
     let count = shown.chars().count();
     if count <= SHOWN_FIRST + SHOWN_LAST {
         return shown;

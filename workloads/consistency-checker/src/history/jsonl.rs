@@ -105,6 +105,7 @@ impl<W: Write> Writer<W> {
 
 /// Writes a whole history with its existing sequence numbers. Open operations stay open.
 pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
+    // Each event with its operation, and whether it is the completion.
     let mut events = Vec::with_capacity(2 * history.operations.len());
     for operation in &history.operations {
         events.push((operation.invoked, operation, false));
@@ -113,10 +114,12 @@ pub fn write<W: Write>(history: &History, inner: W) -> io::Result<W> {
         }
     }
     events.sort_by_key(|(stamp, _, _)| stamp.seq);
+
     let mut writer = Writer::new(inner, history.header.clone())?;
     for (stamp, operation, is_completion) in events {
         let client = operation.client;
         if is_completion {
+            // The node differs from that of the invocation only after a redirect.
             let node = operation.via.and(operation.node);
             writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
         } else {
@@ -140,17 +143,17 @@ pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
         Line::None => return Err(HistoryError::Empty),
         line => Reader::begin(&bytes, line)?,
     };
+
     loop {
         let number = reader.line + 1;
         let line = read_line(&mut input, &mut bytes, number)?;
         if line == Line::None {
             return Ok(reader.end());
         }
+
         reader.line = number;
         match parse::<AnyLine>(&bytes, number) {
-            Ok(event) => {
-                reader.take(event).map_err(|event_error| event_error.at(number, &bytes))?
-            }
+            Ok(event) => reader.add_line(event).map_err(|error| error.at(number, &bytes))?,
             // The writer writes whole lines, so a last line without a line feed is truncated.
             Err(_) if line == Line::Torn => return Ok(reader.end()),
             Err(error) => return Err(error),
@@ -177,6 +180,7 @@ fn read_line(
     bytes.clear();
     let limit = LINE_MAX as u64 + 1;
     let count = input.by_ref().take(limit).read_until(b'\n', bytes)?;
+
     match bytes.last() {
         None => Ok(Line::None),
         Some(b'\n') => {
@@ -255,6 +259,7 @@ enum ClientState {
 }
 
 impl Reader {
+    /// Reads the header. The version comes first, because another version may have other fields.
     fn begin(bytes: &[u8], line: Line) -> Result<Self, HistoryError> {
         let version: VersionLine = match parse(bytes, 1) {
             Ok(version) => version,
@@ -264,6 +269,7 @@ impl Reader {
         if version.history != u64::from(FORMAT_VERSION) {
             return Err(HistoryError::Version { found: version.history });
         }
+
         let header: Header = parse(bytes, 1)?;
         Ok(Reader {
             header,
@@ -278,51 +284,63 @@ impl Reader {
         })
     }
 
-    fn take(&mut self, line: AnyLine) -> Result<(), EventError> {
+    /// Adds a line after the header.
+    fn add_line(&mut self, line: AnyLine) -> Result<(), EventError> {
         if let Some(trailer) = self.trailer {
-            return event_error(
-                "seq",
-                format!("expected nothing after the trailer of line {trailer}"),
+            let what = format!("expected nothing after the trailer of line {trailer}");
+            return event_error("seq", what);
+        }
+
+        match &line.end {
+            Some(_) if line.has_event_fields() => {
+                event_error("end", "expected a trailer with the field \"end\" only".to_string())
+            }
+            Some(trailer) => self.add_trailer(trailer),
+            None => self.add_event(line),
+        }
+    }
+
+    /// Marks the history as complete, if the trailer has the right number of events.
+    fn add_trailer(&mut self, trailer: &Trailer) -> Result<(), EventError> {
+        if trailer.events != self.events {
+            let what = format!(
+                "the trailer counts {} events, but there are {}: lines are missing or \
+                 duplicated, so the history cannot be checked",
+                trailer.events, self.events
             );
+            return event_error("end", what);
         }
-        let AnyLine {
-            seq,
-            us,
-            client,
-            node,
-            via,
-            is_final,
-            probe,
-            waited,
-            invoke,
-            ok,
-            fail,
-            info,
-            end,
-        } = line;
-        if let Some(end) = end {
-            let alone = seq.is_none() && us.is_none() && client.is_none();
-            if !alone || invoke.is_some() || ok.is_some() || fail.is_some() || info.is_some() {
-                return event_error(
-                    "end",
-                    "expected a trailer with the field \"end\" only".to_string(),
-                );
-            }
-            if end.events != self.events {
-                let what = format!(
-                    "the trailer counts {} events, but there are {}: lines are missing or \
-                     duplicated, so the history cannot be checked",
-                    end.events, self.events
-                );
-                return event_error("end", what);
-            }
-            self.trailer = Some(self.line);
-            self.complete = true;
-            return Ok(());
-        }
-        let (Some(seq), Some(at), Some(client)) = (seq, us, client) else {
+
+        self.trailer = Some(self.line);
+        self.complete = true;
+        Ok(())
+    }
+
+    /// Adds an invocation or a completion.
+    fn add_event(&mut self, line: AnyLine) -> Result<(), EventError> {
+        let AnyLine { seq: Some(seq), us: Some(at), client: Some(client), node, via, .. } = line
+        else {
             return event_error("", "expected \"seq\", \"us\" and \"client\"".to_string());
         };
+        self.count_event(seq)?;
+
+        let stamp = Timestamp { seq, at };
+        let origin = line.origin();
+        let outcome = match (line.invoke, line.ok, line.fail, line.info) {
+            (Some(op), None, None, None) => return self.invoke(stamp, client, node, origin, op),
+            (None, Some(reply), None, None) => Outcome::Ok(reply),
+            (None, None, Some(why), None) => Outcome::Fail(why),
+            (None, None, None, Some(why)) => Outcome::Info(why),
+            _ => {
+                let what = "expected exactly one of \"invoke\", \"ok\", \"fail\" and \"info\"";
+                return event_error("", what.to_string());
+            }
+        };
+        self.complete(stamp, client, node, via, outcome)
+    }
+
+    /// Counts an event, if its sequence number is in range and greater than the previous one.
+    fn count_event(&mut self, seq: u64) -> Result<(), EventError> {
         if let Some(last) = self.last_seq.filter(|last| *last >= seq) {
             let what = format!(
                 "expected a \"seq\" greater than {last}, that of the event before, got {seq}"
@@ -333,29 +351,29 @@ impl Reader {
             let what = format!("expected a \"seq\" of at most {SEQ_MAX}, got {seq}");
             return event_error("seq", what);
         }
+
         self.last_seq = Some(seq);
         self.events += 1;
-        let stamp = Timestamp { seq, at };
-        let origin = if probe {
-            Origin::Probe
-        } else if is_final {
-            Origin::Final
-        } else {
-            Origin::Load(waited)
-        };
-        let mut complete = |outcome| self.complete(stamp, client, node, via, outcome);
-        match (invoke, ok, fail, info) {
-            (Some(op), None, None, None) => self.invoke(stamp, client, node, origin, op),
-            (None, Some(reply), None, None) => complete(Outcome::Ok(reply)),
-            (None, None, Some(why), None) => complete(Outcome::Fail(why)),
-            (None, None, None, Some(why)) => complete(Outcome::Info(why)),
-            _ => event_error(
-                "",
-                "expected exactly one of \"invoke\", \"ok\", \"fail\" and \"info\"".to_string(),
-            ),
-        }
+        Ok(())
     }
 
+    /// Fails if a client may not invoke an operation now.
+    fn expect_idle(&self, client: ClientId) -> Result<(), EventError> {
+        let what = match self.clients.get(&client) {
+            None | Some(ClientState::Idle) => return Ok(()),
+            Some(ClientState::Open(_, line) | ClientState::Probing(line)) => format!(
+                "client {client} invokes an operation, but its operation of line {line} is \
+                 still open"
+            ),
+            Some(ClientState::Retired(line)) => format!(
+                "client {client} continues, but its operation of line {line} ended with \
+                 \"info\" and may still be running; help: continue with a new client number"
+            ),
+        };
+        event_error("client", what)
+    }
+
+    /// Opens an operation. A probe is only counted.
     fn invoke(
         &mut self,
         invoked: Timestamp,
@@ -364,23 +382,7 @@ impl Reader {
         origin: Origin,
         op: Op,
     ) -> Result<(), EventError> {
-        match self.clients.get(&client) {
-            None | Some(ClientState::Idle) => {}
-            Some(ClientState::Open(_, line) | ClientState::Probing(line)) => {
-                let what = format!(
-                    "client {client} invokes an operation, but its operation of line {line} is \
-                     still open"
-                );
-                return event_error("client", what);
-            }
-            Some(ClientState::Retired(line)) => {
-                let what = format!(
-                    "client {client} continues, but its operation of line {line} ended with \
-                     \"info\" and may still be running; help: continue with a new client number"
-                );
-                return event_error("client", what);
-            }
-        }
+        self.expect_idle(client)?;
 
         if origin == Origin::Probe {
             self.clients.insert(client, ClientState::Probing(self.line));
@@ -409,6 +411,7 @@ impl Reader {
         Ok(())
     }
 
+    /// Ends the open operation of a client. A probe is only counted.
     fn complete(
         &mut self,
         stamp: Timestamp,
@@ -438,15 +441,17 @@ impl Reader {
             let what = format!("this reply does not fit the operation \"{}\"", operation.op);
             return event_error("ok", what);
         }
-        operation.completed = Some(stamp);
-        operation.node = node.or(operation.node);
-        operation.via = via;
+
         let after = match outcome {
             Outcome::Info(_) => ClientState::Retired(self.line),
             Outcome::Ok(_) | Outcome::Fail(_) => ClientState::Idle,
         };
-        operation.outcome = outcome;
         self.clients.insert(client, after);
+
+        operation.completed = Some(stamp);
+        operation.node = node.or(operation.node);
+        operation.via = via;
+        operation.outcome = outcome;
         Ok(())
     }
 
@@ -527,4 +532,23 @@ struct AnyLine {
     fail: Option<Reason>,
     info: Option<Reason>,
     end: Option<Trailer>,
+}
+
+impl AnyLine {
+    /// Returns whether the line has one of the main fields of an invocation or a completion.
+    fn has_event_fields(&self) -> bool {
+        let has_position = self.seq.is_some() || self.us.is_some() || self.client.is_some();
+        let has_outcome = self.ok.is_some() || self.fail.is_some() || self.info.is_some();
+        has_position || self.invoke.is_some() || has_outcome
+    }
+
+    fn origin(&self) -> Origin {
+        if self.probe {
+            Origin::Probe
+        } else if self.is_final {
+            Origin::Final
+        } else {
+            Origin::Load(self.waited)
+        }
+    }
 }

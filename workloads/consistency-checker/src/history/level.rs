@@ -565,14 +565,17 @@ impl FromStr for Level {
             Some((name, bound)) => (name, Some(bound)),
             None => (text, None),
         };
-        let Some(&spec) =
-            LEVELS.iter().find(|spec| spec.name == name || spec.aliases.contains(&name))
-        else {
+
+        let is_named = |spec: &&LevelSpec| spec.name == name || spec.aliases.contains(&name);
+        let Some(spec) = LEVELS.iter().copied().find(is_named) else {
             let names = Level::all().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
             return Err(format!("expected one of {names}, got \"{text}\""));
         };
+
         let bound = match (spec.rule, bound) {
-            _ if *spec == BOUNDED_STALENESS => Some(Bound::Age(age(bound.unwrap_or_default())?)),
+            _ if *spec == BOUNDED_STALENESS => {
+                Some(Bound::Age(parse_age(bound.unwrap_or_default())?))
+            }
             (Rule::Atomicity, bound) => match bound.unwrap_or_default().parse() {
                 Ok(versions) if versions >= 2 => Some(Bound::Versions(versions)),
                 _ => {
@@ -592,26 +595,27 @@ impl FromStr for Level {
     }
 }
 
-/// Parses a non-zero time such as `500ms`.
-fn age(text: &str) -> Result<Micros, String> {
-    let wrong = || {
-        format!(
+/// Parses the bound of `bounded-staleness`: a non-zero time such as `500ms`.
+fn parse_age(text: &str) -> Result<Micros, String> {
+    match parse_micros(text) {
+        None | Some(0) => Err(format!(
             "bounded-staleness: expected a time such as bounded-staleness=500ms, at least 1us (0 would be \
              linearizability), got \"{text}\""
-        )
-    };
+        )),
+        Some(time) => Ok(Micros(time)),
+    }
+}
+
+/// Parses a whole number with a unit, as microseconds.
+fn parse_micros(text: &str) -> Option<u64> {
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
     let unit = match &text[digits.len()..] {
         "us" => 1,
         "ms" => 1000,
         "s" => 1_000_000,
-        _ => return Err(wrong()),
+        _ => return None,
     };
-    let number: u64 = digits.parse().map_err(|_| wrong())?;
-    match number.checked_mul(unit) {
-        None | Some(0) => Err(wrong()),
-        Some(time) => Ok(Micros(time)),
-    }
+    digits.parse::<u64>().ok()?.checked_mul(unit)
 }
 
 #[cfg(test)]

@@ -226,7 +226,8 @@ impl History {
     /// Returns whether a read was sent before the last write, as a predicate. The audit may resume the
     /// load after its first final reads, which then no longer show the final state.
     pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<> {
-        let last = self.operations.iter().rfind(|one| !one.op.is_read()).map(|write| write.id);
+        let last_write = self.operations.iter().rfind(|operation| !operation.op.is_read());
+        let last = last_write.map(|write| write.id);
         move |read| last.is_some_and(|last| read.id < last)
     }
 
@@ -262,12 +263,18 @@ impl History {
     /// Returns whether the sequence numbers run from 0 without a gap. A truncated history can prove
     /// a violation only if no earlier event is missing.
     pub fn is_prefix(&self) -> bool {
-        let seqs = self.operations.iter().flat_map(|operation| {
+        let stamps = self.operations.iter().flat_map(|operation| {
             [Some(operation.invoked), operation.completed].into_iter().flatten()
         });
+
+        let mut count: u64 = 0;
+        let mut last: Option<u64> = None;
+        for stamp in stamps {
+            count += 1;
+            last = last.max(Some(stamp.seq));
+        }
+
         // Sequence numbers are distinct, so the largest one reveals any gap.
-        let (count, last) =
-            seqs.fold((0, None), |(count, last), stamp| (count + 1, last.max(Some(stamp.seq))));
         last.is_none_or(|last| last + 1 == count + self.header.probe_events)
     }
 }

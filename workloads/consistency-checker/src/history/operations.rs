@@ -97,44 +97,59 @@ impl<'a> IntoIterator for &'a Operations {
 
 /// Checks the invariants of [`Operations`].
 fn check(operations: &[Operation]) -> Result<(), InvalidOperations> {
-    let mut seqs: Vec<(u64, u32)> = Vec::with_capacity(2 * operations.len());
-    for (operation, index) in operations.iter().zip(0..) {
-        let what = || format!("{} \"{}\"", operation.client, operation.op);
-        let invoked = operation.invoked.seq;
-        seqs.push((invoked, index));
-        if let Some(completed) = operation.completed.map(|stamp| stamp.seq) {
-            seqs.push((completed, index));
-            if completed <= invoked {
-                return Err(InvalidOperations::Backwards { what: what(), invoked, completed });
-            }
-        }
-        match &operation.outcome {
-            Outcome::Ok(_) | Outcome::Fail(_) if operation.completed.is_none() => {
-                return Err(InvalidOperations::MissingCompletion { what: what() });
-            }
-            Outcome::Ok(reply) if !operation.op.is_answered_by(reply) => {
-                return Err(InvalidOperations::MismatchedReply {
-                    what: what(),
-                    reply: format!("{reply:?}"),
-                });
-            }
-            _ => {}
-        }
+    operations.iter().try_for_each(check_completion)?;
+    check_sequence_numbers(operations)
+}
+
+/// Checks that an operation's completion follows its invocation, and that its outcome fits.
+fn check_completion(operation: &Operation) -> Result<(), InvalidOperations> {
+    let invoked = operation.invoked.seq;
+    if let Some(completed) = operation.completed.map(|stamp| stamp.seq)
+        && completed <= invoked
+    {
+        return Err(InvalidOperations::Backwards { what: describe(operation), invoked, completed });
     }
-    seqs.sort_unstable();
-    let what = |index: u32| {
-        let operation = &operations[index as usize];
-        format!("{} \"{}\"", operation.client, operation.op)
-    };
-    if let Some(pair) = seqs.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-        return Err(InvalidOperations::DuplicateSeq { what: what(pair[1].1), seq: pair[1].0 });
-    }
-    match seqs.last() {
-        Some((seq, index)) if *seq > SEQ_MAX => {
-            Err(InvalidOperations::SeqTooLarge { what: what(*index), seq: *seq })
+
+    match &operation.outcome {
+        Outcome::Ok(_) | Outcome::Fail(_) if operation.completed.is_none() => {
+            Err(InvalidOperations::MissingCompletion { what: describe(operation) })
+        }
+        Outcome::Ok(reply) if !operation.op.is_answered_by(reply) => {
+            Err(InvalidOperations::MismatchedReply {
+                what: describe(operation),
+                reply: format!("{reply:?}"),
+            })
         }
         _ => Ok(()),
     }
+}
+
+/// Checks that the sequence numbers of all events are distinct and at most [`SEQ_MAX`].
+fn check_sequence_numbers(operations: &[Operation]) -> Result<(), InvalidOperations> {
+    // Each sequence number with the index of its operation.
+    let mut events: Vec<(u64, usize)> = Vec::with_capacity(2 * operations.len());
+    for (index, operation) in operations.iter().enumerate() {
+        events.push((operation.invoked.seq, index));
+        events.extend(operation.completed.map(|stamp| (stamp.seq, index)));
+    }
+    events.sort_unstable();
+
+    if let Some(pair) = events.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        let (seq, index) = pair[1];
+        return Err(InvalidOperations::DuplicateSeq { what: describe(&operations[index]), seq });
+    }
+
+    if let Some((seq, index)) = events.last().copied()
+        && seq > SEQ_MAX
+    {
+        return Err(InvalidOperations::SeqTooLarge { what: describe(&operations[index]), seq });
+    }
+    Ok(())
+}
+
+/// Names an operation in an error: `c2 "read r1"`.
+fn describe(operation: &Operation) -> String {
+    format!("{} \"{}\"", operation.client, operation.op)
 }
 
 #[cfg(test)]

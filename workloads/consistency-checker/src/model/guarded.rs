@@ -10,7 +10,7 @@ pub struct FencedRegister;
 
 /// The state of a fenced register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct State {
+pub struct FencedState {
     /// The value of the last accepted write.
     pub value: Option<Value>,
     /// The greatest token so far.
@@ -38,18 +38,23 @@ pub enum Output {
 }
 
 impl Model for FencedRegister {
-    type State = State;
+    type State = FencedState;
     type Input = Input;
     type Output = Output;
 
-    fn initial(&self) -> State {
-        State { value: None, greatest: Token(0) }
+    fn initial(&self) -> FencedState {
+        FencedState { value: None, greatest: Token(0) }
     }
 
-    fn step(&self, state: &State, input: &Input, output: Option<&Output>) -> Option<State> {
+    fn step(
+        &self,
+        state: &FencedState,
+        input: &Input,
+        output: Option<&Output>,
+    ) -> Option<FencedState> {
         let (answer, next) = match input {
             Input::Write(value, token) if *token >= state.greatest => {
-                (Output::Accepted, State { value: Some(*value), greatest: *token })
+                (Output::Accepted, FencedState { value: Some(*value), greatest: *token })
             }
             Input::Write(..) => (Output::Refused, *state),
             Input::Read => (Output::Held(state.value), *state),
@@ -72,7 +77,7 @@ impl Model for FencedRegister {
         }
     }
 
-    fn show_state(&self, state: &State) -> String {
+    fn show_state(&self, state: &FencedState) -> String {
         let value = state.value.map_or("absent".to_string(), |value| value.to_string());
         format!("{value} under token {}", state.greatest)
     }

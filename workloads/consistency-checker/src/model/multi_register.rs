@@ -58,9 +58,8 @@ impl Model for MultiRegister {
                     state.insert(key.clone(), value.clone());
                 }
                 Step::Read(key) => {
-                    let seen = seen.and_then(|seen| seen.get(index)).and_then(Option::as_ref);
                     let held = state.get(key).or(self.otherwise.as_ref());
-                    if seen.is_some() && seen != held {
+                    if read_value(seen, index).is_some_and(|read| Some(read) != held) {
                         return None;
                     }
                 }
@@ -87,24 +86,27 @@ impl Model for MultiRegister {
 
     fn show_state(&self, state: &BTreeMap<Key, Text>) -> String {
         let held: Vec<String> = state.iter().map(|(key, text)| format!("{key}={text}")).collect();
-        match held.is_empty() {
-            true => "as at the beginning".to_string(),
-            false => held.join(" "),
-        }
+        if held.is_empty() { "as at the beginning".to_string() } else { held.join(" ") }
     }
 
     fn show_call(&self, steps: &Transaction, seen: Option<&ReadValues>) -> String {
-        let step = |(index, step): (usize, &Step)| match step {
-            Step::Write(key, value) => format!("write {key}={value}"),
-            Step::Read(key) => match seen.and_then(|seen| seen.get(index)) {
-                Some(Some(value)) => format!("read {key}: {value}"),
-                _ => format!("read {key}"),
-            },
-        };
-        let steps: Vec<String> = steps.iter().enumerate().map(step).collect();
+        let mut shown = Vec::new();
+        for (index, step) in steps.iter().enumerate() {
+            shown.push(match (step, read_value(seen, index)) {
+                (Step::Write(key, value), _) => format!("write {key}={value}"),
+                (Step::Read(key), Some(value)) => format!("read {key}: {value}"),
+                (Step::Read(key), None) => format!("read {key}"),
+            });
+        }
+
         match seen {
-            Some(_) => steps.join(", "),
-            None => format!("{}, unknown", steps.join(", ")),
+            Some(_) => shown.join(", "),
+            None => format!("{}, unknown", shown.join(", ")),
         }
     }
+}
+
+/// Returns the value that the step at `index` read, if it is known.
+fn read_value(seen: Option<&ReadValues>, index: usize) -> Option<&Text> {
+    seen?.get(index)?.as_ref()
 }

@@ -46,6 +46,34 @@ pub enum Output {
     Held(Vec<Key>),
 }
 
+impl Queue {
+    /// Returns the state in which a read returns the elements `seen`.
+    fn state_with(self, seen: &[Key]) -> Vec<Key> {
+        let mut elements = seen.to_vec();
+        if self.order != Order::FirstIn {
+            elements.sort();
+        }
+        elements
+    }
+
+    fn enqueue(self, held: &mut Vec<Key>, element: &Key) {
+        let position = match self.order {
+            Order::FirstIn => held.len(),
+            Order::Any | Order::AnyNeverEmpty => held.partition_point(|other| other < element),
+        };
+        held.insert(position, element.clone());
+    }
+
+    /// Returns the position of `element`, if a dequeue may return it.
+    fn dequeue_position(self, held: &[Key], element: &Key) -> Option<usize> {
+        let position = held.iter().position(|other| other == element)?;
+        if self.order == Order::FirstIn && position > 0 {
+            return None;
+        }
+        Some(position)
+    }
+}
+
 impl Model for Queue {
     /// The elements: oldest first in a FIFO queue, otherwise sorted.
     type State = Vec<Key>;
@@ -57,50 +85,36 @@ impl Model for Queue {
     }
 
     fn step(&self, held: &Vec<Key>, input: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
-        let mut held = held.clone();
+        let mut after = held.clone();
         match (input, output) {
             (Input::Enqueue(element), None | Some(Output::Done)) => {
-                let at = match self.order {
-                    Order::FirstIn => held.len(),
-                    Order::Any | Order::AnyNeverEmpty => {
-                        held.partition_point(|other| other < element)
-                    }
-                };
-                held.insert(at, element.clone());
+                self.enqueue(&mut after, element)
             }
-            (Input::Dequeue(_), Some(Output::Took(None))) if held.is_empty() => {}
+
             (Input::Read, None) => {}
-            (Input::Read, Some(Output::Held(seen))) => {
-                let mut seen = seen.clone();
-                if self.order != Order::FirstIn {
-                    seen.sort();
-                }
-                if seen != held {
-                    return None;
-                }
-            }
+            (Input::Read, Some(Output::Held(seen))) if self.state_with(seen) == *held => {}
+
+            (Input::Dequeue(_), Some(Output::Took(None))) if held.is_empty() => {}
             (Input::Dequeue(_), Some(Output::Took(Some(element)))) => {
-                let at = held.iter().position(|other| other == element)?;
-                if self.order == Order::FirstIn && at > 0 {
-                    return None;
-                }
-                held.remove(at);
+                after.remove(self.dequeue_position(held, element)?);
             }
+
             // An indeterminate dequeue removes the head of a FIFO queue, and otherwise the element
             // that its input names.
-            (Input::Dequeue(named), None) => {
-                let at = match (self.order, named) {
-                    (Order::FirstIn, _) => (!held.is_empty()).then_some(0),
-                    (_, Some(element)) => held.iter().position(|other| other == element),
-                    (_, None) => return None,
-                };
-                if let Some(at) = at {
-                    held.remove(at);
+            (Input::Dequeue(_), None) if self.order == Order::FirstIn => {
+                if !held.is_empty() {
+                    after.remove(0);
                 }
             }
+            (Input::Dequeue(Some(element)), None) => {
+                if let Some(position) = self.dequeue_position(held, element) {
+                    after.remove(position);
+                }
+            }
+
             _ => return None,
         }
-        Some(held)
+        Some(after)
     }
 
     fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
@@ -133,13 +147,7 @@ impl Model for Queue {
 
     fn state_after(&self, _: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
         match output {
-            Some(Output::Held(seen)) => {
-                let mut seen = seen.clone();
-                if self.order != Order::FirstIn {
-                    seen.sort();
-                }
-                Some(seen)
-            }
+            Some(Output::Held(seen)) => Some(self.state_with(seen)),
             Some(Output::Took(None)) => Some(Vec::new()),
             _ => None,
         }

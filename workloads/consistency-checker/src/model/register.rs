@@ -75,6 +75,7 @@ impl Model for Register {
             (_, None) => (*held, true),
             _ => (*held, false),
         };
+
         is_right.then_some(after)
     }
 
@@ -97,12 +98,15 @@ impl Model for Register {
         (cause, answer): CallView<'_, Self>,
         (seen, output): CallView<'_, Self>,
     ) -> bool {
+        if self.is_read_only(cause, answer) {
+            return false;
+        }
         let written = match cause.action {
-            _ if self.is_read_only(cause, answer) => return false,
             Action::Read => return false,
             Action::Write(value) => value,
             Action::CompareAndSet(_, value) => Some(value),
         };
+
         match (seen.action, output) {
             (Action::Read, Some(Output::Held(value))) => *value == written,
             (Action::CompareAndSet(expect, _), Some(Output::Swapped(value))) => {
@@ -193,13 +197,48 @@ fn text(value: Option<Value>) -> String {
 /// information: local reads, reads without a response, failed operations, and those on other data
 /// types.
 pub fn calls(history: &History, ids: &[OperationId]) -> Vec<(OperationId, CallOf<Register>)> {
-    let call = |id: &OperationId| Some((*id, call(history.operation(*id))?));
-    ids.iter().filter_map(call).collect()
+    ids.iter().filter_map(|id| Some((*id, to_call(history.operation(*id))?))).collect()
 }
 
-fn call(operation: &Operation) -> Option<CallOf<Register>> {
-    let action = match &operation.op {
-        op if op.is_local() => return None,
+fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
+    if operation.op.is_local() {
+        return None;
+    }
+    let action = to_action(&operation.op)?;
+
+    let is_swap = matches!(action, Action::CompareAndSet(..));
+    let output = match &operation.outcome {
+        Outcome::Ok(Reply::Read(seen)) => Some(Output::Held(*seen)),
+        Outcome::Ok(Reply::Written | Reply::Deleted) => Some(Output::Written),
+        Outcome::Ok(Reply::Compared { swapped: true, observed }) => {
+            Some(Output::Swapped(*observed))
+        }
+        Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
+            Some(Output::Refused(*observed))
+        }
+        Outcome::Fail(reason) if is_swap && &*reason.0 == Reason::MISMATCH => {
+            Some(Output::RefusedSilently)
+        }
+        Outcome::Info(_) if !operation.op.is_read() => None,
+        Outcome::Ok(_) | Outcome::Fail(_) | Outcome::Info(_) => return None,
+    };
+
+    Some(Call {
+        client: operation.client,
+        input: Input { key: operation.op.key().clone(), action },
+        output,
+        began: operation.invoked.seq,
+        ended: operation.ended(),
+    })
+}
+
+/// Returns `None` for an operation that a register does not have.
+fn to_action(op: &Op) -> Option<Action> {
+    match op {
+        Op::Read { .. } => Some(Action::Read),
+        Op::Write { value, .. } => Some(Action::Write(Some(*value))),
+        Op::Delete { .. } => Some(Action::Write(None)),
+        Op::CompareAndSet { expect, value, .. } => Some(Action::CompareAndSet(*expect, *value)),
         Op::List { .. }
         | Op::Increment { .. }
         | Op::Add { .. }
@@ -219,33 +258,6 @@ fn call(operation: &Operation) -> Option<CallOf<Register>> {
         | Op::Send { .. }
         | Op::Poll { .. }
         | Op::Transaction(_)
-        | Op::Once { .. } => return None,
-        Op::Read { .. } => Action::Read,
-        Op::Write { value, .. } => Action::Write(Some(*value)),
-        Op::Delete { .. } => Action::Write(None),
-        Op::CompareAndSet { expect, value, .. } => Action::CompareAndSet(*expect, *value),
-    };
-    let is_swap = matches!(action, Action::CompareAndSet(..));
-    let output = match &operation.outcome {
-        Outcome::Ok(Reply::Read(seen)) => Some(Output::Held(*seen)),
-        Outcome::Ok(Reply::Written | Reply::Deleted) => Some(Output::Written),
-        Outcome::Ok(Reply::Compared { swapped: true, observed }) => {
-            Some(Output::Swapped(*observed))
-        }
-        Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
-            Some(Output::Refused(*observed))
-        }
-        Outcome::Fail(reason) if is_swap && &*reason.0 == Reason::MISMATCH => {
-            Some(Output::RefusedSilently)
-        }
-        Outcome::Info(_) if !operation.op.is_read() => None,
-        Outcome::Ok(_) | Outcome::Fail(_) | Outcome::Info(_) => return None,
-    };
-    Some(Call {
-        client: operation.client,
-        input: Input { key: operation.op.key().clone(), action },
-        output,
-        began: operation.invoked.seq,
-        ended: operation.ended(),
-    })
+        | Op::Once { .. } => None,
+    }
 }

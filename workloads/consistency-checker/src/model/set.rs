@@ -60,24 +60,31 @@ impl Model for Set {
     ) -> Option<BTreeSet<Value>> {
         let is_right = match (input.action, output) {
             (_, None) | (Action::Add(_) | Action::Remove(_), Some(Output::Done)) => true,
-            (Action::Contains(value), Some(Output::Contained(is))) => held.contains(&value) == *is,
+            (Action::Contains(value), Some(Output::Contained(is_present))) => {
+                held.contains(&value) == *is_present
+            }
+            // Comparing the lengths rules out duplicates.
             (Action::Read, Some(Output::Held(seen))) => {
-                seen.len() == held.len() && {
-                    let seen: BTreeSet<Value> = seen.iter().copied().collect();
-                    seen == *held
-                }
+                seen.len() == held.len()
+                    && seen.iter().copied().collect::<BTreeSet<Value>>() == *held
             }
             _ => false,
         };
-        is_right.then(|| {
-            let mut held = held.clone();
-            match input.action {
-                Action::Add(value) => held.insert(value),
-                Action::Remove(value) => held.remove(&value),
-                Action::Contains(_) | Action::Read => false,
-            };
-            held
-        })
+        if !is_right {
+            return None;
+        }
+
+        let mut after = held.clone();
+        match input.action {
+            Action::Add(value) => {
+                after.insert(value);
+            }
+            Action::Remove(value) => {
+                after.remove(&value);
+            }
+            Action::Contains(_) | Action::Read => {}
+        }
+        Some(after)
     }
 
     fn partition<'a>(&self, input: &'a Input) -> Option<&'a Key> {
@@ -90,14 +97,16 @@ impl Model for Set {
 
     fn explains(&self, (cause, _): CallView<'_, Self>, (seen, output): CallView<'_, Self>) -> bool {
         match (cause.action, seen.action, output) {
-            (Action::Add(one), Action::Contains(other), Some(Output::Contained(is))) => {
-                one == other && *is
+            (Action::Add(added), Action::Contains(tested), Some(Output::Contained(true))) => {
+                added == tested
             }
-            (Action::Remove(one), Action::Contains(other), Some(Output::Contained(is))) => {
-                one == other && !*is
+            (Action::Remove(removed), Action::Contains(tested), Some(Output::Contained(false))) => {
+                removed == tested
             }
-            (Action::Add(one), Action::Read, Some(Output::Held(seen))) => seen.contains(&one),
-            (Action::Remove(one), Action::Read, Some(Output::Held(seen))) => !seen.contains(&one),
+            (Action::Add(added), Action::Read, Some(Output::Held(seen))) => seen.contains(&added),
+            (Action::Remove(removed), Action::Read, Some(Output::Held(seen))) => {
+                !seen.contains(&removed)
+            }
             _ => false,
         }
     }

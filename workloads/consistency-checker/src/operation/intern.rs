@@ -26,10 +26,7 @@ impl Value {
     /// Returns the value for an integer in a file. An integer in the reserved range is interned.
     #[inline]
     pub fn number(number: i64) -> Self {
-        match number < NUMBERS_BEGIN {
-            true => Value::intern(&number.to_string()),
-            false => Value(number),
-        }
+        if number < NUMBERS_BEGIN { Value::intern(&number.to_string()) } else { Value(number) }
     }
 
     /// Returns the value for a string. Equal strings yield equal values.

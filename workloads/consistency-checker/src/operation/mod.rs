@@ -427,10 +427,10 @@ impl fmt::Display for Op {
             Op::List { prefix, .. } => write!(f, "list {prefix}*"),
             Op::Increment { key, by } | Op::Add { key, by } => write!(f, "add {by} to {key}"),
             Op::ReadSiblings { key, .. } => write!(f, "read {key}"),
-            Op::WriteSiblings { key, value, seen } => match seen.values.is_empty() {
-                true => write!(f, "write {key}={value}"),
-                false => write!(f, "write {key}={value} over {seen}"),
-            },
+            Op::WriteSiblings { key, value, seen } if seen.values.is_empty() => {
+                write!(f, "write {key}={value}")
+            }
+            Op::WriteSiblings { key, value, seen } => write!(f, "write {key}={value} over {seen}"),
             Op::Append { key, value } => write!(f, "append {value} to {key}"),
             Op::ReadList { key, .. } => write!(f, "read {key}"),
             Op::Enqueue { queue, value, .. } => write!(f, "enqueue {value} to {queue}"),
@@ -564,19 +564,20 @@ impl Reply {
     /// Returns whether two replies to `read` show the same data. Nodes that agree may differ in the
     /// contexts of siblings, and in the order in which they list a set.
     pub fn has_same_data(&self, other: &Reply, read: &Op) -> bool {
-        let sorted = |elements: &[Value]| {
-            let mut elements = elements.to_vec();
-            elements.sort_unstable();
-            elements
-        };
         match (self, other) {
-            (Reply::Siblings(one), Reply::Siblings(other)) => one.values == other.values,
-            (Reply::Listed(one), Reply::Listed(other)) if matches!(read, Op::List { .. }) => {
-                one == other || sorted(one) == sorted(other)
+            (Reply::Siblings(left), Reply::Siblings(right)) => left.values == right.values,
+            (Reply::Listed(left), Reply::Listed(right)) if matches!(read, Op::List { .. }) => {
+                left == right || sorted(left) == sorted(right)
             }
             _ => self == other,
         }
     }
+}
+
+fn sorted(elements: &[Value]) -> Vec<Value> {
+    let mut elements = elements.to_vec();
+    elements.sort_unstable();
+    elements
 }
 
 /// The outcome of an operation from its client's point of view, as in Jepsen.

@@ -27,6 +27,7 @@ pub fn encoded(op: &Op) -> Option<Op> {
             ],
             otherwise: vec![Step::Read(tail(queue))],
         }),
+        // The condition is that the position is empty, so `otherwise` is the branch that dequeues.
         Op::Dequeue { queue, at } => transaction(Transaction {
             conditions: vec![Condition(element(queue, *at), None)],
             then: vec![Step::Read(head(queue))],

@@ -111,12 +111,6 @@ impl Transaction {
 
 impl fmt::Display for Transaction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let listed = |f: &mut fmt::Formatter<'_>, steps: &[Step]| {
-            for (index, step) in steps.iter().enumerate() {
-                write!(f, "{}{step}", if index == 0 { "" } else { ", " })?;
-            }
-            Ok(())
-        };
         for (index, Condition(key, value)) in self.conditions.iter().enumerate() {
             f.write_str(if index == 0 { "if " } else { " and " })?;
             match value {
@@ -127,13 +121,22 @@ impl fmt::Display for Transaction {
         if !self.conditions.is_empty() {
             f.write_str(": ")?;
         }
-        listed(f, &self.then)?;
+
+        write_steps(f, &self.then)?;
         if !self.otherwise.is_empty() {
             f.write_str(", else ")?;
-            listed(f, &self.otherwise)?;
+            write_steps(f, &self.otherwise)?;
         }
         Ok(())
     }
+}
+
+/// Writes steps, separated by commas.
+fn write_steps(f: &mut fmt::Formatter<'_>, steps: &[Step]) -> fmt::Result {
+    for (index, step) in steps.iter().enumerate() {
+        write!(f, "{}{step}", if index == 0 { "" } else { ", " })?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -245,9 +245,12 @@ impl Judgement {
     /// and only if it could judge every acknowledged write.
     pub fn discarded_writes(&self) -> Option<DiscardedWrites> {
         let count = |name: &str| self.counts.get(name).copied();
-        let (discarded, acknowledged) = (count(DiscardedWrites::COUNT)?, count("acknowledged")?);
-        (acknowledged > 0 && count("unjudged").unwrap_or(0) == 0)
-            .then_some(DiscardedWrites { discarded, acknowledged })
+        let discarded = count(DiscardedWrites::COUNT)?;
+        let acknowledged = count("acknowledged")?;
+        if acknowledged == 0 || count("unjudged").unwrap_or(0) > 0 {
+            return None;
+        }
+        Some(DiscardedWrites { discarded, acknowledged })
     }
 
     /// Returns the verified writes, if this is the judgement on durability. Every workload has one.

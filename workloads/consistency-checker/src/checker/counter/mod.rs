@@ -20,9 +20,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::iter::Peekable;
+use std::vec;
 
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings};
+use super::support::findings::{Candidate, Findings, Rank};
 use super::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use super::unjudged;
 use crate::history::{History, Operation, OperationId};
@@ -42,6 +44,7 @@ pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
+
     let mut counters: BTreeMap<&str, CounterHistory> = BTreeMap::new();
     for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
         let counter = counters.entry(operation.op.key().as_str()).or_default();
@@ -49,22 +52,22 @@ pub fn check(history: &History) -> Judgement {
             return Judgement::unknown(NAME, why);
         }
     }
+
     let mut findings = Findings::new();
-    let (mut increments, mut reads) = (0, 0);
+    let mut increments = 0;
+    let mut reads = 0;
     for counter in counters.values() {
         increments += counter.increments;
         reads += counter.reads;
         counter.check(&mut findings);
     }
-    let (verdict, summary) = match increments {
-        0 => (
-            Verdict::Unknown,
-            "no increment was acknowledged, so nothing can be checked".to_string(),
-        ),
-        _ => {
-            let (increments, reads) = (counted(increments, "increment"), counted(reads, "read"));
-            (Verdict::Pass, format!("one order of {increments} and {reads} exists"))
-        }
+
+    let (verdict, summary) = if increments == 0 {
+        (Verdict::Unknown, "no increment was acknowledged, so nothing can be checked".to_string())
+    } else {
+        let increments = counted(increments, "increment");
+        let reads = counted(reads, "read");
+        (Verdict::Pass, format!("one order of {increments} and {reads} exists"))
     };
     findings
         .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
@@ -82,6 +85,7 @@ struct CounterHistory {
     reads: u64,
 }
 
+/// An acknowledged increment or read.
 #[derive(Clone, Copy)]
 struct SumObservation {
     time: Interval,
@@ -89,10 +93,19 @@ struct SumObservation {
     is_final: bool,
 }
 
+/// The first end of an operation that saw at least some sum. All increments up to that sum must have
+/// begun by then.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Deadline {
+    end: LogicalTime,
+    by: OperationId,
+}
+
+/// The proof of an anomaly.
 #[derive(Clone, Copy, Debug)]
 enum CounterViolation {
     /// Two increments made the same sum.
-    SameSum { one: OperationId, other: OperationId },
+    SameSum { first: OperationId, second: OperationId },
     /// A sum exceeds the number of increments sent so far.
     TooHigh { seen: OperationId, sent: u64 },
     /// A sum is negative, or an increment returned zero.
@@ -122,104 +135,164 @@ impl CounterHistory {
             }
             (other, _) => return Err(format!("a counter with \"{other}\" is undecided")),
         };
-        *(if is_read { &mut self.reads } else { &mut self.increments }) += 1;
-        self.by_sum.entry(value).or_default().push(SumObservation {
-            time,
-            is_read,
-            is_final: operation.is_final,
-        });
+
+        if is_read {
+            self.reads += 1;
+        } else {
+            self.increments += 1;
+        }
+        let observation = SumObservation { time, is_read, is_final: operation.is_final };
+        self.by_sum.entry(value).or_default().push(observation);
         Ok(())
     }
 
+    /// Builds the order that the sums force, lowest sum first, and compares it with real time.
     fn check(&self, findings: &mut Findings<CounterViolation>) {
-        let mut unnumbered = self.unnumbered.clone();
-        unnumbered.sort_unstable_by_key(|increment| (increment.begin, increment.by));
-        let mut unnumbered = unnumbered.into_iter().peekable();
-        // The unassigned increments that have begun, earliest end first.
-        let mut waiting: BinaryHeap<Reverse<(LogicalTime, OperationId)>> = BinaryHeap::new();
+        let mut unassigned = UnassignedIncrements::new(&self.unnumbered);
         let mut order = ForcedOrder::new();
         // The previous sum, which is also the number of increments assigned so far.
         let mut below = 0;
-        // For each sum, the first end of an operation that saw at least that sum. All increments up
-        // to the sum must have begun by then.
-        let mut deadlines: Vec<(i64, LogicalTime, OperationId)> = Vec::new();
-        let mut first = (NEVER, OperationId(0));
-        for (value, seen) in self.by_sum.iter().rev() {
-            for SumObservation { time, .. } in seen {
-                first = first.min((time.end, time.by));
-            }
-            deadlines.push((*value, first.0, first.1));
-        }
-        deadlines.reverse();
+        // Once the sums contradict the increments, no more increments are assigned.
         let mut is_broken = false;
-        for ((value, seen), (_, deadline, by)) in self.by_sum.iter().zip(deadlines) {
-            let group = |is_read| seen.iter().filter(move |other| other.is_read == is_read);
-            let mut increments: Vec<Interval> =
-                group(false).map(|increment| increment.time).collect();
-            increments.sort_unstable_by_key(|increment| increment.begin);
-            for pair in increments.windows(2) {
-                let (one, other) = (pair[0].by, pair[1].by);
-                let span = pair[1].begin - pair[0].begin;
-                findings.add(
-                    AnomalyKind::LostUpdate,
-                    other,
-                    (2, span),
-                    CounterViolation::SameSum { one, other },
-                );
-                is_broken = true;
-            }
-            let least = if increments.is_empty() { 0 } else { 1 };
-            if *value < least {
-                let by = group(least == 0).next().map_or(by, |first| first.time.by);
-                findings.add(
-                    AnomalyKind::Phantom,
-                    by,
-                    (1, 0),
-                    CounterViolation::TooLow { seen: by },
-                );
-                is_broken = true;
-            }
+
+        for ((&sum, observations), deadline) in self.by_sum.iter().zip(self.deadlines()) {
+            is_broken |= report_same_sum(observations, findings);
+            is_broken |= report_too_low(sum, observations, findings);
+
             // The sums that no increment returned, including this one if it was only read.
-            let known = i64::from(!increments.is_empty());
-            let missing = value - below - known;
+            let was_returned = observations.iter().any(|observation| !observation.is_read);
+            let missing = sum - below - i64::from(was_returned);
             for filled in 0..missing {
                 if is_broken {
                     break;
                 }
-                while let Some(increment) =
-                    unnumbered.next_if(|increment| increment.begin <= deadline)
-                {
-                    waiting.push(Reverse((increment.end, increment.by)));
-                }
-                match waiting.pop() {
-                    Some(Reverse((end, _))) => is_broken = report_missed(&order, end, findings),
+                is_broken = match unassigned.take_first_ended(deadline.end) {
+                    Some(end) => report_missed(&order, end, findings),
                     None => {
-                        let sent = u64::try_from(below + filled).unwrap_or(0);
-                        let proof = CounterViolation::TooHigh { seen: by, sent };
-                        findings.add(AnomalyKind::Phantom, by, (1, 0), proof);
-                        is_broken = true;
+                        report_too_high(deadline.by, below + filled, findings);
+                        true
                     }
-                }
+                };
             }
-            below = *value;
-            // The increment to a value comes before the reads of it.
-            for is_read in [false, true] {
-                let members = group(is_read).map(|member| (member.time, member.is_final));
-                order.push_group(members, |(earlier, _), (later, is_final)| {
-                    let (kind, culprit) = match is_final && !is_read {
-                        true => (AnomalyKind::LostWrite, earlier.by),
-                        false => (AnomalyKind::StaleRead, later.by),
-                    };
-                    let proof = CounterViolation::Decrease { earlier: earlier.by, later: later.by };
-                    findings.add(kind, culprit, (2, later.begin - earlier.end), proof);
-                });
-            }
+
+            below = sum;
+            extend_order(&mut order, observations, findings);
         }
+
         // The unassigned increments come after all observed sums.
-        waiting.extend(unnumbered.map(|increment| Reverse((increment.end, increment.by))));
-        if let Some(Reverse((end, _))) = waiting.pop().filter(|_| !is_broken) {
+        if !is_broken && let Some(end) = unassigned.take_first_ended(NEVER) {
             report_missed(&order, end, findings);
         }
+    }
+
+    /// Returns the deadline of each sum, in the order of `by_sum`.
+    fn deadlines(&self) -> Vec<Deadline> {
+        let mut deadlines = Vec::new();
+        let mut first = Deadline { end: NEVER, by: OperationId(0) };
+        for observations in self.by_sum.values().rev() {
+            for SumObservation { time, .. } in observations {
+                first = first.min(Deadline { end: time.end, by: time.by });
+            }
+            deadlines.push(first);
+        }
+
+        deadlines.reverse();
+        deadlines
+    }
+}
+
+/// The increments of unknown sum that have not been assigned a sum yet.
+struct UnassignedIncrements {
+    /// Those that have not begun, in order of invocation.
+    upcoming: Peekable<vec::IntoIter<Interval>>,
+    /// Those that have begun, earliest end first.
+    begun: BinaryHeap<Reverse<(LogicalTime, OperationId)>>,
+}
+
+impl UnassignedIncrements {
+    fn new(increments: &[Interval]) -> Self {
+        let mut upcoming = increments.to_vec();
+        upcoming.sort_unstable_by_key(|increment| (increment.begin, increment.by));
+        UnassignedIncrements { upcoming: upcoming.into_iter().peekable(), begun: BinaryHeap::new() }
+    }
+
+    /// Of the increments that had begun by `deadline`, removes the one that ended first, and returns
+    /// its end. Deadlines must not decrease from call to call.
+    fn take_first_ended(&mut self, deadline: LogicalTime) -> Option<LogicalTime> {
+        while let Some(increment) = self.upcoming.next_if(|next| next.begin <= deadline) {
+            self.begun.push(Reverse((increment.end, increment.by)));
+        }
+        self.begun.pop().map(|Reverse((end, _))| end)
+    }
+}
+
+/// Reports a lost update if several observations of one sum are increments. Returns whether they are.
+fn report_same_sum(
+    observations: &[SumObservation],
+    findings: &mut Findings<CounterViolation>,
+) -> bool {
+    let increments = observations.iter().filter(|observation| !observation.is_read);
+    let mut times: Vec<Interval> = increments.map(|increment| increment.time).collect();
+    times.sort_unstable_by_key(|time| time.begin);
+
+    for pair in times.windows(2) {
+        let rank = Rank { operations: 2, span: pair[1].begin - pair[0].begin };
+        let proof = CounterViolation::SameSum { first: pair[0].by, second: pair[1].by };
+        findings.add(AnomalyKind::LostUpdate, pair[1].by, rank, proof);
+    }
+    times.len() > 1
+}
+
+/// Reports a sum that is negative, or that is zero although an increment returned it. Returns
+/// whether it is.
+fn report_too_low(
+    sum: i64,
+    observations: &[SumObservation],
+    findings: &mut Findings<CounterViolation>,
+) -> bool {
+    let increment = observations.iter().find(|observation| !observation.is_read);
+    let least = if increment.is_some() { 1 } else { 0 };
+    if sum >= least {
+        return false;
+    }
+
+    let seen = increment.unwrap_or(&observations[0]).time.by;
+    findings.add(
+        AnomalyKind::Phantom,
+        seen,
+        Rank::operations(1),
+        CounterViolation::TooLow { seen },
+    );
+    true
+}
+
+/// Reports that the operation `seen` returned more than the increments that were `sent`.
+fn report_too_high(seen: OperationId, sent: i64, findings: &mut Findings<CounterViolation>) {
+    let proof = CounterViolation::TooHigh { seen, sent: u64::try_from(sent).unwrap_or(0) };
+    findings.add(AnomalyKind::Phantom, seen, Rank::operations(1), proof);
+}
+
+/// Appends the observations of one sum to `order`, and reports those that ended before one of a
+/// lower sum began. `order` remembers of each operation whether it is final.
+fn extend_order(
+    order: &mut ForcedOrder<bool>,
+    observations: &[SumObservation],
+    findings: &mut Findings<CounterViolation>,
+) {
+    // The increment to a value comes before the reads of it.
+    for is_read in [false, true] {
+        let group = observations.iter().filter(|observation| observation.is_read == is_read);
+        let members = group.map(|member| (member.time, member.is_final));
+
+        order.push_group(members, |(earlier, _), (later, is_later_final)| {
+            let rank = Rank { operations: 2, span: later.begin - earlier.end };
+            let proof = CounterViolation::Decrease { earlier: earlier.by, later: later.by };
+            if is_later_final && !is_read {
+                findings.add(AnomalyKind::LostWrite, earlier.by, rank, proof);
+            } else {
+                findings.add(AnomalyKind::StaleRead, later.by, rank, proof);
+            }
+        });
     }
 }
 
@@ -231,26 +304,23 @@ fn report_missed(
     findings: &mut Findings<CounterViolation>,
 ) -> bool {
     let Some((Interval { by, .. }, _)) = order.began_after(end) else { return false };
-    findings.add(
-        AnomalyKind::StaleRead,
-        by,
-        (3, 0),
-        CounterViolation::MissedIncrement { seen: by },
-    );
+    let proof = CounterViolation::MissedIncrement { seen: by };
+    findings.add(AnomalyKind::StaleRead, by, Rank::operations(3), proof);
     true
 }
 
 fn explain(history: &History, candidate: &Candidate<CounterViolation>) -> Anomaly {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
+
     let (operations, sentence) = match candidate.proof {
-        CounterViolation::SameSum { one, other } => (
-            vec![one, other],
-            format!(
+        CounterViolation::SameSum { first, second } => {
+            let sentence = format!(
                 "{}; {}: both added one, but both got the same result.",
-                describe(one),
-                describe(other)
-            ),
-        ),
+                describe(first),
+                describe(second)
+            );
+            (vec![first, second], sentence)
+        }
         CounterViolation::TooHigh { seen, sent } => {
             let sent = counted(sent, "increment");
             let sentence = format!("{}, but only {sent} had been sent before.", describe(seen));

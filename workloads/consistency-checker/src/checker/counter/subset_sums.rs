@@ -37,11 +37,13 @@ impl SubsetSums {
         self.bounds = (self.bounds.0 + amount.min(0), self.bounds.1 + amount.max(0));
 
         let Some(ranges) = &mut self.ranges else { return };
+        // A subset either leaves the amount out, or includes it, which shifts its sum.
         let shift = amount / self.divisor;
         for index in 0..ranges.len() {
             ranges.push((ranges[index].0 + shift, ranges[index].1 + shift));
         }
 
+        // Merge the ranges that overlap or touch.
         ranges.sort();
         ranges.dedup_by(|next, kept| {
             let is_adjacent = next.0 <= kept.1 + 1;
@@ -78,8 +80,8 @@ impl SubsetSums {
     }
 }
 
-fn greatest_common_divisor(one: i128, other: i128) -> i128 {
-    if other == 0 { one.abs() } else { greatest_common_divisor(other, one % other) }
+fn greatest_common_divisor(a: i128, b: i128) -> i128 {
+    if b == 0 { a.abs() } else { greatest_common_divisor(b, a % b) }
 }
 
 #[cfg(test)]

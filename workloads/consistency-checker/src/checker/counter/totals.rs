@@ -14,13 +14,13 @@ use std::collections::BTreeMap;
 use super::{NAME, additions};
 use crate::checker::search::{Budget, Decision};
 use crate::checker::support::explanation;
-use crate::checker::support::findings::{Findings, with_anomalies};
+use crate::checker::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use crate::checker::support::time::{LogicalTime, begin, end};
 use crate::checker::unjudged;
 use crate::history::level::{EVENTUAL, Level};
 use crate::history::{History, Operation, OperationId};
-use crate::model::Call;
 use crate::model::counter::{Action, Counter, Input, Output};
+use crate::model::{Call, CallOf};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
@@ -72,52 +72,74 @@ pub fn check(history: &History) -> Judgement {
         Ok(counters) => counters,
         Err(why) => return Judgement::unknown(NAME, why),
     };
-    let level = history.header.consistency.filter(Level::is_convergent);
-    let may_be_stale = level.is_some_and(|level| *level.spec == EVENTUAL);
-    let is_linearizable = level.is_none();
-    let (mut findings, mut unordered, mut adds, mut reads) = (Findings::new(), Vec::new(), 0, 0);
+    let level = match history.header.consistency.filter(Level::is_convergent) {
+        None => CounterLevel::Linearizable,
+        Some(level) if *level.spec == EVENTUAL => CounterLevel::Eventual,
+        Some(_) => CounterLevel::Regular,
+    };
+
+    let mut findings = Findings::new();
+    let mut unordered = Vec::new();
+    let mut adds = 0;
+    let mut reads = 0;
     for counter in counters.values() {
-        let mut acknowledged: Vec<(LogicalTime, OperationId)> =
-            counter.acknowledged().map(|add| (end(add), add.id)).collect();
-        acknowledged.sort_unstable();
-        adds += acknowledged.len() as u64;
+        adds += counter.acknowledged().count() as u64;
         reads += counter.reads.len() as u64;
+
         let found_before = findings.count();
-        for read in &counter.reads {
-            let most = counter.adds.partition_point(|add| begin(add) < end(read));
-            let least = acknowledged.partition_point(|(ended, _)| *ended < begin(read));
-            let rank = (2, u64::from(read.id.0));
-            if !(0..=most as i64).contains(&total(read)) {
-                let last = most.checked_sub(1).map(|index| counter.adds[index].id);
-                findings.add(AnomalyKind::Phantom, read.id, rank, (most, last));
-            } else if total(read) < least as i64 && !may_be_stale && !read.op.is_local() {
-                let last = Some(acknowledged[least - 1].1);
-                findings.add(AnomalyKind::StaleRead, read.id, rank, (least, last));
-            }
-        }
-        if is_linearizable && findings.count() == found_before {
-            unordered.extend(counter.without_order());
+        counter.check_bounds(level, &mut findings);
+        if level == CounterLevel::Linearizable && findings.count() == found_before {
+            unordered.extend(counter.find_non_linearizable());
         }
     }
-    let all = format!("{} and {}", counted(adds, "add"), counted(reads, "read"));
-    let (verdict, summary) = match (adds.min(reads), is_linearizable, may_be_stale) {
-        (0, ..) => (Verdict::Unknown, format!("{all} succeeded, so nothing can be checked")),
-        (_, true, _) => (Verdict::Pass, format!("one order of {all} exists")),
-        (_, _, true) => (Verdict::Pass, format!("{all}; no total exceeds the adds that were sent")),
-        _ => (Verdict::Pass, format!("{all}; each total lies between acknowledged and sent")),
-    };
-    let judgement = findings.judge(NAME, verdict, summary, |candidate| {
-        let (read, (bound, last)) = (history.operation(candidate.culprit), candidate.proof);
-        let (saw, adds) = (explanation::saw(read), counted(bound as u64, "add"));
-        let sentence = match candidate.kind {
-            AnomalyKind::StaleRead => {
-                format!("{saw}, but {adds} of 1 had been acknowledged before.")
-            }
-            _ => format!("{saw}, but {adds} of 1 had been sent by then, not counting failed ones."),
-        };
-        candidate.anomaly(read.op.key(), last, vec![sentence])
-    });
+
+    let (verdict, summary) = summarize(level, adds, reads);
+    let judgement = findings.judge(NAME, verdict, summary, |candidate| explain(history, candidate));
     with_anomalies(judgement, unordered).with_counts(&[("adds", adds), ("reads", reads)])
+}
+
+/// What the reads of a counter must satisfy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CounterLevel {
+    Eventual,
+    Regular,
+    Linearizable,
+}
+
+/// The bound that a total violates.
+#[derive(Clone, Copy)]
+struct ViolatedBound {
+    /// The number of adds that had been sent, or for a stale read acknowledged.
+    adds: usize,
+    /// The last of these adds.
+    last: Option<OperationId>,
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(level: CounterLevel, adds: u64, reads: u64) -> (Verdict, String) {
+    let all = format!("{} and {}", counted(adds, "add"), counted(reads, "read"));
+    if adds == 0 || reads == 0 {
+        return (Verdict::Unknown, format!("{all} succeeded, so nothing can be checked"));
+    }
+
+    let summary = match level {
+        CounterLevel::Linearizable => format!("one order of {all} exists"),
+        CounterLevel::Eventual => format!("{all}; no total exceeds the adds that were sent"),
+        CounterLevel::Regular => format!("{all}; each total lies between acknowledged and sent"),
+    };
+    (Verdict::Pass, summary)
+}
+
+fn explain(history: &History, candidate: &Candidate<ViolatedBound>) -> Anomaly {
+    let read = history.operation(candidate.culprit);
+    let saw = explanation::saw(read);
+    let adds = counted(candidate.proof.adds as u64, "add");
+
+    let sentence = match candidate.kind {
+        AnomalyKind::StaleRead => format!("{saw}, but {adds} of 1 had been acknowledged before."),
+        _ => format!("{saw}, but {adds} of 1 had been sent by then, not counting failed ones."),
+    };
+    candidate.anomaly(read.op.key(), candidate.proof.last, vec![sentence])
 }
 
 impl<'h> CounterOperations<'h> {
@@ -125,36 +147,53 @@ impl<'h> CounterOperations<'h> {
         self.adds.iter().copied().filter(|add| add.reply().is_some())
     }
 
+    /// Compares each total with the adds that were sent before its read ended, and with those that
+    /// were acknowledged before it began.
+    fn check_bounds(&self, level: CounterLevel, findings: &mut Findings<ViolatedBound>) {
+        let mut acknowledged: Vec<(LogicalTime, OperationId)> =
+            self.acknowledged().map(|add| (end(add), add.id)).collect();
+        acknowledged.sort_unstable();
+
+        for read in &self.reads {
+            let most = self.adds.partition_point(|add| begin(add) < end(read));
+            let least = acknowledged.partition_point(|(ended, _)| *ended < begin(read));
+            let may_be_stale = level == CounterLevel::Eventual || read.op.is_local();
+            let rank = Rank { operations: 2, span: u64::from(read.id.0) };
+
+            if !(0..=most as i64).contains(&total(read)) {
+                let last = most.checked_sub(1).map(|index| self.adds[index].id);
+                let bound = ViolatedBound { adds: most, last };
+                findings.add(AnomalyKind::Phantom, read.id, rank, bound);
+            } else if total(read) < least as i64 && !may_be_stale {
+                let (_, last) = acknowledged[least - 1];
+                let bound = ViolatedBound { adds: least, last: Some(last) };
+                findings.add(AnomalyKind::StaleRead, read.id, rank, bound);
+            }
+        }
+    }
+
     /// Returns the proof that no order of the operations explains all totals, if none does.
-    fn without_order(&self) -> Option<Anomaly> {
+    fn find_non_linearizable(&self) -> Option<Anomaly> {
         let reads = self.reads.iter().filter(|read| !read.op.is_local());
         let mut operations: Vec<&Operation> = self.adds.iter().chain(reads).copied().collect();
         operations.sort_unstable_by_key(|operation| operation.id);
-        let call = |operation: &&Operation| {
-            let (action, output) = match operation.op.is_read() {
-                true => (Action::Read, Output::Sum(total(operation))),
-                false => (Action::Add(1), Output::Done),
-            };
-            Call {
-                client: operation.client,
-                input: Input { key: operation.op.key().clone(), action },
-                output: operation.reply().map(|_| output),
-                began: begin(operation),
-                ended: operation.ended().map(|_| end(operation)),
-            }
-        };
-        let (model, calls) = (Counter { initial: 0 }, Vec::from_iter(operations.iter().map(call)));
+        let calls: Vec<CallOf<Counter>> = operations.iter().copied().map(as_call).collect();
+
         // Equal amounts need no search, so the budget is not used and there is always a decision.
+        let model = Counter { initial: 0 };
         let Decision::Impossible(dead_end) = additions::decide(&model, &calls, Budget::default())
         else {
             return None;
         };
         let proof = additions::explain(&model, &calls, &dead_end).expect("the amounts are equal");
-        let (reads, adds): (Vec<&Operation>, Vec<_>) =
-            proof.calls.iter().map(|index| operations[*index]).partition(|one| one.op.is_read());
+
+        let involved = proof.calls.iter().map(|index| operations[*index]);
+        let shown_reads = involved.clone().filter(|operation| operation.op.is_read());
+        let shown_adds = involved.filter(|operation| !operation.op.is_read()).take(ADDS_SHOWN);
         let mut shown: Vec<OperationId> =
-            reads.iter().chain(adds.iter().take(ADDS_SHOWN)).map(|one| one.id).collect();
+            shown_reads.chain(shown_adds).map(|operation| operation.id).collect();
         shown.sort_unstable();
+
         let culprit = operations[proof.refused];
         Some(Anomaly {
             kind: AnomalyKind::NonLinearizable,
@@ -164,5 +203,19 @@ impl<'h> CounterOperations<'h> {
             swaps: Vec::new(),
             explanation: proof.sentences,
         })
+    }
+}
+
+/// Translates a read or an add for [`additions`].
+fn as_call(operation: &Operation) -> CallOf<Counter> {
+    let is_read = operation.op.is_read();
+    let action = if is_read { Action::Read } else { Action::Add(1) };
+    let output = if is_read { Output::Sum(total(operation)) } else { Output::Done };
+    Call {
+        client: operation.client,
+        input: Input { key: operation.op.key().clone(), action },
+        output: operation.reply().map(|_| output),
+        began: begin(operation),
+        ended: operation.ended().map(|_| end(operation)),
     }
 }

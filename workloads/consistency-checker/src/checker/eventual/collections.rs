@@ -7,15 +7,15 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{WrongRead, add_unwritten, is_acknowledged, is_rejected, written};
-use crate::checker::final_state::final_reads::FinalReads;
+use crate::checker::final_state::final_reads::{FinalReads, ObjectId};
 use crate::checker::final_state::lost_write;
 use crate::checker::final_state::tally::Tally;
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
-use crate::checker::support::findings::Findings;
+use crate::checker::support::findings::{Findings, Rank};
 use crate::checker::support::time::{begin, end};
 use crate::history::{History, Kind, Operation};
-use crate::operation::{Key, Op, Reply, Value};
+use crate::operation::{Reply, Value};
 use crate::verdict::{AnomalyKind, Judgement};
 
 /// The adds of one set or list.
@@ -33,11 +33,14 @@ fn collections(history: &History) -> FxHashMap<&str, Collection<'_>> {
     let mut collections: FxHashMap<&str, Collection<'_>> = FxHashMap::default();
     for add in &history.operations {
         let Some(Some(element)) = written(add) else { continue };
-        let key = prefixes.set_of(add.op.key()).map_or(add.op.key(), |set| prefixes.all()[set]);
+        let key = prefixes.read_key(add.op.key());
         let collection = collections.entry(key.as_str()).or_default();
         collection.adds.insert(element, add);
-        collection.acknowledged.extend(is_acknowledged(add).then_some(add));
+        if is_acknowledged(add) {
+            collection.acknowledged.push(add);
+        }
     }
+
     for collection in collections.values_mut() {
         collection.acknowledged.sort_unstable_by_key(|add| end(add));
     }
@@ -57,14 +60,6 @@ pub(super) fn elements(read: &Operation) -> Option<&[Value]> {
     }
 }
 
-/// Returns the name of the register, set or list that a read is about.
-pub(super) fn name(read: &Operation) -> Key {
-    match &read.op {
-        Op::List { prefix, .. } => Key::new(explanation::set(prefix)),
-        other => other.key().clone(),
-    }
-}
-
 /// Describes an add to the collection that `read` is about.
 pub(super) fn added(add: &Operation, read: &Operation) -> String {
     explanation::added(add, read.op.key(), Times::End)
@@ -76,38 +71,61 @@ pub(super) fn check_reads<'h>(
     is_regular: bool,
     findings: &mut Findings<WrongRead<'h>>,
 ) -> u64 {
-    let (collections, empty) = (collections(history), Collection::default());
+    let collections = collections(history);
+    let empty = Collection::default();
+
     let mut reads = 0;
     for read in &history.operations {
         let Some(elements) = elements(read) else { continue };
         reads += u64::from(!is_regular || !read.op.is_local());
+
         let collection = collections.get(read.op.key().as_str()).unwrap_or(&empty);
+        let held = collection.check_elements(read, elements, findings);
+        if is_regular && !read.op.is_local() {
+            collection.report_missed_add(read, &held, findings);
+        }
+    }
+    reads
+}
+
+impl<'h> Collection<'h> {
+    /// Reports the elements of a read that are repeated, or that no add explains. Returns those
+    /// that an add explains.
+    fn check_elements(
+        &self,
+        read: &Operation,
+        elements: &[Value],
+        findings: &mut Findings<WrongRead<'h>>,
+    ) -> FxHashSet<Value> {
         let mut held = FxHashSet::default();
         for element in elements {
-            match collection.adds.get(element).copied() {
+            match self.adds.get(element).copied() {
                 Some(add) if !is_rejected(add) && begin(add) < end(read) => {
                     if !held.insert(*element) {
-                        findings.add(
-                            AnomalyKind::Duplicate,
-                            read.id,
-                            (2, 0),
-                            WrongRead::Duplicate(add),
-                        );
+                        let proof = WrongRead::Duplicate(add);
+                        findings.add(AnomalyKind::Duplicate, read.id, Rank::operations(2), proof);
                     }
                 }
                 add => add_unwritten(findings, read, Some(*element), add),
             }
         }
-        if is_regular && !read.op.is_local() {
-            let mut before =
-                collection.acknowledged.iter().take_while(|add| end(add) < begin(read));
-            if let Some(add) = before.find(|add| !is_in(&held, add)) {
-                let size = (2, begin(read) - end(add));
-                findings.add(AnomalyKind::StaleRead, read.id, size, WrongRead::Missed(add));
-            }
+        held
+    }
+
+    /// Reports the first add that was acknowledged before a read began, but that is not among the
+    /// elements that it `held`.
+    fn report_missed_add(
+        &self,
+        read: &Operation,
+        held: &FxHashSet<Value>,
+        findings: &mut Findings<WrongRead<'h>>,
+    ) {
+        let mut before = self.acknowledged.iter().take_while(|add| end(add) < begin(read));
+        if let Some(&add) = before.find(|add| !is_in(held, add)) {
+            let rank = Rank { operations: 2, span: begin(read) - end(add) };
+            findings.add(AnomalyKind::StaleRead, read.id, rank, WrongRead::Missed(add));
         }
     }
-    reads
 }
 
 fn is_in(elements: &FxHashSet<Value>, add: &Operation) -> bool {
@@ -120,25 +138,29 @@ pub(super) fn check_writes(history: &History) -> Judgement {
     let mut collections: Vec<_> = collections(history).into_iter().collect();
     collections.sort_unstable_by_key(|(key, _)| *key);
 
+    let is_set = history.header.kind == Kind::Set;
     let mut tally = Tally { discarded: Some(0), ..Tally::default() };
     let mut findings = Findings::new();
     for (key, Collection { acknowledged, .. }) in collections {
-        let reads = final_reads.of_key(key, history.header.kind == Kind::Set);
+        let reads = final_reads.reads_of_object(ObjectId { key, is_set });
         let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
+
         let held = reads.iter().filter_map(|read| elements(read)).flatten().copied().collect();
         for add in acknowledged {
             if is_in(&held, add) {
                 tally.observed += 1;
             } else {
                 tally.lost += 1;
-                findings.add(AnomalyKind::LostWrite, add.id, (2, 0), reads);
+                findings.add(AnomalyKind::LostWrite, add.id, Rank::operations(2), reads);
             }
         }
     }
 
     tally.judge(lost_write::NAME, findings, |found| {
-        let (add, reads) = (history.operation(found.culprit), found.proof);
+        let add = history.operation(found.culprit);
+        let reads = found.proof;
         let sentence = format!("{}; at the end no node holds this element.", added(add, reads[0]));
-        found.anomaly(&name(reads[0]), reads.iter().map(|read| read.id), vec![sentence])
+        let name = explanation::object_name(reads[0]);
+        found.anomaly(&name, reads.iter().map(|read| read.id), vec![sentence])
     })
 }

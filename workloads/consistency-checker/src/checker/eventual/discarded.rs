@@ -18,21 +18,30 @@ pub(super) fn in_conflict(register: &Register<'_>, operations: &[&Operation]) ->
     let mut previous: Option<&Operation> = None;
     // The sites that have returned an older value since `previous` was acknowledged.
     let mut behind: Vec<Site> = Vec::new();
+
     for operation in operations {
-        let site = Site::of(operation);
-        if let Some(previous) = previous.filter(|previous| end(previous) < begin(operation))
-            && let Some((_, source)) =
-                observed(operation).and_then(|value| register.source(value, operation))
+        let site = Site::handling(operation);
+
+        // An answer after `previous` was acknowledged shows whether its site is behind.
+        if let Some(previous) = previous
+            && end(previous) < begin(operation)
+            && let Some(value) = observed(operation)
+            && let Some((_, source)) = register.source(value, operation)
         {
             behind.retain(|other| *other != site);
-            behind.extend((source.begin < begin(previous)).then_some(site));
+            if source.begin < begin(previous) {
+                behind.push(site);
+            }
         }
+
         if is_acknowledged(operation) {
-            let conflicting = previous.replace(operation).filter(|previous| {
-                Site::of(previous) != site
-                    && (begin(operation) < end(previous) || behind.contains(&site))
-            });
-            conflicts.extend(conflicting.map(|previous| previous.id));
+            if let Some(previous) = previous
+                && Site::handling(previous) != site
+                && (begin(operation) < end(previous) || behind.contains(&site))
+            {
+                conflicts.push(previous.id);
+            }
+            previous = Some(*operation);
             behind.clear();
         }
     }

@@ -3,77 +3,104 @@
 //! It has the anomaly's operations, and a write for each value that they returned. Without those
 //! writes, the second checker would confirm any anomaly as a phantom.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::collections::elements;
 use super::{is_rejected, observed, written};
 use crate::checker::support::elements::multiset_difference;
 use crate::history::{History, Operation, OperationId, Operations};
-use crate::operation::{Op, Outcome, Reply, Value};
+use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
 /// Returns the excerpt of `history` that shows `anomaly`.
 pub(crate) fn of(history: &History, anomaly: &Anomaly) -> History {
     let proof: Vec<&Operation> =
         anomaly.operations.iter().map(|id| history.operation(*id)).collect();
-    let culprit = history.operation(anomaly.culprit);
-    let is_same_object = |write: &&Operation| {
-        let is_element = |read: &&Operation| matches!(&read.op, Op::List { prefix, .. } if write.op.key().as_str().starts_with(prefix.as_str()));
-        write.op.key() == culprit.op.key() || proof.iter().any(is_element)
+    let key = history.operation(anomaly.culprit).op.key();
+    let related: Vec<&Operation> = history
+        .operations
+        .iter()
+        .filter(|operation| is_on_same_object(operation, key, &proof))
+        .collect();
+
+    // Add a write for each value that needs one.
+    let mut values = values_to_explain(anomaly.kind, &proof, &related);
+    let writers = first_writers(&related);
+    let proof_writers = first_writers(&proof);
+    let mut operations: BTreeMap<OperationId, Operation> =
+        proof.iter().map(|operation| (operation.id, (*operation).clone())).collect();
+    for value in values.iter().filter(|value| !proof_writers.contains_key(*value)) {
+        if let Some(writer) = writers.get(value) {
+            operations.entry(writer.id).or_insert_with(|| unconditional(writer));
+        }
+    }
+
+    // Remove all other elements from the lists, where they would look like phantoms.
+    values.extend(proof.iter().filter_map(|add| written(add)?));
+    let mut excerpt = Vec::new();
+    for (mut operation, id) in operations.into_values().zip(0..) {
+        if let Outcome::Ok(Reply::Listed(elements)) = &mut operation.outcome {
+            elements.retain(|element| values.contains(element));
+        }
+        excerpt.push(Operation { id: OperationId(id), ..operation });
+    }
+
+    let operations = Operations::in_order(excerpt);
+    History { header: history.header.clone(), operations, complete: true }
+}
+
+/// Returns whether an operation is on `key`, or on an element of a set that `proof` reads.
+fn is_on_same_object(operation: &Operation, key: &Key, proof: &[&Operation]) -> bool {
+    let own_key = operation.op.key();
+    let reads_its_set = |read: &&Operation| match &read.op {
+        Op::List { prefix, .. } => own_key.as_str().starts_with(prefix.as_str()),
+        _ => false,
     };
-    let mut writers: BTreeMap<Value, &Operation> = BTreeMap::new();
-    for write in
-        history.operations.iter().filter(is_same_object).filter(|write| !is_rejected(write))
-    {
+    own_key == key || proof.iter().any(reads_its_set)
+}
+
+/// Returns the first write of each value that may have taken effect.
+fn first_writers<'h>(operations: &[&'h Operation]) -> BTreeMap<Value, &'h Operation> {
+    let mut writers = BTreeMap::new();
+    for write in operations.iter().copied().filter(|write| !is_rejected(write)) {
         if let Some(value) = written(write).flatten() {
             writers.entry(value).or_insert(write);
         }
     }
+    writers
+}
+
+/// Returns the values on which an anomaly rests, of those that its `proof` returned. `related` are
+/// all operations on its object.
+fn values_to_explain(
+    kind: AnomalyKind,
+    proof: &[&Operation],
+    related: &[&Operation],
+) -> Vec<Value> {
     let lists: Vec<&[Value]> = proof.iter().filter_map(|read| elements(read)).collect();
-    let mut values = match (anomaly.kind, &lists[..]) {
-        (AnomalyKind::Divergence, [one, other]) => difference(one, other),
+    match (kind, &lists[..]) {
+        (AnomalyKind::Divergence, [first, second]) => difference(first, second),
         (AnomalyKind::Phantom, [list]) => {
-            let is_sent = |element: &Value| {
-                let mut adds = history.operations.iter().filter(is_same_object);
-                writers.contains_key(element)
-                    || adds.any(|add| written(add) == Some(Some(*element)))
-            };
-            list.iter().copied().find(|element| !is_sent(element)).into_iter().collect()
+            let sent: BTreeSet<Value> = related.iter().filter_map(|add| written(add)?).collect();
+            let phantom = list.iter().copied().find(|element| !sent.contains(element));
+            phantom.into_iter().collect()
         }
         _ => proof.iter().filter_map(|read| observed(read)?).collect(),
-    };
-    let mut operations: BTreeMap<OperationId, Operation> =
-        proof.iter().map(|operation| (operation.id, (*operation).clone())).collect();
-    let has_writer = |value: &Value| {
-        proof.iter().any(|write| !is_rejected(write) && written(write) == Some(Some(*value)))
-    };
-    for writer in
-        values.iter().filter(|value| !has_writer(value)).filter_map(|value| writers.get(value))
-    {
-        operations.entry(writer.id).or_insert_with(|| unconditional(writer));
     }
-    values.extend(proof.iter().filter_map(|add| written(add)?));
-    let operations = operations.into_values().zip(0..).map(|(mut operation, id)| {
-        if let Outcome::Ok(Reply::Listed(elements)) = &mut operation.outcome {
-            elements.retain(|element| values.contains(element));
-        }
-        Operation { id: OperationId(id), ..operation }
-    });
-    let operations = Operations::in_order(operations.collect());
-    History { header: history.header.clone(), operations, complete: true }
 }
 
 /// Returns an element that one list has more often, or else the first two that differ in order.
-fn difference(one: &[Value], other: &[Value]) -> Vec<Value> {
-    let lacking =
-        multiset_difference(one, other).into_iter().chain(multiset_difference(other, one)).next();
-    let reordered = || {
-        one.iter()
-            .zip(other)
-            .find(|(one, other)| one != other)
-            .map(|(one, other)| vec![*one, *other])
-    };
-    lacking.map(|element| vec![element]).or_else(reordered).unwrap_or_default()
+fn difference(first: &[Value], second: &[Value]) -> Vec<Value> {
+    let only_in_first = multiset_difference(first, second);
+    let only_in_second = multiset_difference(second, first);
+    if let Some(element) = only_in_first.first().or(only_in_second.first()) {
+        return vec![*element];
+    }
+
+    match first.iter().zip(second).find(|(left, right)| left != right) {
+        Some((left, right)) => vec![*left, *right],
+        None => Vec::new(),
+    }
 }
 
 /// Turns a compare-and-set into a write, so that its expected value needs no write of its own.

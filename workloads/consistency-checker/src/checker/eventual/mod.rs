@@ -19,7 +19,7 @@ mod tests;
 
 use super::final_state::lost_write;
 use super::support::explanation;
-use super::support::findings::{Candidate, Findings};
+use super::support::findings::{Candidate, Findings, Rank};
 use super::unjudged;
 use crate::history::level::{self, Conflicts, Level};
 use crate::history::{History, Kind, Operation};
@@ -65,6 +65,7 @@ pub(super) fn refuse(history: &History) -> Judgement {
     Judgement::unknown(VALUES, format!("{level} is not defined for a history of {kind}"))
 }
 
+/// Judges the reads. `regular` is the conflict rule if they must be up to date.
 fn check_reads(name: &str, history: &History, regular: Option<Conflicts>) -> Judgement {
     let mut findings = Findings::new();
     let reads = match data_type(name, history) {
@@ -74,6 +75,7 @@ fn check_reads(name: &str, history: &History, regular: Option<Conflicts>) -> Jud
         }
         Err(unknown) => return *unknown,
     };
+
     let (verdict, summary) = match (&history.header.no_pass_reason, counted(reads, "read")) {
         (Some(why), _) => (Verdict::Unknown, why.clone()),
         _ if reads == 0 => (Verdict::Unknown, "no read was answered".to_string()),
@@ -82,6 +84,7 @@ fn check_reads(name: &str, history: &History, regular: Option<Conflicts>) -> Jud
         }
         (_, reads) => (Verdict::Pass, format!("{reads} returned only values that were written")),
     };
+
     let explain = |found: &Candidate<WrongRead<'_>>| explain_read(history, found);
     findings.judge(name, verdict, summary, explain).with_counts(&[("reads", reads)])
 }
@@ -101,23 +104,32 @@ fn data_type(name: &str, history: &History) -> Result<DataType, Box<Judgement>> 
     if let Some(unknown) = unjudged(name, history) {
         return Err(Box::new(unknown));
     }
-    let fits = |op: &Op| match history.header.kind {
+    let undecided = |why: String| Box::new(Judgement::unknown(name, why));
+
+    let kind = &history.header.kind;
+    if let Some(other) = history.operations.iter().find(|operation| !fits(kind, &operation.op)) {
+        return Err(undecided(format!("this level is not defined for \"{}\"", other.op)));
+    }
+    if !matches!(kind, Kind::Set | Kind::Append) {
+        return Ok(DataType::Registers);
+    }
+    if !collections::has_unique_elements(history) {
+        let why = "an element was added twice, so its adds cannot be told apart";
+        return Err(undecided(why.to_string()));
+    }
+    Ok(DataType::Collections)
+}
+
+/// Returns whether these levels are defined for an operation in a history of this kind.
+fn fits(kind: &Kind, op: &Op) -> bool {
+    match kind {
         Kind::Set => matches!(op, Op::Write { .. } | Op::List { .. }),
         Kind::Append => matches!(op, Op::Append { .. } | Op::ReadList { .. }),
         _ => matches!(
             op,
             Op::Read { .. } | Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. }
         ),
-    };
-    let why = match history.operations.iter().find(|operation| !fits(&operation.op)) {
-        Some(other) => format!("this level is not defined for \"{}\"", other.op),
-        None if !matches!(history.header.kind, Kind::Set | Kind::Append) => {
-            return Ok(DataType::Registers);
-        }
-        None if collections::has_unique_elements(history) => return Ok(DataType::Collections),
-        None => "an element was added twice, so its adds cannot be told apart".to_string(),
-    };
-    Err(Box::new(Judgement::unknown(name, why)))
+    }
 }
 
 /// Returns the value that an operation tried to write or add; `Some(None)` for a delete.
@@ -175,18 +187,20 @@ fn add_unwritten<'h>(
         Some(write) if is_rejected(write) => AnomalyKind::AbortedRead,
         Some(_) => AnomalyKind::FutureRead,
     };
-    findings.add(kind, read.id, (2, 0), WrongRead::Unwritten(value, write));
+    findings.add(kind, read.id, Rank::operations(2), WrongRead::Unwritten(value, write));
 }
 
 fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly {
     let read = history.operation(found.culprit);
     let saw = explanation::saw(read);
+
     let (others, sentence) = match found.proof {
         WrongRead::Unwritten(value, None) => {
             (Vec::new(), format!("{saw}, but no client ever sent {}.", explanation::value(value)))
         }
         WrongRead::Unwritten(value, Some(write)) => {
-            let (value, sent) = (explanation::value(value), explanation::later(write));
+            let value = explanation::value(value);
+            let sent = explanation::later(write);
             let when = if is_rejected(write) { "" } else { "only later " };
             (vec![write], format!("{saw}, and so saw {value}, but {when}{sent}."))
         }
@@ -203,5 +217,7 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
         }
         WrongRead::Comparison => (Vec::new(), format!("{saw}: the answer contradicts itself.")),
     };
-    found.anomaly(&collections::name(read), others.iter().map(|other| other.id), vec![sentence])
+
+    let operations = others.iter().map(|other| other.id);
+    found.anomaly(&explanation::object_name(read), operations, vec![sentence])
 }

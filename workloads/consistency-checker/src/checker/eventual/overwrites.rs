@@ -45,7 +45,8 @@ pub(super) enum Site {
 }
 
 impl Site {
-    pub(super) fn of(operation: &Operation) -> Site {
+    /// Returns the site that handled an operation.
+    pub(super) fn handling(operation: &Operation) -> Site {
         operation.node.map_or(Site::Client(operation.client), Site::Node)
     }
 }
@@ -55,41 +56,53 @@ pub(super) struct Rule {
     conflicts: Conflicts,
     /// Whether only writes that were sent after the acknowledgement of a value overwrote it.
     after_acknowledgement: bool,
-    /// The failed and unanswered requests of each site, by completion. Each entry has the
-    /// completion, and the earliest invocation of this and the later entries.
-    failures: FxHashMap<Site, Vec<(LogicalTime, LogicalTime)>>,
+    /// The failed and unanswered requests of each site, by completion.
+    failures: FxHashMap<Site, Vec<Failure>>,
+}
+
+/// A failed or unanswered request. Its node may have restarted and forgotten what it had seen.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Failure {
+    gave_up: LogicalTime,
+    /// The earliest invocation of this failure and of those of its site that ended later.
+    first_invoked: LogicalTime,
+}
+
+/// Returns the failures of each site, by completion.
+fn failures_by_site(history: &History) -> FxHashMap<Site, Vec<Failure>> {
+    let mut by_site: FxHashMap<Site, Vec<Failure>> = FxHashMap::default();
+    for operation in &history.operations {
+        let outcome = &operation.outcome;
+        if operation.reply().is_none() && !outcome.is_unmet_condition() && !outcome.is_no_replica()
+        {
+            let gave_up = operation.completed.map_or(NEVER, |stamp| stamp.seq + 1);
+            let failure = Failure { gave_up, first_invoked: begin(operation) };
+            by_site.entry(Site::handling(operation)).or_default().push(failure);
+        }
+    }
+
+    for failures in by_site.values_mut() {
+        failures.sort_unstable();
+        let mut earliest = NEVER;
+        for failure in failures.iter_mut().rev() {
+            earliest = earliest.min(failure.first_invoked);
+            failure.first_invoked = earliest;
+        }
+    }
+    by_site
 }
 
 impl Rule {
     pub(super) fn new(history: &History, conflicts: Conflicts) -> Rule {
         let after_acknowledgement =
             history.header.consistency.is_some_and(|level| *level.spec == REGULAR);
-        let mut failures: FxHashMap<Site, Vec<_>> = FxHashMap::default();
-        for operation in &history.operations {
-            let outcome = &operation.outcome;
-            if operation.reply().is_none()
-                && !outcome.is_unmet_condition()
-                && !outcome.is_no_replica()
-            {
-                let gave_up = operation.completed.map_or(NEVER, |stamp| stamp.seq + 1);
-                failures.entry(Site::of(operation)).or_default().push((gave_up, begin(operation)));
-            }
-        }
-        for failures in failures.values_mut() {
-            failures.sort_unstable();
-            let mut earliest = NEVER;
-            for (_, invoked) in failures.iter_mut().rev() {
-                earliest = earliest.min(*invoked);
-                *invoked = earliest;
-            }
-        }
-        Rule { conflicts, after_acknowledgement, failures }
+        Rule { conflicts, after_acknowledgement, failures: failures_by_site(history) }
     }
 
     fn site(&self, operation: &Operation) -> Site {
         match self.conflicts {
             Conflicts::LastWriterWins => Site::Anywhere,
-            Conflicts::AnyConcurrent | Conflicts::Siblings => Site::of(operation),
+            Conflicts::AnyConcurrent | Conflicts::Siblings => Site::handling(operation),
         }
     }
 
@@ -98,9 +111,11 @@ impl Rule {
         let add_wins = self.conflicts == Conflicts::Siblings && written(seen) == Some(None);
         let is_everywhere = add_wins || seen.client == ClientId::INITIAL;
         let site = if is_everywhere { Site::Anywhere } else { self.site(seen) };
+
+        // The window closes at the next failure of the site.
         let failures = self.failures.get(&site).map_or(&[][..], Vec::as_slice);
-        let next = failures.get(failures.partition_point(|(gave_up, _)| *gave_up < begin(seen)));
-        let until = next.map_or(NEVER, |(_, invoked)| *invoked);
+        let next = failures.partition_point(|failure| failure.gave_up < begin(seen));
+        let until = failures.get(next).map_or(NEVER, |failure| failure.first_invoked);
         Window { version, site, from: end(seen), until, seen: Some(seen), chain: Chain::default() }
     }
 }
@@ -128,7 +143,11 @@ pub(super) struct Version<'h> {
     longest_lived: usize,
 }
 
-impl Version<'_> {
+impl<'h> Version<'h> {
+    fn new(value: Option<Value>, writer: Option<&'h Operation>) -> Self {
+        Version { value, begin: writer.map_or(0, begin), writer, overwrite: None, longest_lived: 0 }
+    }
+
     /// Returns the time from which no read may return this version.
     pub(super) fn overwritten_at(&self) -> LogicalTime {
         self.overwrite.map_or(NEVER, |overwrite| end(overwrite.by))
@@ -178,17 +197,13 @@ pub(super) struct Register<'h> {
 impl<'h> Register<'h> {
     /// Collects the versions from the operations of one key. None of them is overwritten.
     pub(super) fn new(operations: &[&'h Operation]) -> Self {
-        let version = |value, begin, writer| Version {
-            value,
-            begin,
-            writer,
-            overwrite: None,
-            longest_lived: 0,
-        };
-        let writers = operations.iter().filter(|write| !is_rejected(write));
-        let written =
-            writers.filter_map(|write| Some(version(written(write)?, begin(write), Some(*write))));
-        let mut versions: Vec<_> = [version(None, 0, None)].into_iter().chain(written).collect();
+        let mut versions = vec![Version::new(None, None)];
+        for &write in operations.iter().filter(|write| !is_rejected(write)) {
+            if let Some(value) = written(write) {
+                versions.push(Version::new(value, Some(write)));
+            }
+        }
+
         versions.sort_unstable_by_key(|version| (version.value, version.begin));
         for (index, version) in versions.iter_mut().enumerate() {
             version.longest_lived = index;
@@ -197,44 +212,64 @@ impl<'h> Register<'h> {
     }
 
     /// Like [`Register::new`], and finds the write that overwrote each version.
-    pub(super) fn under(rule: &Rule, operations: &[&'h Operation]) -> Self {
+    pub(super) fn with_overwrites(rule: &Rule, operations: &[&'h Operation]) -> Self {
         let mut register = Register::new(operations);
-        for write in operations.iter().filter(|write| is_acknowledged(write)) {
+        for &write in operations.iter().filter(|write| is_acknowledged(write)) {
             register.writes.push((Site::Anywhere, write));
-            register.writes.extend(
-                Some((rule.site(write), *write)).filter(|(site, _)| *site != Site::Anywhere),
-            );
+            let site = rule.site(write);
+            if site != Site::Anywhere {
+                register.writes.push((site, write));
+            }
         }
         register.writes.sort_unstable_by_key(|(site, write)| (*site, write.id));
+
         register.windows = register.open_windows(rule, operations);
         for window in &register.windows {
-            let version = &register.versions[window.version];
-            let (mut first, mut at) = (version.overwrite, version.overwritten_at());
-            for write in register.sent_in(window) {
-                if begin(write) > at {
-                    break;
-                }
-                if end(write) < at {
-                    (first, at) = (Some(register.overwrite(window, write)), end(write));
-                }
-            }
-            register.versions[window.version].overwrite = first;
+            let overwrite = register.first_overwrite(window);
+            register.versions[window.version].overwrite = overwrite;
         }
-        let versions = &mut register.versions;
+
+        register.find_longest_lived();
+        register
+    }
+
+    /// Returns the overwrite of a window's version that was acknowledged first: a write that was
+    /// sent in the window, or the one that is known already.
+    fn first_overwrite(&self, window: &Window<'h>) -> Option<Overwrite<'h>> {
+        let version = &self.versions[window.version];
+        let mut first = version.overwrite;
+        let mut overwritten_at = version.overwritten_at();
+
+        for write in self.sent_in(window) {
+            // The writes are in order of invocation, so no later one can end earlier.
+            if begin(write) > overwritten_at {
+                break;
+            }
+            if end(write) < overwritten_at {
+                first = Some(self.overwrite(window, write));
+                overwritten_at = end(write);
+            }
+        }
+        first
+    }
+
+    /// Sets [`Version::longest_lived`] of all versions.
+    fn find_longest_lived(&mut self) {
+        let versions = &mut self.versions;
         for index in 1..versions.len() {
-            let (version, best) = (&versions[index], versions[index - 1].longest_lived);
-            if versions[best].value == version.value
-                && versions[best].overwritten_at() > version.overwritten_at()
+            let best = versions[index - 1].longest_lived;
+            if versions[best].value == versions[index].value
+                && versions[best].overwritten_at() > versions[index].overwritten_at()
             {
                 versions[index].longest_lived = best;
             }
         }
-        register
     }
 
     /// Returns the windows of all versions. Those that need no read come first, because their proofs
     /// are shorter.
     fn open_windows(&self, rule: &Rule, operations: &[&'h Operation]) -> Vec<Window<'h>> {
+        // Every write overwrote the initial absence.
         let mut windows = vec![Window {
             version: 0,
             site: Site::Anywhere,
@@ -243,45 +278,67 @@ impl<'h> Register<'h> {
             seen: None,
             chain: Chain::default(),
         }];
-        let writers = self
-            .versions
-            .iter()
-            .enumerate()
-            .filter_map(|(index, version)| Some((index, version.writer?)));
-        windows.extend(writers.map(|(version, writer)| rule.window(version, writer)));
-        for read in operations {
-            let (mut value, mut chain) = (observed(read), Chain::default());
-            while let Some(sources) = value.take().map(|value| self.sources(value, read)) {
-                // If several writes have this value, the read does not tell which of them was seen.
-                let version = sources.start;
-                let [Version { writer: Some(writer), .. }] = self.versions[sources] else { break };
-                if writer.id == read.id {
-                    break;
-                }
-                if is_acknowledged(read) {
-                    // A window that holds only this compare-and-set.
-                    let (site, from, until) = (Site::Anywhere, begin(read) - 1, begin(read) + 1);
-                    windows.push(Window { version, site, from, until, seen: None, chain });
-                }
-                windows.push(Window { chain, ..rule.window(version, read) });
-                if let Op::CompareAndSet { expect, .. } = writer.op
-                    && writer.reply().is_none()
-                    && !rule.after_acknowledgement
-                    && let Some(free) = chain.iter_mut().find(|swap| swap.is_none())
-                {
-                    *free = Some(writer);
-                    value = Some(expect);
-                }
+
+        for (index, version) in self.versions.iter().enumerate() {
+            if let Some(writer) = version.writer {
+                windows.push(rule.window(index, writer));
             }
         }
+        for &read in operations {
+            self.open_read_windows(rule, read, &mut windows);
+        }
+
         if rule.after_acknowledgement {
             for window in &mut windows {
-                window.from = window.from.max(self.versions[window.version].writer.map_or(0, end));
+                let acknowledged = self.versions[window.version].writer.map_or(0, end);
+                window.from = window.from.max(acknowledged);
             }
         }
         windows
     }
 
+    /// Adds the windows that a read or a compare-and-set opens: for the version that it returned, and
+    /// for those from which that version came by unanswered compare-and-sets.
+    fn open_read_windows(&self, rule: &Rule, read: &'h Operation, windows: &mut Vec<Window<'h>>) {
+        let Some(mut value) = observed(read) else { return };
+        let mut chain: Chain<'h> = Chain::default();
+
+        loop {
+            // If several writes have this value, the read does not tell which of them was seen.
+            let sources = self.sources(value, read);
+            let version = sources.start;
+            let [Version { writer: Some(writer), .. }] = self.versions[sources] else { return };
+            if writer.id == read.id {
+                return;
+            }
+
+            if is_acknowledged(read) {
+                // A window that holds only this compare-and-set.
+                let from = begin(read) - 1;
+                let until = begin(read) + 1;
+                windows.push(Window {
+                    version,
+                    site: Site::Anywhere,
+                    from,
+                    until,
+                    seen: None,
+                    chain,
+                });
+            }
+            windows.push(Window { chain, ..rule.window(version, read) });
+
+            // Continue with the value that an unanswered compare-and-set replaced.
+            let Op::CompareAndSet { expect, .. } = writer.op else { return };
+            if writer.reply().is_some() || rule.after_acknowledgement {
+                return;
+            }
+            let Some(free) = chain.iter_mut().find(|swap| swap.is_none()) else { return };
+            *free = Some(writer);
+            value = expect;
+        }
+    }
+
+    /// Returns the acknowledged writes that were sent in a window, in order of invocation.
     fn sent_in(&self, window: &Window<'h>) -> impl Iterator<Item = &'h Operation> {
         let Window { site, from, until, .. } = *window;
         let first = self.writes.partition_point(|(at, write)| (*at, begin(write)) <= (site, from));
@@ -321,7 +378,10 @@ impl<'h> Register<'h> {
         let mut windows: Vec<Window<'h>> =
             self.windows.iter().filter(|window| window.version == version).copied().collect();
         windows.sort_by_key(|window| (window.site, window.from));
-        let (mut overwrites, mut covered) = (Vec::new(), (Site::Anywhere, 0));
+
+        let mut overwrites = Vec::new();
+        // The site and the invocation of the last write so far.
+        let mut covered = (Site::Anywhere, 0);
         for mut window in windows {
             // Skip the writes of earlier windows, or overlapping windows would take quadratic time.
             window.from = covered.max((window.site, window.from)).1;

@@ -15,11 +15,11 @@ use crate::checker::final_state::final_reads::FinalReads;
 use crate::checker::final_state::lost_write;
 use crate::checker::final_state::tally::Tally;
 use crate::checker::support::explanation;
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::begin;
 use crate::history::level::Conflicts;
 use crate::history::{History, Operation, OperationId};
-use crate::operation::{Op, Reply};
+use crate::operation::{Op, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement};
 
 /// Groups the operations by key, in order of first use.
@@ -45,56 +45,84 @@ pub(super) fn check_reads<'h>(
 ) -> u64 {
     let rule = regular.map(|conflicts| Rule::new(history, conflicts));
     let mut reads = 0;
+
     for operations in by_key(history) {
         let register = match &rule {
-            Some(rule) => Register::under(rule, &operations),
+            Some(rule) => Register::with_overwrites(rule, &operations),
             None => Register::new(&operations),
         };
+
         let mut unwritten = Vec::new();
-        for read in &operations {
+        for &read in &operations {
             let Some(value) = observed(read) else { continue };
             let may_be_stale = read.op.is_local();
             reads += u64::from(rule.is_none() || !may_be_stale);
-            if let (Op::CompareAndSet { expect, .. }, Some(Reply::Compared { swapped, .. })) =
-                (&read.op, read.reply())
-                && *swapped != (*expect == value)
-            {
-                let kind =
-                    if *swapped { AnomalyKind::LostUpdate } else { AnomalyKind::SpuriousMismatch };
-                findings.add(kind, read.id, (1, 0), WrongRead::Comparison);
-            }
+
+            check_comparison(read, value, findings);
             match register.source(value, read) {
-                None => unwritten.push((*read, value)),
-                Some((_, source @ Version { overwrite: Some(overwrite), .. }))
-                    if !may_be_stale && source.overwritten_at() < begin(read) =>
-                {
-                    let size =
-                        (overwrite.operations().count() as u64 + 1, begin(read) - source.begin);
-                    findings.add(
-                        AnomalyKind::StaleRead,
-                        read.id,
-                        size,
-                        WrongRead::Stale(*overwrite),
-                    );
-                }
+                None => unwritten.push((read, value)),
+                Some((_, source)) if !may_be_stale => check_freshness(read, source, findings),
                 Some(_) => {}
             }
         }
-        if !unwritten.is_empty() {
-            let (rejected, others): (Vec<&Operation>, Vec<_>) =
-                operations.iter().partition(|write| is_rejected(write));
-            // Of several writes of one value, the last in this order is kept.
-            let writes = others
-                .into_iter()
-                .chain(rejected)
-                .filter_map(|write| Some((written(write)?, write)));
-            let writes: FxHashMap<_, _> = writes.collect();
-            for (read, value) in unwritten {
-                add_unwritten(findings, read, value, writes.get(&value).copied());
-            }
-        }
+        report_unwritten(&operations, &unwritten, findings);
     }
     reads
+}
+
+/// Reports a compare-and-set whose result contradicts the value that it saw.
+fn check_comparison(
+    operation: &Operation,
+    seen: Option<Value>,
+    findings: &mut Findings<WrongRead<'_>>,
+) {
+    if let Op::CompareAndSet { expect, .. } = &operation.op
+        && let Some(Reply::Compared { swapped, .. }) = operation.reply()
+        && *swapped != (*expect == seen)
+    {
+        let kind = if *swapped { AnomalyKind::LostUpdate } else { AnomalyKind::SpuriousMismatch };
+        findings.add(kind, operation.id, Rank::operations(1), WrongRead::Comparison);
+    }
+}
+
+/// Reports a read of a version that had been overwritten before the read began.
+fn check_freshness<'h>(
+    read: &Operation,
+    source: &Version<'h>,
+    findings: &mut Findings<WrongRead<'h>>,
+) {
+    if let Some(overwrite) = source.overwrite
+        && source.overwritten_at() < begin(read)
+    {
+        let operations = overwrite.operations().count() as u64 + 1;
+        let rank = Rank { operations, span: begin(read) - source.begin };
+        findings.add(AnomalyKind::StaleRead, read.id, rank, WrongRead::Stale(overwrite));
+    }
+}
+
+/// Reports the reads of values that no write explains. Each is shown with a rejected or later write
+/// of its value, if the `operations` on its key have one.
+fn report_unwritten<'h>(
+    operations: &[&'h Operation],
+    reads: &[(&Operation, Option<Value>)],
+    findings: &mut Findings<WrongRead<'h>>,
+) {
+    if reads.is_empty() {
+        return;
+    }
+
+    // Of several writes of one value, the last in this order is kept.
+    let (rejected, others): (Vec<&Operation>, Vec<_>) =
+        operations.iter().copied().partition(|write| is_rejected(write));
+    let writes: FxHashMap<_, _> = others
+        .into_iter()
+        .chain(rejected)
+        .filter_map(|write| Some((written(write)?, write)))
+        .collect();
+
+    for &(read, value) in reads {
+        add_unwritten(findings, read, value, writes.get(&value).copied());
+    }
 }
 
 /// The proof that a write is lost: it had overwritten the value of every replica.
@@ -106,69 +134,124 @@ struct Loss<'r, 'h> {
 
 /// Judges the final state. `conflicts` is `None` if writes have one order, in which the later one wins.
 pub(super) fn check_writes(history: &History, conflicts: Option<Conflicts>) -> Judgement {
-    let rule = Rule::new(history, conflicts.unwrap_or(Conflicts::LastWriterWins));
     let final_reads = FinalReads::for_durability(history);
-    let mut tally =
-        Tally { rule: conflicts, discarded: conflicts.and(Some(0)), ..Tally::default() };
-    let mut findings = Findings::new();
-    let mut losses = Vec::new();
-
+    let mut audit = RegisterAudit {
+        rule: Rule::new(history, conflicts.unwrap_or(Conflicts::LastWriterWins)),
+        final_reads: &final_reads,
+        tally: Tally { rule: conflicts, discarded: conflicts.and(Some(0)), ..Tally::default() },
+        findings: Findings::new(),
+        losses: Vec::new(),
+    };
     for operations in by_key(history) {
+        audit.add_register(&operations);
+    }
+
+    let RegisterAudit { tally, findings, losses, .. } = audit;
+    tally.judge(lost_write::NAME, findings, |found| {
+        explain(history, conflicts, found, &losses[found.proof])
+    })
+}
+
+/// Finds out what became of the acknowledged writes, register by register.
+struct RegisterAudit<'r, 'h> {
+    rule: Rule,
+    final_reads: &'r FinalReads<'h>,
+    tally: Tally,
+    /// Each proof is an index into `losses`.
+    findings: Findings<usize>,
+    losses: Vec<Loss<'r, 'h>>,
+}
+
+impl<'r, 'h> RegisterAudit<'r, 'h> {
+    /// Judges the writes among the operations of one key.
+    fn add_register(&mut self, operations: &[&'h Operation]) {
         let key = operations[0].op.key();
         let writes: Vec<&Operation> =
             operations.iter().copied().filter(|write| is_acknowledged(write)).collect();
-        let Some(reads) = tally.admit(&writes, final_reads.of_key(key.as_str(), false)) else {
-            continue;
+        let Some(reads) = self.tally.admit(&writes, self.final_reads.reads_of(key.as_str())) else {
+            return;
         };
-        let register = Register::under(&rule, &operations);
-        let sources = reads.iter().map(|read| register.source(observed(read)?, read));
-        let Some(mut finals) = sources.collect::<Option<Vec<_>>>() else {
-            tally.skip(writes.len(), format!("the final value of {key} was never written"));
-            continue;
+
+        let register = Register::with_overwrites(&self.rule, operations);
+        let Some(finals) = final_versions(&register, reads) else {
+            let why = format!("the final value of {key} was never written");
+            return self.tally.skip(writes.len(), why);
         };
-        finals.sort_unstable_by_key(|(index, _)| *index);
-        finals.dedup_by_key(|(index, _)| *index);
+
         let mut lost = overwrote_all(&register, &finals);
-        let in_conflict = discarded::in_conflict(&register, &operations);
+        let in_conflict = discarded::in_conflict(&register, operations);
         let last_write = writes.last().map(|write| write.id);
         let mut is_resurrected = false;
         for write in writes {
-            let is_delete = written(write) == Some(None);
-            // An absent key verifies only its last write, however many deletes came before.
-            let is_held = finals.iter().any(|(_, held)| written(write) == Some(held.value))
-                && (!is_delete || Some(write.id) == last_write);
-            match lost.remove(&write.id) {
+            let Some(overwrites) = lost.remove(&write.id) else {
+                self.count_not_lost(write, &finals, last_write, &in_conflict);
+                continue;
+            };
+
+            let loss = Loss { reads, overwrites };
+            if !is_delete(write) {
+                self.tally.lost += 1;
+                self.record_loss(AnomalyKind::LostWrite, write.id, loss);
+            } else if !is_resurrected {
                 // A key comes back once, however often it was deleted.
-                Some(_) if is_delete && is_resurrected => {}
-                Some(overwrites) => {
-                    is_resurrected |= is_delete;
-                    tally.lost += u64::from(!is_delete);
-                    let kind =
-                        if is_delete { AnomalyKind::Resurrected } else { AnomalyKind::LostWrite };
-                    let size =
-                        overwrites.iter().flat_map(|overwrite| overwrite.operations()).count();
-                    findings.add(kind, write.id, (size as u64, 0), losses.len());
-                    losses.push(Loss { reads, overwrites });
-                }
-                None if is_held => tally.observed += 1,
-                None if is_delete && finals.iter().any(|(_, held)| held.value.is_none()) => {
-                    tally.superseded += 1
-                }
-                None => {
-                    let is_newer = finals.iter().all(|(_, held)| held.begin < begin(write));
-                    tally.superseded += 1;
-                    if let Some(discarded) = &mut tally.discarded {
-                        *discarded +=
-                            u64::from(is_newer || in_conflict.binary_search(&write.id).is_ok());
-                    }
-                }
+                is_resurrected = true;
+                self.record_loss(AnomalyKind::Resurrected, write.id, loss);
             }
         }
     }
 
-    tally.judge(lost_write::NAME, findings, |found| {
-        explain(history, conflicts, found, &losses[found.proof])
-    })
+    fn record_loss(&mut self, kind: AnomalyKind, write: OperationId, loss: Loss<'r, 'h>) {
+        let operations = loss.overwrites.iter().flat_map(|overwrite| overwrite.operations());
+        let rank = Rank::operations(operations.count() as u64);
+        self.findings.add(kind, write, rank, self.losses.len());
+        self.losses.push(loss);
+    }
+
+    /// Counts a write that is not lost as observed or superseded, given the final versions of its key.
+    fn count_not_lost(
+        &mut self,
+        write: &Operation,
+        finals: &[(usize, &Version<'_>)],
+        last_write: Option<OperationId>,
+        in_conflict: &[OperationId],
+    ) {
+        let is_held = finals.iter().any(|(_, held)| written(write) == Some(held.value));
+        if is_held {
+            // An absent key verifies only its last write, however many deletes came before.
+            if is_delete(write) && Some(write.id) != last_write {
+                self.tally.superseded += 1;
+            } else {
+                self.tally.observed += 1;
+            }
+            return;
+        }
+
+        self.tally.superseded += 1;
+        if let Some(discarded) = &mut self.tally.discarded {
+            let is_newer = finals.iter().all(|(_, held)| held.begin < begin(write));
+            *discarded += u64::from(is_newer || in_conflict.binary_search(&write.id).is_ok());
+        }
+    }
+}
+
+fn is_delete(write: &Operation) -> bool {
+    written(write) == Some(None)
+}
+
+/// Returns the different versions that the final reads returned, with their indices. Returns `None`
+/// if one of their values was never written.
+fn final_versions<'v, 'h>(
+    register: &'v Register<'h>,
+    reads: &[&Operation],
+) -> Option<Vec<(usize, &'v Version<'h>)>> {
+    let mut versions = Vec::new();
+    for read in reads {
+        versions.push(register.source(observed(read)?, read)?);
+    }
+
+    versions.sort_unstable_by_key(|(index, _)| *index);
+    versions.dedup_by_key(|(index, _)| *index);
+    Some(versions)
 }
 
 /// Returns the writes that overwrote all of these versions, with one proof for each version.
@@ -180,14 +263,17 @@ fn overwrote_all<'h>(
     if versions.iter().any(|(_, version)| version.overwrite.is_none()) {
         return proofs;
     }
+
     for (done, (version, _)) in versions.iter().enumerate() {
         for overwrite in register.overwrites(*version) {
             let proof = proofs.entry(overwrite.by.id).or_default();
+            // Take one proof per version, and only if the write overwrote all earlier ones.
             if proof.len() == done {
                 proof.push(overwrite);
             }
         }
     }
+
     proofs.retain(|_, proof| proof.len() == versions.len());
     proofs
 }
@@ -204,6 +290,7 @@ fn explain(
     values.dedup();
     let held =
         values.iter().map(|value| explanation::value(*value)).collect::<Vec<_>>().join(" or ");
+
     let why = match (found.kind, conflicts) {
         (AnomalyKind::Resurrected, _) => "a deleted value must not come back".to_string(),
         _ if values == [None] => "no delete explains that".to_string(),
@@ -215,15 +302,14 @@ fn explain(
             format!("the later write had seen that value, so under {rule} it must win")
         }
     };
+
     let place = if conflicts.is_some() { " on every node" } else { "" };
     let explanation = vec![
         format!("{}.", loss.overwrites[0]),
         format!("At the end {key} is {held}{place}, but {why}."),
     ];
+
     let proof = loss.overwrites.iter().flat_map(|overwrite| overwrite.operations());
-    found.anomaly(
-        key,
-        proof.chain(loss.reads.iter().copied()).map(|operation| operation.id),
-        explanation,
-    )
+    let operations = proof.chain(loss.reads.iter().copied()).map(|operation| operation.id);
+    found.anomaly(key, operations, explanation)
 }

@@ -9,12 +9,12 @@ use rustc_hash::FxHashSet;
 use super::final_reads::{FinalOutcome, FinalReads, Replicas, UnansweredFinals};
 use crate::checker::support::elements::multiset_difference;
 use crate::checker::support::explanation;
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::unjudged;
 use crate::history::level::EVENTUAL;
 use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
-use crate::operation::{Key, Op, Outcome, Reply, Value};
+use crate::operation::{Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 /// The name of this checker in judgements.
@@ -39,8 +39,9 @@ pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let FinalReads { keys, nodes } = FinalReads::of(history);
-    if keys.is_empty() {
+
+    let finals = FinalReads::for_replicas(history);
+    if finals.keys.is_empty() {
         let why = match history.header.nodes {
             0 => "no read is marked as final, so the final state is not known",
             _ => {
@@ -50,41 +51,52 @@ pub fn check(history: &History) -> Judgement {
         };
         return Judgement::unknown(NAME, why);
     }
+
     let mut findings = Findings::new();
-    for Replicas { reads, .. } in keys.values() {
-        // On a tie, the lowest node wins.
-        let count = |one: &&&Operation| reads.iter().filter(|other| agree(one, other)).count();
-        let Some(majority) = reads.iter().rev().max_by_key(count) else { continue };
-        // Each node that differs from the majority is one divergence.
-        for other in reads.iter().filter(|other| !agree(majority, other)) {
-            let distance = u64::from(majority.id.0.abs_diff(other.id.0));
-            findings.add(AnomalyKind::Divergence, other.id, (2, distance), majority.id);
-        }
+    for Replicas { reads, .. } in finals.keys.values() {
+        report_divergences(reads, &mut findings);
     }
-    let local = |key: &Replicas<'_>| key.reads.iter().filter(|read| read.op.is_local()).count();
-    let compared = |noun| counted(keys.len() as u64, noun);
-    let incomplete = keys.values().find_map(|key| key.incomplete.clone());
+
+    let incomplete = finals.keys.values().find_map(|key| key.incomplete.clone());
     let (verdict, summary) = match incomplete.or_else(|| unanswered_client(history)) {
         Some(reason) => (Verdict::Unknown, reason),
-        None if nodes.is_empty() => (
-            Verdict::Pass,
-            format!("the final reads of all clients agree; {} compared", compared("key")),
-        ),
-        None if keys.values().any(|key| local(key) < nodes.len()) => {
-            let keys = compared("key");
-            (Verdict::Pass, format!("the replicas of each key hold the same data; {keys} compared"))
-        }
-        None => {
-            let (nodes, reads) = (nodes.len(), compared("read"));
-            (
-                Verdict::Pass,
-                format!("{nodes} nodes hold the same data, compared by {reads} at each"),
-            )
-        }
+        None => (Verdict::Pass, describe_agreement(&finals)),
     };
     findings
         .judge(NAME, verdict, summary, |candidate| explain(history, candidate))
-        .with_counts(&[("keys", keys.len() as u64), ("nodes", nodes.len() as u64)])
+        .with_counts(&[("keys", finals.keys.len() as u64), ("nodes", finals.nodes.len() as u64)])
+}
+
+/// Reports each final read of one key that differs from the majority. The proof is a read of the
+/// majority.
+fn report_divergences(reads: &[&Operation], findings: &mut Findings<OperationId>) {
+    // On a tie, the lowest node wins.
+    let votes = |read: &Operation| reads.iter().filter(|other| agree(read, other)).count();
+    let Some(majority) = reads.iter().rev().max_by_key(|read| votes(read)) else { return };
+
+    for other in reads.iter().filter(|other| !agree(majority, other)) {
+        let rank = Rank { operations: 2, span: u64::from(majority.id.0.abs_diff(other.id.0)) };
+        findings.add(AnomalyKind::Divergence, other.id, rank, majority.id);
+    }
+}
+
+/// Returns the summary of a pass, which says what was compared.
+fn describe_agreement(FinalReads { keys, nodes }: &FinalReads<'_>) -> String {
+    let compared = |noun| counted(keys.len() as u64, noun);
+    let local_reads =
+        |key: &Replicas<'_>| key.reads.iter().filter(|read| read.op.is_local()).count();
+
+    if nodes.is_empty() {
+        format!("the final reads of all clients agree; {} compared", compared("key"))
+    } else if keys.values().any(|key| local_reads(key) < nodes.len()) {
+        format!("the replicas of each key hold the same data; {} compared", compared("key"))
+    } else {
+        format!(
+            "{} nodes hold the same data, compared by {} at each",
+            nodes.len(),
+            compared("read")
+        )
+    }
 }
 
 /// Returns why the final reads of an imported history do not show every node, if they do not.
@@ -101,71 +113,74 @@ fn unanswered_client(history: &History) -> Option<String> {
             Outcome::Info(_) => FinalOutcome::Unknown,
         };
         let is_final_read = operation.is_final && operation.op.is_read();
-        unanswered
-            .record(operation.client, is_final_read.then(|| (Some(operation.op.key()), outcome)));
+        let read = if is_final_read { Some((Some(operation.op.key()), outcome)) } else { None };
+        unanswered.record(operation.client, read);
     }
     unanswered.doubt()
 }
 
 /// Returns whether two answered reads show the same data.
-fn agree(one: &Operation, other: &Operation) -> bool {
-    let replies = one.reply().zip(other.reply());
-    replies.is_some_and(|(first, second)| first.has_same_data(second, &one.op))
+fn agree(read: &Operation, other: &Operation) -> bool {
+    let replies = read.reply().zip(other.reply());
+    replies.is_some_and(|(first, second)| first.has_same_data(second, &read.op))
 }
 
 fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
-    let (first, second) =
-        (history.operation(candidate.proof), history.operation(candidate.culprit));
-    let key = match &first.op {
-        Op::List { prefix, .. } => Key::new(explanation::set(prefix)),
-        other => other.key().clone(),
-    };
+    let majority = history.operation(candidate.proof);
+    let culprit = history.operation(candidate.culprit);
+    let key = explanation::object_name(majority);
 
-    let explanation = match (first.reply(), second.reply()) {
-        (Some(Reply::Listed(one)), Some(Reply::Listed(other))) => {
-            // Tell missing elements from those that only occur less often.
-            let (rarer, missing) = partition_by_presence(multiset_difference(one, other), other);
-            let (more_often, added) = partition_by_presence(multiset_difference(other, one), one);
-            let than = node(first);
-            let parts: Vec<String> = [
-                describe_elements("lacks", &missing, &format!("that {than} holds")),
-                describe_elements("holds", &added, &format!("that {than} lacks")),
-                describe_elements("holds", &more_often, &format!("more often than {than}")),
-                describe_elements("holds", &rarer, &format!("fewer times than {than}")),
-            ]
-            .into_iter()
-            .flatten()
-            .collect();
-            let how = if parts.is_empty() {
-                format!("holds the same elements in another order than {than}")
-            } else {
-                parts.join(" and ")
-            };
-            format!(
-                "Of {key} {} {how}, after the heal, read at {}.",
-                node(second),
-                read_time(second)
-            )
-        }
-        (Some(Reply::Read(one)), Some(Reply::Read(other))) => format!(
+    let explanation = match (majority.reply(), culprit.reply()) {
+        (Some(Reply::Listed(expected)), Some(Reply::Listed(held))) => format!(
+            "Of {key} {} {}, after the heal, read at {}.",
+            node(culprit),
+            describe_difference(held, expected, &node(majority)),
+            read_time(culprit)
+        ),
+        (Some(Reply::Read(expected)), Some(Reply::Read(held))) => format!(
             "{} holds {key}={}, but {} holds {key}={}, after the heal, read at {} and {}.",
-            node(second),
-            explanation::value(*other),
-            node(first),
-            explanation::value(*one),
-            read_time(second),
-            read_time(first)
+            node(culprit),
+            explanation::value(*held),
+            node(majority),
+            explanation::value(*expected),
+            read_time(culprit),
+            read_time(majority)
         ),
-        (Some(Reply::Siblings(one)), Some(Reply::Siblings(other))) => format!(
-            "{} holds {key}={other}, but {} holds {key}={one}, after the heal, read at {} and {}.",
-            node(second),
-            node(first),
-            read_time(second),
-            read_time(first)
+        (Some(Reply::Siblings(expected)), Some(Reply::Siblings(held))) => format!(
+            "{} holds {key}={held}, but {} holds {key}={expected}, after the heal, read at {} and {}.",
+            node(culprit),
+            node(majority),
+            read_time(culprit),
+            read_time(majority)
         ),
-        _ => format!("{} and {} give different answers about {key}.", node(first), node(second)),
+        _ => {
+            format!("{} and {} give different answers about {key}.", node(majority), node(culprit))
+        }
     };
-    candidate.anomaly(&key, [first.id], vec![explanation])
+    candidate.anomaly(&key, [majority.id], vec![explanation])
+}
+
+/// Says how the elements that a node `held` differ from the `expected` ones of the node `than`.
+fn describe_difference(held: &[Value], expected: &[Value], than: &str) -> String {
+    // Tell missing elements from those that only occur less often.
+    let (rarer, missing) = partition_by_presence(multiset_difference(expected, held), held);
+    let (more_often, added) = partition_by_presence(multiset_difference(held, expected), expected);
+
+    let parts: Vec<String> = [
+        describe_elements("lacks", &missing, &format!("that {than} holds")),
+        describe_elements("holds", &added, &format!("that {than} lacks")),
+        describe_elements("holds", &more_often, &format!("more often than {than}")),
+        describe_elements("holds", &rarer, &format!("fewer times than {than}")),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+
+    if parts.is_empty() {
+        format!("holds the same elements in another order than {than}")
+    } else {
+        parts.join(" and ")
+    }
 }
 
 /// Splits `elements` into those that are in `held` and the rest.
@@ -180,6 +195,7 @@ fn describe_elements(verb: &str, elements: &[Value], than: &str) -> Option<Strin
     if elements.is_empty() {
         return None;
     }
+
     let named: Vec<String> = elements.iter().take(SHOWN_MAX).map(Value::to_string).collect();
     let more = if elements.len() > SHOWN_MAX { ", ..." } else { "" };
     let count = counted(elements.len() as u64, "element");

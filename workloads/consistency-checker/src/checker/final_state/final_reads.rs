@@ -17,10 +17,24 @@ use crate::operation::{ClientId, Key, NodeId, Op};
 
 /// The final state of all keys that have a final read.
 pub(crate) struct FinalReads<'h> {
-    /// By key, and by whether the key is the prefix of a set.
-    pub(crate) keys: BTreeMap<(&'h str, bool), Replicas<'h>>,
+    pub(crate) keys: BTreeMap<ObjectId<'h>, Replicas<'h>>,
     /// The nodes that must answer. Empty if the history has no final local reads.
     pub(crate) nodes: BTreeSet<NodeId>,
+}
+
+/// What a read is about: a single key, or all keys of a set.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ObjectId<'h> {
+    pub(crate) key: &'h str,
+    /// Whether `key` is the prefix of a set.
+    pub(crate) is_set: bool,
+}
+
+impl<'h> ObjectId<'h> {
+    pub(crate) fn for_operation(operation: &'h Operation) -> Self {
+        let is_set = matches!(operation.op, Op::List { .. });
+        ObjectId { key: operation.op.key().as_str(), is_set }
+    }
 }
 
 /// The final state of one key.
@@ -32,6 +46,8 @@ pub(crate) struct Replicas<'h> {
     pub(crate) incomplete: Option<String>,
 }
 
+/// The last answered final reads of one key: the local one of each node, and the ordinary one of each
+/// client.
 #[derive(Default)]
 struct LastReads<'h> {
     local: BTreeMap<NodeId, &'h Operation>,
@@ -45,75 +61,97 @@ impl<'h> FinalReads<'h> {
     /// on some replica. Otherwise the last ordinary final read of its key must show it.
     pub(crate) fn for_durability(history: &'h History) -> Self {
         if convergent_level(history).is_some() {
-            return FinalReads::of(history);
+            return FinalReads::for_replicas(history);
         }
 
         let mut keys = BTreeMap::new();
-        for read in history.operations.iter().filter(|read| read.is_final && read.op.is_read()) {
+        for read in final_reads(history) {
             if read.reply().is_some() && !read.op.is_local() {
-                let key = (read.op.key().as_str(), matches!(read.op, Op::List { .. }));
-                keys.insert(key, Replicas { reads: vec![read], incomplete: None });
+                let replicas = Replicas { reads: vec![read], incomplete: None };
+                keys.insert(ObjectId::for_operation(read), replicas);
             }
         }
         FinalReads { keys, nodes: BTreeSet::new() }
     }
 
     /// Selects the reads that show what each replica holds.
-    pub(crate) fn of(history: &'h History) -> Self {
+    pub(crate) fn for_replicas(history: &'h History) -> Self {
         let level = convergent_level(history);
-        let mut last: BTreeMap<(&str, bool), LastReads<'_>> = BTreeMap::new();
-        let mut nodes = BTreeSet::new();
-        let is_outdated = history.precedes_last_write();
-        for read in history.operations.iter().filter(|read| read.is_final && read.op.is_read()) {
-            let key = (read.op.key().as_str(), matches!(read.op, Op::List { .. }));
-            if let Some(node) = read.node.filter(|_| read.op.is_local()) {
-                let answers = last.entry(key).or_default();
-                nodes.insert(node);
-                let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
-                if is_answered && !is_outdated(read) {
-                    answers.local.insert(node, read);
-                }
-            } else if level.is_some() && read.reply().is_some() {
-                last.entry(key).or_default().ordinary.insert(read.client, read);
-            }
-        }
-        for read in history.operations.iter().filter(|read| read.op.is_local()) {
-            let key = (read.op.key().as_str(), matches!(read.op, Op::List { .. }));
-            if let Some(answers) = last.get_mut(&key) {
-                answers.replicas.extend(read.node.filter(|_| read.reply().is_some()));
-            }
-        }
         let is_eventual = level.is_some_and(|level| *level.spec == EVENTUAL);
+
+        let mut nodes: BTreeSet<NodeId> = final_reads(history).filter_map(local_node).collect();
         if !nodes.is_empty() {
             nodes.extend(history.header.client_nodes());
         } else if is_eventual && history.header.nodes > 1 {
             // An ordinary read may be stale, so it does not show what the other nodes hold.
-            last.clear();
+            return FinalReads { keys: BTreeMap::new(), nodes };
         }
-        let select = |key: &str, last: LastReads<'h>| match nodes.is_empty() {
-            false => last.of_nodes(key, &nodes),
-            true => {
-                let mut reads: Vec<&Operation> = last.ordinary.into_values().collect();
-                reads.sort_unstable_by_key(|read| read.id);
-                // Only in an imported history can each client stand for another replica.
-                let keeps_all = is_eventual && history.header.nodes == 0;
-                reads.drain(..if keeps_all { 0 } else { reads.len() - 1 });
-                Replicas { reads, incomplete: None }
-            }
-        };
-        let keys = last.into_iter().map(|(key, last)| (key, select(key.0, last))).collect();
+
+        // Only in an imported history can each client stand for another replica.
+        let are_clients_replicas = is_eventual && history.header.nodes == 0;
+        let mut keys = BTreeMap::new();
+        for (object, last) in last_reads(history, level.is_some()) {
+            let replicas = if nodes.is_empty() {
+                last.select_ordinary(are_clients_replicas)
+            } else {
+                last.select_local(object.key, &nodes)
+            };
+            keys.insert(object, replicas);
+        }
         FinalReads { keys, nodes }
     }
 
     /// Returns the reads of all replicas of a key, or the reason why they are not known.
-    pub(crate) fn of_key(&self, key: &'h str, is_set: bool) -> Result<&[&'h Operation], String> {
-        match self.keys.get(&(key, is_set)) {
+    pub(crate) fn reads_of(&self, key: &'h str) -> Result<&[&'h Operation], String> {
+        self.reads_of_object(ObjectId { key, is_set: false })
+    }
+
+    /// Like [`FinalReads::reads_of`], for a key or a set.
+    pub(crate) fn reads_of_object(&self, object: ObjectId<'h>) -> Result<&[&'h Operation], String> {
+        match self.keys.get(&object) {
             Some(Replicas { reads, incomplete: None }) => Ok(reads),
             Some(Replicas { incomplete: Some(why), .. }) => Err(why.clone()),
             None if self.keys.is_empty() => Err("no final read shows what the nodes hold".into()),
-            None => Err(format!("no final read of {key} was answered")),
+            None => Err(format!("no final read of {} was answered", object.key)),
         }
     }
+}
+
+fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
+    history.operations.iter().filter(|read| read.is_final && read.op.is_read())
+}
+
+/// Returns the node of a local read; `None` for any other operation.
+fn local_node(read: &Operation) -> Option<NodeId> {
+    if read.op.is_local() { read.node } else { None }
+}
+
+/// Collects the last final reads of each key. Ordinary ones count only if `with_ordinary`.
+fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, LastReads<'_>> {
+    let is_outdated = history.precedes_last_write();
+    let mut last: BTreeMap<ObjectId<'_>, LastReads<'_>> = BTreeMap::new();
+    for read in final_reads(history) {
+        let object = ObjectId::for_operation(read);
+        if let Some(node) = local_node(read) {
+            // The key gets an entry even without an answer, and is then incomplete.
+            let answers = last.entry(object).or_default();
+            let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
+            if is_answered && !is_outdated(read) {
+                answers.local.insert(node, read);
+            }
+        } else if with_ordinary && read.reply().is_some() {
+            last.entry(object).or_default().ordinary.insert(read.client, read);
+        }
+    }
+
+    for read in history.operations.iter().filter(|read| read.reply().is_some()) {
+        if let Some(node) = local_node(read)
+            && let Some(answers) = last.get_mut(&ObjectId::for_operation(read))
+        {
+            answers.replicas.insert(node);
+        }
+    }
+    last
 }
 
 /// Returns `eventual` or `regular`, if the final state is judged by one of them.
@@ -128,26 +166,45 @@ fn convergent_level(history: &History) -> Option<Level> {
 }
 
 impl<'h> LastReads<'h> {
-    fn of_nodes(self, key: &str, nodes: &BTreeSet<NodeId>) -> Replicas<'h> {
-        let silent = nodes.iter().find(|node| !self.local.contains_key(node));
-        let denies =
-            |node: &&NodeId| self.local.get(*node).is_some_and(|read| read.outcome.is_no_replica());
-        let former = self.replicas.iter().find(denies);
+    /// Selects the last ordinary read, or that of each client if `are_clients_replicas`.
+    fn select_ordinary(self, are_clients_replicas: bool) -> Replicas<'h> {
+        let mut reads: Vec<&Operation> = self.ordinary.into_values().collect();
+        reads.sort_unstable_by_key(|read| read.id);
+        if !are_clients_replicas {
+            reads.drain(..reads.len() - 1);
+        }
+        Replicas { reads, incomplete: None }
+    }
+
+    /// Selects the answered local reads, and the ordinary reads that began after all of them.
+    fn select_local(self, key: &str, nodes: &BTreeSet<NodeId>) -> Replicas<'h> {
+        let incomplete = self.why_incomplete(key, nodes);
+
         let mut reads: Vec<&Operation> =
             self.local.into_values().filter(|read| read.reply().is_some()).collect();
-        let incomplete = match silent {
-            Some(node) => Some(format!(
-                "there is no final local read of {key} from {node}, so it cannot be compared"
-            )),
-            None if reads.is_empty() => Some(format!("no node says that it is a replica of {key}")),
-            None => former.map(|node| {
-                format!("{node} answered a local read of {key}, but at the end says that it is not a replica")
-            }),
-        };
         if let Some(converged) = reads.iter().map(|read| end(read)).max() {
             reads.extend(self.ordinary.into_values().filter(|read| begin(read) > converged));
         }
         Replicas { reads, incomplete }
+    }
+
+    /// Returns why the local reads may not show every replica of `key`, if there is a reason.
+    fn why_incomplete(&self, key: &str, nodes: &BTreeSet<NodeId>) -> Option<String> {
+        if let Some(node) = nodes.iter().find(|node| !self.local.contains_key(node)) {
+            return Some(format!(
+                "there is no final local read of {key} from {node}, so it cannot be compared"
+            ));
+        }
+        if self.local.values().all(|read| read.reply().is_none()) {
+            return Some(format!("no node says that it is a replica of {key}"));
+        }
+
+        let denies =
+            |node: &&NodeId| self.local.get(*node).is_some_and(|read| read.outcome.is_no_replica());
+        let node = self.replicas.iter().find(denies)?;
+        Some(format!(
+            "{node} answered a local read of {key}, but at the end says that it is not a replica"
+        ))
     }
 }
 
@@ -168,8 +225,15 @@ pub enum FinalOutcome {
 pub struct UnansweredFinals {
     /// The rank of each client by its first operation.
     ranks: BTreeMap<ClientId, usize>,
-    /// For each such read: its key, its client, and the least rank of a client that may repeat it instead.
-    reads: Vec<(Option<Key>, ClientId, Option<usize>)>,
+    reads: Vec<UnansweredRead>,
+}
+
+/// A final read that got no answer, and has not been repeated so far.
+struct UnansweredRead {
+    key: Option<Key>,
+    client: ClientId,
+    /// The least rank of a client that may repeat it instead.
+    first_successor: Option<usize>,
 }
 
 impl UnansweredFinals {
@@ -179,23 +243,25 @@ impl UnansweredFinals {
         let rank = *self.ranks.entry(client).or_insert(clients);
         let Some((key, outcome)) = read else { return };
 
-        let repeated = self.reads.iter().position(|(other_key, other, successors)| {
-            other_key.as_ref() == key
-                && (*other == client || successors.is_some_and(|first| rank >= first))
+        let repeated = self.reads.iter().position(|earlier| {
+            let is_successor = earlier.first_successor.is_some_and(|first| rank >= first);
+            earlier.key.as_ref() == key && (earlier.client == client || is_successor)
         });
         if let Some(index) = repeated {
             self.reads.remove(index);
         }
 
-        if outcome != FinalOutcome::Answered {
-            let successors = (outcome == FinalOutcome::Unknown).then_some(self.ranks.len());
-            self.reads.push((key.cloned(), client, successors));
-        }
+        let first_successor = match outcome {
+            FinalOutcome::Answered => return,
+            FinalOutcome::Failed => None,
+            FinalOutcome::Unknown => Some(self.ranks.len()),
+        };
+        self.reads.push(UnansweredRead { key: key.cloned(), client, first_successor });
     }
 
     /// Returns why the final reads do not show every node, if they do not.
     pub fn doubt(&self) -> Option<String> {
-        let (_, client, _) = self.reads.first()?;
+        let client = self.reads.first()?.client;
         Some(format!(
             "the final read of {client} got no answer, so its node may not have converged"
         ))

@@ -20,12 +20,12 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashSet;
 
-use super::final_reads::FinalReads;
+use super::final_reads::{FinalReads, ObjectId};
 use super::tally::Tally;
 use crate::checker::linearizable::{VersionAccess, proof_closure};
 use crate::checker::support::elements::Prefixes;
 use crate::checker::support::explanation::{self, Times};
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{LogicalTime, NEVER, begin};
 use crate::checker::support::versions::{
     ABSENT, Parent, VersionId, Versions, beyond_registers, by_key,
@@ -67,13 +67,12 @@ pub fn check_set(history: &History) -> Judgement {
     let mut sets: BTreeMap<&Key, Vec<Element<'_>>> = BTreeMap::new();
     for add in history.operations.iter().filter(|add| is_acknowledged(add)) {
         let Op::Write { key, value } = &add.op else { continue };
-        let set = prefixes.set_of(key).map_or(key, |set| prefixes.all()[set]);
-        sets.entry(set).or_default().push((*value, add));
+        sets.entry(prefixes.read_key(key)).or_default().push((*value, add));
     }
 
     let mut audit = WriteAudit::new(history);
     for (prefix, elements) in sets {
-        audit.add_collection(prefix, true, &elements);
+        audit.add_collection(ObjectId { key: prefix.as_str(), is_set: true }, &elements);
     }
     audit.judge(|candidate| explain_element(history, candidate))
 }
@@ -92,7 +91,8 @@ pub fn check_lists(history: &History) -> Judgement {
     for list in &lists {
         let appends = list.appends.iter().filter(|(_, append)| append.is_acknowledged());
         let elements = appends.map(|(value, append)| (*value, history.operation(append.time.by)));
-        audit.add_collection(&list.key, false, &Vec::from_iter(elements));
+        let object = ObjectId { key: list.key.as_str(), is_set: false };
+        audit.add_collection(object, &Vec::from_iter(elements));
     }
     audit.judge(|candidate| explain_element(history, candidate))
 }
@@ -115,6 +115,7 @@ struct Loss {
     final_version: VersionId,
 }
 
+/// Finds out what became of the acknowledged writes, key by key.
 struct WriteAudit<'h> {
     history: &'h History,
     finals: FinalReads<'h>,
@@ -129,8 +130,8 @@ impl<'h> WriteAudit<'h> {
     }
 
     /// Counts the acknowledged writes of a key, and returns the read that judges them.
-    fn admit(&mut self, key: &Key, is_set: bool, writes: &[&Operation]) -> Option<&'h Operation> {
-        let reads = self.tally.admit(writes, self.finals.of_key(key.as_str(), is_set))?;
+    fn admit(&mut self, object: ObjectId<'_>, writes: &[&Operation]) -> Option<&'h Operation> {
+        let reads = self.tally.admit(writes, self.finals.reads_of_object(object))?;
         reads.last().map(|read| self.history.operation(read.id))
     }
 
@@ -145,7 +146,8 @@ impl<'h> WriteAudit<'h> {
         let history = self.history;
         let operations = operations.iter().map(|id| history.operation(*id));
         let writes: Vec<&Operation> = operations.filter(|write| is_acknowledged(write)).collect();
-        let Some(final_read) = self.admit(key, false, &writes) else { return };
+        let object = ObjectId { key: key.as_str(), is_set: false };
+        let Some(final_read) = self.admit(object, &writes) else { return };
 
         let (Some(versions), Some(Reply::Read(value))) = (versions, final_read.reply()) else {
             let why = format!("{key} has deletes, or values that were written twice");
@@ -157,23 +159,36 @@ impl<'h> WriteAudit<'h> {
             return self.tally.skip(writes.len(), why);
         };
 
-        let lineage = FinalLineage::of(versions, final_version);
+        self.classify_versions(index, versions, final_read.id, final_version);
+    }
+
+    /// Counts each acknowledged write of the register `index` as observed, superseded or lost.
+    fn classify_versions(
+        &mut self,
+        index: usize,
+        versions: &Versions<'_>,
+        final_read: OperationId,
+        final_version: VersionId,
+    ) {
+        let lineage = FinalLineage::new(versions, final_version);
         let mut ancestors = SharedAncestry::new(versions, &lineage.path);
+
         for (version, written) in versions.versions.iter().enumerate().skip(1) {
             let Some(lost) = written.writer else { continue };
             if written.end == NEVER {
                 continue;
             }
 
-            let loss =
-                Loss { key: index, lost, final_read: final_read.id, in_place: None, final_version };
+            let loss = Loss { key: index, lost, final_read, in_place: None, final_version };
             if version == final_version {
                 self.tally.observed += 1;
             } else if lineage.path.contains(&version) {
                 self.tally.superseded += 1;
             } else if ancestors.shares_chain(version) {
+                // The write is on another branch of compare-and-sets than the final version.
                 self.record_loss(loss);
             } else if lineage.since < written.begin {
+                // The final version or an ancestor was in place before the write was sent.
                 self.record_loss(Loss { in_place: lineage.in_place, ..loss });
             } else {
                 self.tally.superseded += 1;
@@ -182,11 +197,12 @@ impl<'h> WriteAudit<'h> {
     }
 
     /// Judges the elements of a set or a list.
-    fn add_collection(&mut self, key: &Key, is_set: bool, elements: &[Element<'_>]) {
+    fn add_collection(&mut self, object: ObjectId<'_>, elements: &[Element<'_>]) {
         let adds: Vec<&Operation> = elements.iter().map(|(_, add)| *add).collect();
-        let Some(final_read) = self.admit(key, is_set, &adds) else { return };
+        let Some(final_read) = self.admit(object, &adds) else { return };
         let Some(Reply::Listed(held)) = final_read.reply() else {
-            return self.tally.skip(adds.len(), format!("the final read of {key} is no list"));
+            let why = format!("the final read of {} is no list", object.key);
+            return self.tally.skip(adds.len(), why);
         };
 
         let held: FxHashSet<&Value> = held.iter().collect();
@@ -211,7 +227,7 @@ impl<'h> WriteAudit<'h> {
         let operations = 2 + 2 * u64::from(loss.in_place.is_some());
 
         self.tally.lost += 1;
-        self.findings.add(AnomalyKind::LostWrite, loss.lost, (operations, span), loss);
+        self.findings.add(AnomalyKind::LostWrite, loss.lost, Rank { operations, span }, loss);
     }
 
     fn judge(self, explain: impl FnMut(&Candidate<Loss>) -> Anomaly) -> Judgement {
@@ -231,11 +247,12 @@ struct FinalLineage {
     path: FxHashSet<VersionId>,
     /// The earliest time by which one of these versions had certainly taken effect.
     since: LogicalTime,
+    /// The operation that ended then.
     in_place: Option<VersionAccess>,
 }
 
 impl FinalLineage {
-    fn of(versions: &Versions<'_>, final_version: VersionId) -> Self {
+    fn new(versions: &Versions<'_>, final_version: VersionId) -> Self {
         let mut lineage = FinalLineage { path: FxHashSet::default(), since: NEVER, in_place: None };
         for version in versions.ancestry(final_version) {
             lineage.path.insert(version);
@@ -271,6 +288,7 @@ impl<'v, 'h> SharedAncestry<'v, 'h> {
     fn shares_chain(&mut self, version: VersionId) -> bool {
         let mut walked = Vec::new();
         let mut at = version;
+
         let shares = loop {
             if let Some(known) = self.known[at] {
                 break known;
@@ -283,6 +301,7 @@ impl<'v, 'h> SharedAncestry<'v, 'h> {
                 Parent::None | Parent::Impossible => break false,
             }
         };
+
         for at in walked {
             self.known[at] = Some(shares);
         }
@@ -302,54 +321,57 @@ fn explain_register(
     let loss = candidate.proof;
     let versions = keys[loss.key].as_ref().expect("a loss is of a key whose versions are known");
     let lost = versions.written_by(loss.lost).expect("what is lost was written");
-    let accesses: Vec<VersionAccess> = [
-        Some(VersionAccess { operation: loss.lost, version: lost }),
-        Some(VersionAccess { operation: loss.final_read, version: loss.final_version }),
-        loss.in_place,
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
+
+    let mut accesses = vec![
+        VersionAccess { operation: loss.lost, version: lost },
+        VersionAccess { operation: loss.final_read, version: loss.final_version },
+    ];
+    accesses.extend(loss.in_place);
     let (operations, swaps) = proof_closure(versions, &accesses);
-    let key: Key = versions.key.clone();
+
     let written = explanation::value(versions.versions[lost].value);
-    let final_version = explanation::value(versions.versions[loss.final_version].value);
-    let because = match loss.in_place {
+    let explanation = vec![format!(
+        "{}; at the end {}, {}: {written} is gone and nothing overwrote it.",
+        explanation::changed(history.operation(loss.lost)),
+        explanation::saw(history.operation(loss.final_read)),
+        explain_final_version(versions, loss, &written),
+    )];
+
+    let Candidate { kind, culprit, .. } = *candidate;
+    Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
+}
+
+/// Says why the final version cannot have overwritten the lost value, which is `written`.
+fn explain_final_version(versions: &Versions<'_>, loss: Loss, written: &str) -> String {
+    let value = |version: VersionId| explanation::value(versions.versions[version].value);
+    match loss.in_place {
         Some(access) if access.version == loss.final_version => {
-            format!("although {final_version} was there before {written} was sent")
+            format!("although {} was there before {written} was sent", value(access.version))
         }
         Some(access) => format!(
             "which came by compare-and-sets from {}, which was there before {written} was sent",
-            explanation::value(versions.versions[access.version].value)
+            value(access.version)
         ),
         None if loss.final_version == ABSENT => "although nothing was deleted".to_string(),
         None => format!("which did not come from {written}"),
-    };
-    let explanation = vec![format!(
-        "{}; at the end {}, {because}: {written} is gone and nothing overwrote it.",
-        explanation::changed(history.operation(loss.lost)),
-        explanation::saw(history.operation(loss.final_read)),
-    )];
-    let Candidate { kind, culprit, .. } = *candidate;
-    Anomaly { kind, key, culprit, operations, swaps, explanation }
+    }
 }
 
 fn explain_element(history: &History, candidate: &Candidate<Loss>) -> Anomaly {
-    let Loss { lost, final_read, .. } = candidate.proof;
-    let (add, list) = (history.operation(lost), history.operation(final_read));
+    let add = history.operation(candidate.proof.lost);
+    let read = history.operation(candidate.proof.final_read);
+
     let value = match &add.op {
         Op::Write { value, .. } | Op::Append { value, .. } => value.to_string(),
         _ => "the appended element".to_string(),
     };
-    let (append, key) = match &list.op {
-        Op::List { prefix, .. } => {
-            (explanation::added(add, prefix, Times::End), Key::new(explanation::set(prefix)))
-        }
-        other => (explanation::changed(add), other.key().clone()),
+    let added = match &read.op {
+        Op::List { prefix, .. } => explanation::added(add, prefix, Times::End),
+        _ => explanation::changed(add),
     };
-    let explanation =
-        vec![format!("{append}; at the end {}, without {value}.", explanation::saw(list))];
-    candidate.anomaly(&key, [final_read], explanation)
+
+    let sentence = format!("{added}; at the end {}, without {value}.", explanation::saw(read));
+    candidate.anomaly(&explanation::object_name(read), [read.id], vec![sentence])
 }
 
 #[cfg(test)]

@@ -8,11 +8,11 @@ use super::final_reads::FinalReads;
 use super::tally::Tally;
 use crate::checker::counter::totals::total;
 use crate::checker::support::explanation;
-use crate::checker::support::findings::Findings;
-use crate::history::{History, Operation};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
+use crate::history::{History, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply};
-use crate::verdict::{AnomalyKind, Judgement};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement};
 
 /// The name of this checker in judgements.
 pub const NAME: &str = "final-total";
@@ -36,8 +36,10 @@ pub(crate) fn check(history: &History) -> Judgement {
     let mut tally = Tally::default();
     let mut findings = Findings::new();
     for (key, Counter { acknowledged, is_inexact }) in counters {
-        let reads = finals.of_key(key.as_str(), false);
+        let reads = finals.reads_of(key.as_str());
         let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
+
+        // The total has reached the greatest sum that was returned, and the number of adds.
         let last = acknowledged.iter().max_by_key(|add| sum(add)).expect("an add was admitted");
         let least = sum(last).unwrap_or(0).max(acknowledged.len() as i64);
 
@@ -47,24 +49,35 @@ pub(crate) fn check(history: &History) -> Judgement {
         } else if reads.iter().all(|read| total(read) == total(reads[0])) {
             tally.lost += (acknowledged.len() as i64 - total(reads[0]).max(0)).max(1) as u64;
             tally.is_loss_inexact = true;
-            findings.add(AnomalyKind::LostWrite, reads[0].id, (2, 0), (least, *last));
+            let proof = LeastTotal { least, last: last.id };
+            findings.add(AnomalyKind::LostWrite, reads[0].id, Rank::operations(2), proof);
         } else {
             // Replicas that differ may have all adds between them.
             tally.skip(acknowledged.len(), format!("the replicas of {key} have different totals"));
         }
     }
 
-    tally.judge(NAME, findings, |candidate| {
-        let read = history.operation(candidate.culprit);
-        let (least, last) = candidate.proof;
-        let sentence = format!(
-            "{} of 1 to {} had taken effect, but at the end {}.",
-            counted(least as u64, "add"),
-            read.op.key(),
-            explanation::saw(read),
-        );
-        candidate.anomaly(read.op.key(), [last.id], vec![sentence])
-    })
+    tally.judge(NAME, findings, |candidate| explain(history, candidate))
+}
+
+/// The total that a counter must have at the end.
+#[derive(Clone, Copy)]
+struct LeastTotal {
+    least: i64,
+    /// The increment that returned the greatest sum, or else the last add.
+    last: OperationId,
+}
+
+fn explain(history: &History, candidate: &Candidate<LeastTotal>) -> Anomaly {
+    let LeastTotal { least, last } = candidate.proof;
+    let read = history.operation(candidate.culprit);
+    let sentence = format!(
+        "{} of 1 to {} had taken effect, but at the end {}.",
+        counted(least as u64, "add"),
+        read.op.key(),
+        explanation::saw(read),
+    );
+    candidate.anomaly(read.op.key(), [last], vec![sentence])
 }
 
 /// Returns the updates by counter, or the reason why the history cannot be judged.

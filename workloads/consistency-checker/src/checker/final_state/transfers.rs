@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use super::final_reads::FinalReads;
 use super::lost_write::NAME;
 use super::tally::Tally;
-use crate::checker::bank::{as_opening, balance_changes};
+use crate::checker::bank::{Opening, as_opening, balance_changes};
 use crate::checker::support::explanation;
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::history::{History, Operation, OperationId};
 use crate::operation::{Key, Op, Reply, Step, StepReply};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement};
@@ -45,7 +45,7 @@ pub(crate) fn check(history: &History) -> Judgement {
 
     let mut tally = Tally::default();
     let mut findings = Findings::new();
-    if let Some(reads) = tally.admit(&acknowledged, finals.of_key(first_account, false)) {
+    if let Some(reads) = tally.admit(&acknowledged, finals.reads_of(first_account)) {
         for transfer in acknowledged {
             check_receipt(transfer, &finals, &mut tally, &mut findings);
         }
@@ -54,12 +54,13 @@ pub(crate) fn check(history: &History) -> Judgement {
         {
             tally.lost += 1;
             tally.is_loss_inexact = true;
-            findings.add(AnomalyKind::LostWrite, expected.last_change, (2, 0), loss);
+            findings.add(AnomalyKind::LostWrite, expected.last_change, Rank::operations(2), loss);
         }
     }
     tally.judge(NAME, findings, |found| explain(history, found))
 }
 
+/// Counts an acknowledged transfer by its receipt: the key that it writes besides its accounts.
 fn check_receipt<'h>(
     transfer: &'h Operation,
     finals: &FinalReads<'h>,
@@ -74,19 +75,25 @@ fn check_receipt<'h>(
         return;
     };
 
-    match finals.of_key(receipt.as_str(), false) {
+    match finals.reads_of(receipt.as_str()) {
         Err(why) => tally.skip(1, why),
         Ok([read, ..]) if read.reply() != Some(&Reply::Read(Some(*value))) => {
             tally.lost += 1;
-            findings.add(AnomalyKind::LostWrite, transfer.id, (2, 0), Loss::Receipt(read));
+            findings.add(
+                AnomalyKind::LostWrite,
+                transfer.id,
+                Rank::operations(2),
+                Loss::Receipt(read),
+            );
         }
         Ok(_) => tally.observed += 1,
     }
 }
 
+/// Returns the final balances that the transfers allow, by account.
 fn expected_balances(history: &History) -> BTreeMap<&Key, Balance> {
     let mut balances = BTreeMap::new();
-    let Some((opening, ..)) = history.operations.iter().find_map(as_opening) else {
+    let Some(Opening { id: opening, .. }) = history.operations.iter().find_map(as_opening) else {
         return balances;
     };
     for step in steps(history.operation(opening)) {
@@ -116,12 +123,14 @@ fn expected_balances(history: &History) -> BTreeMap<&Key, Balance> {
 fn wrong_balance<'h>(read: &'h Operation, balances: &BTreeMap<&Key, Balance>) -> Option<Loss<'h>> {
     let Reply::Transacted { results, .. } = read.reply()? else { return None };
 
-    steps(read).iter().zip(results).find_map(|(step, result)| {
-        let StepReply::Read(Some(held)) = result else { return None };
-        let expected = *balances.get(step.key())?;
-        let is_wrong = !(expected.min..=expected.max).contains(&i128::from(held.0));
-        is_wrong.then_some(Loss::Balance { read, account: step.key(), held: held.0, expected })
-    })
+    for (step, result) in steps(read).iter().zip(results) {
+        let StepReply::Read(Some(held)) = result else { continue };
+        let Some(&expected) = balances.get(step.key()) else { continue };
+        if !(expected.min..=expected.max).contains(&i128::from(held.0)) {
+            return Some(Loss::Balance { read, account: step.key(), held: held.0, expected });
+        }
+    }
+    None
 }
 
 fn steps(operation: &Operation) -> &[Step] {

@@ -29,7 +29,7 @@ type Selection<'h> = BTreeMap<&'h Key, &'h Operation>;
 
 impl Audit {
     /// Returns `None` if a history has no final reads that can be judged.
-    pub(super) fn of(history: &History) -> Option<Audit> {
+    pub(super) fn new(history: &History) -> Option<Audit> {
         if history.header.lacks_real_time || !history.operations.iter().any(|read| read.is_final) {
             return None;
         }
@@ -55,21 +55,25 @@ impl Audit {
 
     /// Returns the judgement of final reads that differ, or that return what was never committed.
     pub(super) fn find_wrong_state(&self) -> Option<Judgement> {
-        let data_of = self.data_of();
-        let answers = self.final_answers();
+        let mut history = self.with_only_final_answers();
+        history.header.consistency = Some(Level::EVENTUAL);
 
-        // An update that had not ended may take effect between two final reads.
-        let mut unsettled = BTreeSet::new();
-        for update in self.history.operations.iter().filter(|update| may_have_effect(update)) {
-            let mut reads = answers.get(data_of(update)).into_iter().flatten();
-            if reads.any(|read| !is_before(update, read)) {
-                unsettled.insert(data_of(update));
-            }
+        let mut values = eventual::check_values(&history);
+        if values.anomalies.iter().any(|anomaly| !history.operation(anomaly.culprit).op.is_read()) {
+            values.verdict = Verdict::Unknown;
         }
+        self.first_failure([values, agreement::check(&history)].into_iter())
+    }
+
+    /// Returns the history in which only the reads of [`Audit::final_answers`] are answered. They are
+    /// final unless their key is unsettled.
+    fn with_only_final_answers(&self) -> History {
+        let answers = self.final_answers();
+        let unsettled = self.unsettled_keys(&answers);
 
         let mut operations = self.history.operations.to_vec();
         for (operation, original) in operations.iter_mut().zip(&self.history.operations) {
-            let key = operation.op.key();
+            let key = original.op.key();
             let is_answer =
                 answers.get(key).into_iter().flatten().any(|read| read.id == original.id);
             operation.is_final = is_answer && !unsettled.contains(key);
@@ -77,14 +81,22 @@ impl Audit {
                 operation.outcome = Outcome::Info(Reason::new("ignored"));
             }
         }
+        self.history.translated(self.history.header.kind.clone(), operations)
+    }
 
-        let mut history = self.history.translated(self.history.header.kind.clone(), operations);
-        history.header.consistency = Some(Level::EVENTUAL);
-        let mut values = eventual::check_values(&history);
-        if values.anomalies.iter().any(|anomaly| !history.operation(anomaly.culprit).op.is_read()) {
-            values.verdict = Verdict::Unknown;
+    /// Returns the keys with an update that had not ended when one of their final reads began. It may
+    /// take effect between two of them.
+    fn unsettled_keys(&self, answers: &BTreeMap<&Key, Vec<&Operation>>) -> BTreeSet<&Key> {
+        let prefixes = Prefixes::of(&self.history);
+        let mut unsettled = BTreeSet::new();
+        for update in self.history.operations.iter().filter(|update| may_have_effect(update)) {
+            let key = prefixes.read_key(update.op.key());
+            let mut reads = answers.get(key).into_iter().flatten();
+            if reads.any(|read| !is_before(update, read)) {
+                unsettled.insert(key);
+            }
         }
-        self.first_failure([values, agreement::check(&history)].into_iter())
+        unsettled
     }
 
     /// Returns a key whose final reads all got no answer.
@@ -99,12 +111,6 @@ impl Audit {
         let mut failure = restore_ids(failure, &self.ids);
         failure.anomalies.iter_mut().for_each(|anomaly| anomaly.operations.dedup());
         Some(failure)
-    }
-
-    /// Returns a function from an update to the key of the reads that show it.
-    fn data_of<'a>(&'a self) -> impl Fn(&'a Operation) -> &'a Key {
-        let sets = Prefixes::of(&self.history);
-        move |update| sets.set_of(update.op.key()).map_or(update.op.key(), |set| sets.all()[set])
     }
 
     /// Returns, for each key, one read for each different answer among the last final reads of all clients.
@@ -138,11 +144,11 @@ impl Audit {
 
     /// Returns the history in which only the selected reads are final.
     fn with_final_reads(&self, selection: &Selection<'_>) -> History {
-        let data_of = self.data_of();
+        let prefixes = Prefixes::of(&self.history);
         let mut operations = self.history.operations.to_vec();
 
         for (operation, original) in operations.iter_mut().zip(&self.history.operations) {
-            let read = selection.get(data_of(original));
+            let read = selection.get(prefixes.read_key(original.op.key()));
             operation.is_final = read.is_some_and(|read| read.id == original.id);
             let Some(read) = read else { continue };
             if !may_have_effect(original) {
@@ -152,8 +158,8 @@ impl Audit {
             if !is_before(original, read) {
                 // The read need not show this update, but must still show the earlier ones.
                 operation.outcome = Outcome::Info(Reason::new("late"));
-            } else if let (Op::Write { key, value }, Some(Reply::Read(held))) =
-                (&original.op, read.reply())
+            } else if let Op::Write { key, value } = &original.op
+                && let Some(Reply::Read(held)) = read.reply()
                 && self.has_read(original, read)
             {
                 // Its transaction saw the final value before it wrote, so that value is the older one.
@@ -225,47 +231,70 @@ fn split(operation: &Operation) -> Option<Vec<(Op, Outcome)>> {
         }
         _ => (transaction.side(true), &[][..]),
     };
-    let outcome = |reply: Reply| match &operation.outcome {
-        Outcome::Ok(_) => Outcome::Ok(reply),
-        other => other.clone(),
-    };
 
     let mut parts = Vec::new();
-    let mut writes = BTreeMap::new();
+    let mut last_writes = BTreeMap::new();
     for (index, step) in steps.iter().enumerate() {
         let key = step.key().clone();
-        let consistency = Consistency::Linearizable;
-        match (step, results.get(index)) {
-            (Step::Write(_, value), _) => {
-                writes.insert(
-                    step.key(),
-                    (Op::Write { key, value: *value }, outcome(Reply::Written)),
-                );
+        match step {
+            Step::Write(_, value) => {
+                let outcome = step_outcome(operation, Reply::Written);
+                last_writes.insert(step.key(), (Op::Write { key, value: *value }, outcome));
             }
-            (Step::Delete(_), _) => {
-                writes.insert(step.key(), (Op::Delete { key }, outcome(Reply::Deleted)));
+            Step::Delete(_) => {
+                let outcome = step_outcome(operation, Reply::Deleted);
+                last_writes.insert(step.key(), (Op::Delete { key }, outcome));
             }
-            (Step::Append(_, value), _) => {
-                parts.push((Op::Append { key, value: *value }, outcome(Reply::Appended)));
+            Step::Append(_, value) => {
+                let outcome = step_outcome(operation, Reply::Appended);
+                parts.push((Op::Append { key, value: *value }, outcome));
             }
-            (Step::Increment(..), _) => return None,
-            (_, Some(StepReply::Read(value))) if !writes.contains_key(step.key()) => {
-                parts.push((Op::Read { key, consistency }, outcome(Reply::Read(*value))));
+            Step::Increment(..) => return None,
+            Step::Read(_) | Step::ReadList(_) => {
+                let was_written = last_writes.contains_key(step.key());
+                parts.extend(split_read(operation, step, results.get(index), was_written));
             }
-            (_, Some(StepReply::Listed(values))) if operation.is_final => {
-                let reply = Reply::Listed(values.clone());
-                parts.push((Op::ReadList { key, consistency }, outcome(reply)));
-            }
-            (Step::Read(_), None) if operation.is_final => {
-                parts.push((Op::Read { key, consistency }, operation.outcome.clone()));
-            }
-            (Step::ReadList(_), None) if operation.is_final => {
-                parts.push((Op::ReadList { key, consistency }, operation.outcome.clone()));
-            }
-            (Step::Read(_) | Step::ReadList(_), _) => {}
         }
     }
 
-    parts.extend(writes.into_values());
+    parts.extend(last_writes.into_values());
     Some(parts)
+}
+
+/// Returns a reading step of a transaction as a single read, or `None` if the audit has no use for
+/// it. `was_written` says whether an earlier step wrote or deleted its key.
+fn split_read(
+    transaction: &Operation,
+    step: &Step,
+    result: Option<&StepReply>,
+    was_written: bool,
+) -> Option<(Op, Outcome)> {
+    let key = step.key().clone();
+    let consistency = Consistency::Linearizable;
+
+    match (step, result) {
+        (_, Some(StepReply::Read(value))) if !was_written => {
+            Some((Op::Read { key, consistency }, step_outcome(transaction, Reply::Read(*value))))
+        }
+        (_, Some(StepReply::Listed(values))) if transaction.is_final => {
+            let reply = Reply::Listed(values.clone());
+            Some((Op::ReadList { key, consistency }, step_outcome(transaction, reply)))
+        }
+        (Step::Read(_), None) if transaction.is_final => {
+            Some((Op::Read { key, consistency }, transaction.outcome.clone()))
+        }
+        (Step::ReadList(_), None) if transaction.is_final => {
+            Some((Op::ReadList { key, consistency }, transaction.outcome.clone()))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the outcome of one step: `reply` if its transaction was answered, and else the outcome
+/// of the transaction.
+fn step_outcome(transaction: &Operation, reply: Reply) -> Outcome {
+    match &transaction.outcome {
+        Outcome::Ok(_) => Outcome::Ok(reply),
+        other => other.clone(),
+    }
 }

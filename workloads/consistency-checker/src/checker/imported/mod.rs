@@ -25,14 +25,18 @@ pub fn judge_level(history: &History, level: Level, budget: Budget<'_>) -> Vec<J
         return vec![judgement];
     }
 
-    let objection = Audit::of(history).and_then(|audit| {
-        let unanswered = |key| {
-            Judgement::unknown(lost_write::NAME, format!("no final read of {key} was answered"))
-        };
-        let violation = audit.find_loss(budget).or_else(|| audit.find_wrong_state());
-        violation.or_else(|| audit.unanswered_key().map(unanswered))
-    });
+    let objection = Audit::new(history).and_then(|audit| find_objection(&audit, budget));
     [judgement].into_iter().chain(objection).collect()
+}
+
+/// Returns why the final reads prevent a pass, if they do.
+fn find_objection(audit: &Audit, budget: Budget<'_>) -> Option<Judgement> {
+    if let Some(violation) = audit.find_loss(budget).or_else(|| audit.find_wrong_state()) {
+        return Some(violation);
+    }
+
+    let key = audit.unanswered_key()?;
+    Some(Judgement::unknown(lost_write::NAME, format!("no final read of {key} was answered")))
 }
 
 /// Judges a history as one of `kind`, at the strongest level. With `summarize`, also finds the levels that
@@ -45,16 +49,17 @@ pub fn judge(
 ) -> (Vec<Judgement>, Option<LevelSummary>) {
     if let Some(prefix) = truncated::as_whole(history) {
         let (judgements, _) = judge(&prefix, kind, false, budget);
-        return (judgements.into_iter().map(truncated::of_beginning).collect(), None);
+        return (judgements.into_iter().map(truncated::from_prefix_judgement).collect(), None);
     }
 
     let (mut judgements, analysis) = judge_strongest(history, kind, budget);
-    let audit = Audit::of(history);
+    let audit = Audit::new(history);
     let loss = audit.as_ref().and_then(|audit| audit.find_loss(budget));
     let is_lost = loss.is_some();
 
     // The checkers of sets and lists name lost writes themselves.
-    let is_named = judgements.iter().any(|one| one.found.contains_key(&AnomalyKind::LostWrite));
+    let is_named =
+        judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite));
     if *kind == Kind::Register || !is_named {
         judgements.extend(loss);
     }
@@ -62,7 +67,7 @@ pub fn judge(
     let levels = if !summarize {
         None
     } else if is_lost {
-        Some(LevelSummary::of_lost_write())
+        Some(LevelSummary::for_lost_write())
     } else if let Some(wrong) = audit.and_then(|audit| audit.find_wrong_state()) {
         Some(LevelSummary::without_any(wrong.anomalies[0].kind.meaning()))
     } else {
@@ -99,27 +104,32 @@ fn summarize_levels<'h>(
     budget: Budget<'h>,
 ) -> Option<LevelSummary> {
     let summary = consistency::summarize_with(history, judgements, analysis, budget);
-    let Some(violation) = judgements.iter().find_map(|one| one.anomalies.first()) else {
+    let Some(violation) = judgements.iter().find_map(|judgement| judgement.anomalies.first())
+    else {
         return summary;
     };
 
-    let holds = |row: &&'static LevelSpec| {
-        let judgements = judge_level(history, row.level(), budget.brief());
+    let holds = |spec: &'static LevelSpec| {
+        let judgements = judge_level(history, spec.level(), budget.brief());
         judgements.iter().all(|judgement| judgement.verdict == Verdict::Pass)
     };
     let mut summary = match summary {
         Some(summary) => summary,
         None if history.header.kind == Kind::Set => {
-            let strongest = [&level::SEQUENTIAL, &level::CAUSAL].into_iter().find(holds);
+            let strongest =
+                [&level::SEQUENTIAL, &level::CAUSAL].into_iter().find(|&spec| holds(spec));
             LevelSummary::below_linearizable(strongest.map(LevelSpec::level), violation.kind)
         }
         None => return None,
     };
 
-    if history.operations.iter().any(|read| read.is_final) && holds(&&level::EVENTUAL) {
+    if history.operations.iter().any(|read| read.is_final) && holds(&level::EVENTUAL) {
         summary.proven.push(level::EVENTUAL.name);
     }
 
     // For a set without a level that holds, the summary would only repeat the verdict.
-    (history.header.kind != Kind::Set || !summary.proven.is_empty()).then_some(summary)
+    if history.header.kind == Kind::Set && summary.proven.is_empty() {
+        return None;
+    }
+    Some(summary)
 }

@@ -16,6 +16,7 @@ use super::proof::{RegisterViolation, VersionAccess, rank};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::{LogicalTime, NEVER};
 use crate::checker::support::versions::{ABSENT, Parent, VersionId, Versions};
+use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 
 /// A chain of versions whose forced order agrees with real time.
@@ -23,11 +24,79 @@ use crate::verdict::AnomalyKind;
 pub(super) struct Block {
     /// Its first version.
     pub(super) head: VersionId,
-    /// The operation that ended first; `None` for the initial version, which is there before
-    /// everything.
-    pub(super) first_end: (LogicalTime, Option<VersionAccess>),
-    /// The operation that began last; `None` if the initial version was never seen.
-    pub(super) last_begin: (LogicalTime, Option<VersionAccess>),
+    /// The first completion among its operations; zero for the initial version, which is there
+    /// before everything.
+    pub(super) first_end: LogicalTime,
+    /// The operation that ended first; `None` for the initial version.
+    pub(super) first_ended: Option<VersionAccess>,
+    /// The last invocation among its operations; zero if the initial version was never seen.
+    pub(super) last_begin: LogicalTime,
+    /// The operation that began last.
+    last_began: Option<VersionAccess>,
+}
+
+impl Block {
+    /// Returns a block without operations.
+    fn new(head: VersionId) -> Block {
+        let first_end = if head == ABSENT { 0 } else { NEVER };
+        Block { head, first_end, first_ended: None, last_begin: 0, last_began: None }
+    }
+
+    /// Returns whether its zone is a forward zone; see `zones`.
+    pub(super) fn is_forward(&self) -> bool {
+        self.first_end < self.last_begin
+    }
+
+    /// Appends the two groups of a version: its write, then its reads. Returns whether they agree
+    /// with real time, and reports it if not.
+    fn append(&mut self, versions: &Versions<'_>, id: VersionId, sink: &mut KeySink<'_>) -> bool {
+        let version = &versions.versions[id];
+        let access = |operation| VersionAccess { operation, version: id };
+        let mut is_in_order = true;
+
+        if let Some(writer) = version.writer {
+            is_in_order &= self.add_completion(versions, version.end, access(writer), sink);
+            if version.begin >= self.last_begin {
+                self.last_begin = version.begin;
+                self.last_began = Some(access(writer));
+            }
+        }
+
+        // Among the reads, only the first completion and the last invocation matter.
+        if let (end, Some(read)) = version.first_read_end {
+            is_in_order &= self.add_completion(versions, end, access(read), sink);
+        }
+        if let (begin, Some(read)) = version.last_read_begin
+            && begin > self.last_begin
+        {
+            self.last_begin = begin;
+            self.last_began = Some(access(read));
+        }
+        is_in_order
+    }
+
+    /// Adds the first completion of the next group. If it precedes an invocation in an earlier
+    /// group, reports that and returns false.
+    fn add_completion(
+        &mut self,
+        versions: &Versions<'_>,
+        end: LogicalTime,
+        access: VersionAccess,
+        sink: &mut KeySink<'_>,
+    ) -> bool {
+        if end < self.first_end {
+            self.first_end = end;
+            self.first_ended = Some(access);
+        }
+
+        if let Some(began) = self.last_began
+            && end < self.last_begin
+        {
+            report_out_of_order(versions, access, began, sink);
+            return false;
+        }
+        true
+    }
 }
 
 /// All blocks of a key.
@@ -35,20 +104,24 @@ pub(super) struct Blocks {
     pub(super) list: Vec<Block>,
     /// For each version, the first version of its chain, if the chain has one.
     pub(super) head_of: Vec<Option<VersionId>>,
+    /// For each version, the next one in its chain.
+    pub(super) next: Vec<Option<VersionId>>,
 }
 
 /// Returns the blocks of a key. A chain that contradicts itself is reported to `sink` instead.
-pub(super) fn blocks(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
+pub(super) fn build(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
     let next = successors(versions, sink);
+
     let mut head_of = vec![None; versions.versions.len()];
     let mut list = Vec::new();
     for (head, version) in versions.versions.iter().enumerate() {
         if version.effective && version.parent == Parent::None {
-            list.extend(walk(versions, head, &next, &mut head_of, sink));
+            list.extend(walk_chain(versions, head, &next, &mut head_of, sink));
         }
     }
+
     find_cycles(versions, &head_of, sink);
-    Blocks { list, head_of }
+    Blocks { list, head_of, next }
 }
 
 /// Returns the successor of each version, and reports a second successor as a lost update.
@@ -59,90 +132,73 @@ fn successors(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Vec<Option<Ver
         if !version.effective {
             continue;
         }
-        let Some(first) = next[parent] else {
-            next[parent] = Some(id);
-            continue;
-        };
-        // Versions are in order of invocation, so the second is the one that came too late.
-        let accesses = [first, id].map(|version| VersionAccess::writer(versions, version));
-        let [Some(first), Some(second)] = accesses else { continue };
-        let rank = rank(versions, &[first, second]);
-        let proof = RegisterViolation::Fork { first, second };
-        sink.push(AnomalyKind::LostUpdate, second.operation, rank, proof);
+
+        match next[parent] {
+            None => next[parent] = Some(id),
+            // Versions are in order of invocation, so the second is the one that came too late.
+            Some(first) => report_fork(versions, first, id, sink),
+        }
     }
     next
 }
 
+/// Reports two versions that compare-and-sets made from the same one, and blames the second.
+fn report_fork(
+    versions: &Versions<'_>,
+    first: VersionId,
+    second: VersionId,
+    sink: &mut KeySink<'_>,
+) {
+    let Some(first) = VersionAccess::writer(versions, first) else { return };
+    let Some(second) = VersionAccess::writer(versions, second) else { return };
+
+    let proof = RegisterViolation::Fork { first, second };
+    sink.push(AnomalyKind::LostUpdate, second.operation, rank(versions, &[first, second]), proof);
+}
+
 /// Walks one chain, and returns its block if its order agrees with real time.
-fn walk(
+fn walk_chain(
     versions: &Versions<'_>,
     head: VersionId,
     next: &[Option<VersionId>],
     head_of: &mut [Option<VersionId>],
     sink: &mut KeySink<'_>,
 ) -> Option<Block> {
-    let mut block = Block { head, first_end: (NEVER, None), last_begin: (0, None) };
-    if head == ABSENT {
-        block.first_end = (0, None);
+    let mut block = Block::new(head);
+    let mut is_in_order = true;
+
+    let mut current = Some(head);
+    while let Some(version) = current
+        && head_of[version].is_none()
+    {
+        head_of[version] = Some(head);
+        is_in_order &= block.append(versions, version, sink);
+        current = next[version];
     }
-    let mut in_order = true;
-    // The operation of all earlier groups that began last.
-    let mut latest: (LogicalTime, Option<VersionAccess>) = (0, None);
-    let mut at = Some(head);
-    while let Some(id) = at.filter(|id| head_of[*id].is_none()) {
-        head_of[id] = Some(head);
-        let version = &versions.versions[id];
-        let writer = VersionAccess::writer(versions, id);
-        let reads = version.first_read_end;
-        for (end, access) in [
-            (version.end, writer),
-            (reads.0, reads.1.map(|operation| VersionAccess { operation, version: id })),
-        ] {
-            let Some(access) = access else { continue };
-            if let Some(began) = latest.1.filter(|_| end < latest.0) {
-                in_order = false;
-                out_of_order(versions, access, began, sink);
-            }
-            if end < block.first_end.0 {
-                block.first_end = (end, Some(access));
-            }
-            // The group of the writer is before that of its reads.
-            let begin = if Some(access) == writer { version.begin } else { continue };
-            if begin >= latest.0 {
-                latest = (begin, Some(access));
-            }
-        }
-        if let (begin, Some(operation)) = version.last_read_begin
-            && begin > latest.0
-        {
-            latest = (begin, Some(VersionAccess { operation, version: id }));
-        }
-        at = next[id];
-    }
-    block.last_begin = latest;
-    in_order.then_some(block)
+
+    is_in_order.then_some(block)
 }
 
 /// Reports a violation within a chain: `ended` is in a later group than `began`, but ended before
 /// `began` began.
-fn out_of_order(
+fn report_out_of_order(
     versions: &Versions<'_>,
     ended: VersionAccess,
     began: VersionAccess,
     sink: &mut KeySink<'_>,
 ) {
-    let began_is_read = versions.written_by(began.operation) != Some(began.version);
-    let ended_is_read = versions.written_by(ended.operation) != Some(ended.version);
-    let (kind, culprit) = if began_is_read {
+    if is_seeded(Bug::IgnoresChainOrder) {
+        return;
+    }
+
+    let (kind, culprit) = if !began.is_write(versions) {
         (AnomalyKind::StaleRead, began.operation)
-    } else if ended_is_read && ended.version == began.version {
+    } else if !ended.is_write(versions) && ended.version == began.version {
         (AnomalyKind::FutureRead, ended.operation)
     } else {
         (AnomalyKind::ChainOrder, ended.operation)
     };
-    if is_seeded(Bug::IgnoresChainOrder) {
-        return;
-    }
+
     let proof = RegisterViolation::ChainOrder { ended, began };
     sink.push(kind, culprit, rank(versions, &[ended, began]), proof);
 }
@@ -150,24 +206,22 @@ fn out_of_order(
 /// Reports chains that have no first version because they form a cycle.
 fn find_cycles(versions: &Versions<'_>, head_of: &[Option<VersionId>], sink: &mut KeySink<'_>) {
     // For each version, the start of the walk that visited it, or zero.
-    let mut visited = vec![0; versions.versions.len()];
+    let mut visited_by = vec![0; versions.versions.len()];
+
     for start in 1..versions.versions.len() {
-        let mut at = start;
-        loop {
-            let version = &versions.versions[at];
-            if head_of[at].is_some()
-                || !version.effective
-                || (visited[at] != 0 && visited[at] != start)
-            {
+        // Follow the parents until the walk reaches a chain, an earlier walk, or itself.
+        let mut current = start;
+        while head_of[current].is_none() && versions.versions[current].effective {
+            if visited_by[current] == start {
+                report_cycle(versions, current, sink);
+            }
+            if visited_by[current] != 0 {
                 break;
             }
-            if visited[at] == start {
-                report_cycle(versions, at, sink);
-                break;
-            }
-            visited[at] = start;
-            let Parent::From(parent) = version.parent else { break };
-            at = parent;
+
+            visited_by[current] = start;
+            let Parent::From(parent) = versions.versions[current].parent else { break };
+            current = parent;
         }
     }
 }
@@ -179,22 +233,24 @@ fn report_cycle(versions: &Versions<'_>, version: VersionId, sink: &mut KeySink<
     let Some(access) = last.and_then(|version| VersionAccess::writer(versions, version)) else {
         return;
     };
+
     // If none of them was answered, an operation that saw one of their values proves that they took
     // effect.
-    let is_answered = |id: &VersionId| versions.versions[*id].end != NEVER;
-    let witness = cycle.iter().filter(|_| !cycle.iter().any(is_answered)).find_map(|id| {
-        let operation = versions.versions[*id].witness?;
-        versions.operation(operation).reply()?;
-        let version = versions.written_by(operation).unwrap_or(*id);
-        Some(VersionAccess { operation, version })
-    });
+    let is_answered = cycle.iter().any(|id| versions.versions[*id].end != NEVER);
+    let witness = if is_answered {
+        None
+    } else {
+        cycle.iter().find_map(|id| answered_witness(versions, *id))
+    };
+
     let proof = RegisterViolation::Cycle { access, witness };
     sink.push(AnomalyKind::CyclicCas, access.operation, rank(versions, &[access]), proof);
 }
 
-impl VersionAccess {
-    /// Returns the write of a version, or `None` for the initial version.
-    pub(super) fn writer(versions: &Versions<'_>, version: VersionId) -> Option<VersionAccess> {
-        versions.versions[version].writer.map(|operation| VersionAccess { operation, version })
-    }
+/// Returns the access that proves that an unanswered write took effect, if it was itself answered.
+fn answered_witness(versions: &Versions<'_>, seen: VersionId) -> Option<VersionAccess> {
+    let is_answered = |id: &OperationId| versions.operation(*id).reply().is_some();
+    let operation = versions.versions[seen].witness.filter(is_answered)?;
+    let version = versions.written_by(operation).unwrap_or(seen);
+    Some(VersionAccess { operation, version })
 }

@@ -2,7 +2,9 @@
 //! sentences.
 
 use super::KeyedViolation;
-use super::proof::{RegisterViolation, VersionAccess, observed_version, proof_closure};
+use super::proof::{
+    Reappearance, RegisterViolation, VersionAccess, observed_version, proof_closure,
+};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Candidate;
 use crate::checker::support::versions::{ABSENT, InvalidObservation, Parent, VersionId, Versions};
@@ -13,40 +15,46 @@ use crate::verdict::{Anomaly, AnomalyKind};
 /// Builds the full anomaly of a candidate.
 pub(super) fn anomaly(versions: &Versions<'_>, candidate: &Candidate<KeyedViolation>) -> Anomaly {
     let Candidate { kind, culprit, .. } = *candidate;
-    let (operations, swaps, explanation) = match candidate.proof.proof {
-        RegisterViolation::Invalid(invalid) => {
-            let (operations, swaps) = invalid_operations(versions, invalid);
-            (operations, swaps, vec![explain_invalid(versions, invalid)])
-        }
-        RegisterViolation::Fork { first, second } => {
-            let (operations, swaps) = proof_closure(versions, &[first, second]);
-            (operations, swaps, two_from_one(versions, first, second))
-        }
-        RegisterViolation::Cycle { access, witness } => {
-            let accesses: Vec<VersionAccess> = witness.into_iter().chain([access]).collect();
-            let (operations, swaps) = proof_closure(versions, &accesses);
-            (operations, swaps, cycle(versions, access, witness))
-        }
+    let violation = candidate.proof.proof;
+
+    let (operations, swaps) = proof_operations(versions, violation);
+    let explanation = match violation {
+        RegisterViolation::Invalid(invalid) => vec![explain_invalid(versions, invalid)],
+        RegisterViolation::Fork { first, second } => explain_fork(versions, first, second),
+        RegisterViolation::Cycle { access, witness } => explain_cycle(versions, access, witness),
         RegisterViolation::ChainOrder { ended, began } => {
-            let (operations, swaps) = proof_closure(versions, &[ended, began]);
-            (operations, swaps, within(versions, kind, ended, began))
+            explain_chain_order(versions, kind, ended, began)
         }
-        RegisterViolation::ValueCameBack { old_seen, again, new_began, new_seen } => {
-            let accesses: Vec<VersionAccess> =
-                old_seen.into_iter().chain([again, new_began, new_seen]).collect();
-            let (operations, swaps) = proof_closure(versions, &accesses);
-            let sent = versions.written_by(new_began.operation) == Some(new_began.version);
-            let explanation = if kind == AnomalyKind::StaleRead && sent {
-                stale(versions, old_seen, again, new_began, new_seen)
+        RegisterViolation::ValueCameBack(reappearance) => {
+            if kind == AnomalyKind::StaleRead && reappearance.new_began.is_write(versions) {
+                explain_stale_read(versions, reappearance)
             } else {
-                flip_flop(versions, kind, old_seen, again, [new_began, new_seen])
-            };
-            (operations, swaps, explanation)
+                explain_flip_flop(versions, kind, reappearance)
+            }
         }
     };
+
     Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
 }
 
+/// Returns the operations and the swaps that prove a violation.
+fn proof_operations(
+    versions: &Versions<'_>,
+    violation: RegisterViolation,
+) -> (Vec<OperationId>, Vec<OperationId>) {
+    let accesses: Vec<VersionAccess> = match violation {
+        RegisterViolation::Invalid(invalid) => return invalid_operations(versions, invalid),
+        RegisterViolation::Fork { first, second } => vec![first, second],
+        RegisterViolation::Cycle { access, witness } => {
+            witness.into_iter().chain([access]).collect()
+        }
+        RegisterViolation::ChainOrder { ended, began } => vec![ended, began],
+        RegisterViolation::ValueCameBack(reappearance) => reappearance.accesses(),
+    };
+    proof_closure(versions, &accesses)
+}
+
+/// Returns the operations and the swaps that prove an observation invalid.
 fn invalid_operations(
     versions: &Versions<'_>,
     invalid: InvalidObservation,
@@ -59,19 +67,15 @@ fn invalid_operations(
         | InvalidObservation::SwappedMismatch { operation } => {
             vec![operation]
         }
-        // Include all compare-and-sets in between.
         InvalidObservation::FromUnwritten { seen_by, .. } => {
-            match observed_version(versions, seen_by) {
-                Some(version) => {
-                    return proof_closure(
-                        versions,
-                        &[VersionAccess { operation: seen_by, version }],
-                    );
-                }
-                None => vec![seen_by],
+            // Include all compare-and-sets in between.
+            if let Some(version) = observed_version(versions, seen_by) {
+                return proof_closure(versions, &[VersionAccess { operation: seen_by, version }]);
             }
+            vec![seen_by]
         }
     };
+
     operations.sort_unstable();
     (operations, Vec::new())
 }
@@ -79,6 +83,7 @@ fn invalid_operations(
 fn explain_invalid(versions: &Versions<'_>, invalid: InvalidObservation) -> String {
     let saw = |id| explanation::saw(versions.operation(id));
     let changed = |id| explanation::changed(versions.operation(id));
+
     match invalid {
         InvalidObservation::Unwritten { seen_by, failed: None } => {
             format!("{}, a value that no client ever sent.", saw(seen_by))
@@ -104,7 +109,8 @@ fn explain_invalid(versions: &Versions<'_>, invalid: InvalidObservation) -> Stri
     }
 }
 
-fn two_from_one(
+/// Explains two compare-and-sets that succeeded from the same value.
+fn explain_fork(
     versions: &Versions<'_>,
     first: VersionAccess,
     second: VersionAccess,
@@ -120,23 +126,18 @@ fn two_from_one(
     )]
 }
 
-fn cycle(
+/// Explains compare-and-sets that each expect the value of another, in a cycle.
+fn explain_cycle(
     versions: &Versions<'_>,
     access: VersionAccess,
     witness: Option<VersionAccess>,
 ) -> Vec<String> {
-    const SHOWN_MAX: usize = 3;
     let mut members = versions.ancestry(access.version);
     // List them in the order in which they would have taken effect.
     members.reverse();
     let length = members.len();
-    let swaps = members.iter().filter_map(|version| versions.versions[*version].writer);
-    let mut shown: Vec<String> =
-        swaps.take(SHOWN_MAX).map(|swap| explanation::changed(versions.operation(swap))).collect();
-    if let more @ 1.. = length.saturating_sub(SHOWN_MAX) {
-        shown.push(format!("and {more} more"));
-    }
-    let swaps = shown.join("; ");
+    let swaps = list_writes(versions, &members);
+
     let mut sentences = vec![match length {
         1 => format!("{swaps}: it expects a value that only it wrote."),
         2 => {
@@ -150,22 +151,40 @@ fn cycle(
              {length}, so none can be the first."
         ),
     }];
+
     if let Some(witness) = witness {
-        let witness = explanation::operation(versions.operation(witness.operation));
+        let witness = describe(versions, witness);
         sentences.push(format!("But {witness}, so one of them took effect."));
     }
     sentences
 }
 
-fn within(
+/// Describes the writes of the first few versions in `members`, and counts the rest.
+fn list_writes(versions: &Versions<'_>, members: &[VersionId]) -> String {
+    const SHOWN_MAX: usize = 3;
+    let writers = members.iter().filter_map(|version| versions.versions[*version].writer);
+    let mut shown: Vec<String> =
+        writers.take(SHOWN_MAX).map(|id| explanation::changed(versions.operation(id))).collect();
+
+    let more = members.len().saturating_sub(SHOWN_MAX);
+    if more > 0 {
+        shown.push(format!("and {more} more"));
+    }
+    shown.join("; ")
+}
+
+/// Explains that `ended` comes after `began` in a chain, but ended before `began` began.
+fn explain_chain_order(
     versions: &Versions<'_>,
     kind: AnomalyKind,
     ended: VersionAccess,
     began: VersionAccess,
 ) -> Vec<String> {
-    let ended_clause = explanation::operation(versions.operation(ended.operation));
-    let began_clause = explanation::operation(versions.operation(began.operation));
-    let (later, earlier) = (value_of(versions, ended.version), value_of(versions, began.version));
+    let ended_clause = describe(versions, ended);
+    let began_clause = describe(versions, began);
+    let later = value_of(versions, ended.version);
+    let earlier = value_of(versions, began.version);
+
     vec![match kind {
         AnomalyKind::StaleRead => format!(
             "{ended_clause}; {began_clause}, although {} and so {earlier} was overwritten.",
@@ -184,102 +203,107 @@ fn within(
 }
 
 /// Formats "3 came from 1 by compare-and-set", with the values in between.
-fn came_from(versions: &Versions<'_>, later: VersionId, earlier: VersionId) -> String {
+fn came_from(versions: &Versions<'_>, descendant: VersionId, ancestor: VersionId) -> String {
     const SHOWN_MAX: usize = 3;
-    let chain = versions.ancestry(later).into_iter().skip(1);
+    let chain = versions.ancestry(descendant).into_iter().skip(1);
     let mut between: Vec<String> = chain
-        .take_while(|version| *version != earlier)
+        .take_while(|version| *version != ancestor)
         .map(|version| value_of(versions, version))
         .collect();
     between.reverse();
-    let (later, earlier) = (value_of(versions, later), value_of(versions, earlier));
+
+    let later = value_of(versions, descendant);
+    let earlier = value_of(versions, ancestor);
     match between.len() {
         0 => format!("{later} came from {earlier} by compare-and-set"),
         1..=SHOWN_MAX => {
             let first = between.remove(0);
-            let rest: Vec<String> =
+            let steps: Vec<String> =
                 between.iter().chain([&later]).map(|value| format!("then by {value}")).collect();
-            let rest = rest.join(", ");
+            let rest = steps.join(", ");
             format!("{earlier} had been replaced by {first}, {rest}, by compare-and-sets,")
         }
         count => format!("{later} came from {earlier} by {} compare-and-sets", count + 1),
     }
 }
 
-fn stale(
-    versions: &Versions<'_>,
-    old_seen: Option<VersionAccess>,
-    again: VersionAccess,
-    sent: VersionAccess,
-    new_seen: VersionAccess,
-) -> Vec<String> {
-    let new = value_of(versions, sent.version);
-    let mut first = explanation::changed(versions.operation(sent.operation));
-    if new_seen.operation != sent.operation {
+/// Explains an access of the old value after the write of the new one, which is `new_began`.
+fn explain_stale_read(versions: &Versions<'_>, reappearance: Reappearance) -> Vec<String> {
+    let Reappearance { old_seen, new_began: write, new_seen, again } = reappearance;
+
+    // The write, and the operation that shows that it had taken effect.
+    let mut first = explanation::changed(versions.operation(write.operation));
+    if new_seen.operation != write.operation {
         first.push_str("; ");
-        first.push_str(&explanation::operation(versions.operation(new_seen.operation)));
+        first.push_str(&describe(versions, new_seen));
     }
-    let because = because(versions, old_seen, again, &new);
-    let mut sentences = vec![format!(
-        "{first}; {}, although {because}.",
-        explanation::operation(versions.operation(again.operation)),
-    )];
-    if let Some(seen) = old_seen.filter(|seen| Some(seen.operation) != writer(versions, *seen)) {
-        sentences.push(format!(
-            "{} was there, because {}.",
-            value_of(versions, seen.version),
-            explanation::operation(versions.operation(seen.operation))
-        ));
+
+    let new = value_of(versions, write.version);
+    let because = why_overwritten(versions, old_seen, again, &new);
+    let mut sentences =
+        vec![format!("{first}; {}, although {because}.", describe(versions, again))];
+
+    // If a read showed that the old value was there, the proof needs that read as well.
+    if let Some(seen) = old_seen
+        && versions.versions[seen.version].writer != Some(seen.operation)
+    {
+        let value = value_of(versions, seen.version);
+        sentences.push(format!("{} was there, because {}.", value, describe(versions, seen)));
     }
     sentences
 }
 
 /// Explains why the old value had certainly been overwritten when it was accessed again.
-fn because(
+fn why_overwritten(
     versions: &Versions<'_>,
     old_seen: Option<VersionAccess>,
     again: VersionAccess,
     new: &str,
 ) -> String {
-    let is_swap = versions.written_by(again.operation) == Some(again.version);
+    // For a compare-and-set, the old value is the one that it expected.
     let old = match versions.versions[again.version].parent {
-        Parent::From(expected) if is_swap => expected,
+        Parent::From(expected) if again.is_write(versions) => expected,
         _ => again.version,
     };
     let shown = value_of(versions, old);
+
+    // Without `old_seen`, the chain of the old value starts with the initial absence.
     let Some(seen) = old_seen else {
-        return match old == ABSENT {
-            true => format!("{} has had a value since {new} was written", versions.key),
-            false => format!(
-                "only compare-and-sets lead from no value to {shown}, so {new} came later and \
-                 overwrote it"
-            ),
-        };
+        if old == ABSENT {
+            return format!("{} has had a value since {new} was written", versions.key);
+        }
+        return format!(
+            "only compare-and-sets lead from no value to {shown}, so {new} came later and \
+             overwrote it"
+        );
     };
-    let is_before = old != seen.version && versions.ancestry(old).contains(&seen.version);
+
+    // The version that was seen is the old one, one of its ancestors, or one of its descendants.
     let seen_value = value_of(versions, seen.version);
-    match (seen.version == old, is_before) {
-        (true, _) => format!("{shown} was there before {new} was sent, so {new} overwrote it"),
-        (false, true) => format!(
+    if seen.version == old {
+        format!("{shown} was there before {new} was sent, so {new} overwrote it")
+    } else if versions.ancestry(old).contains(&seen.version) {
+        format!(
             "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
              {seen_value} to {shown}, so {new} overwrote it"
-        ),
-        (false, false) => format!(
+        )
+    } else {
+        format!(
             "{seen_value} was there before {new} was sent, and only compare-and-sets lead from \
              {shown} to {seen_value}, so {shown} was overwritten"
-        ),
+        )
     }
 }
 
-fn flip_flop(
+/// Explains accesses that show the old value, then the new one, and then the old one again.
+fn explain_flip_flop(
     versions: &Versions<'_>,
     kind: AnomalyKind,
-    old_seen: Option<VersionAccess>,
-    again: VersionAccess,
-    [new_began, new_seen]: [VersionAccess; 2],
+    reappearance: Reappearance,
 ) -> Vec<String> {
-    let describe =
-        |access: VersionAccess| explanation::operation(versions.operation(access.operation));
+    let Reappearance { old_seen, new_began, new_seen, again } = reappearance;
+    let clause = |access: VersionAccess| describe(versions, access);
+
     let old = value_of(versions, again.version);
     let conclusion = match kind {
         AnomalyKind::FlipFlop => {
@@ -289,25 +313,26 @@ fn flip_flop(
         }
         _ => format!("each value was written once, so {old} cannot come back"),
     };
-    let Some(old_seen) = old_seen else {
-        return vec![format!("{}; then {}: {conclusion}.", describe(new_seen), describe(again))];
-    };
-    if new_began.operation == new_seen.operation {
-        return vec![format!(
+
+    match old_seen {
+        // The old value is the initial absence, or follows from it.
+        None => vec![format!("{}; then {}: {conclusion}.", clause(new_seen), clause(again))],
+        Some(old_seen) if new_began.operation == new_seen.operation => vec![format!(
             "{}; then {}; then {}: {conclusion}.",
-            describe(old_seen),
-            describe(new_seen),
-            describe(again)
-        )];
+            clause(old_seen),
+            clause(new_seen),
+            clause(again)
+        )],
+        Some(old_seen) => vec![
+            format!("{}; after that {}.", clause(old_seen), clause(new_began)),
+            format!("But {}; after that {}: {conclusion}.", clause(new_seen), clause(again)),
+        ],
     }
-    vec![
-        format!("{}; after that {}.", describe(old_seen), describe(new_began)),
-        format!("But {}; after that {}: {conclusion}.", describe(new_seen), describe(again)),
-    ]
 }
 
-fn writer(versions: &Versions<'_>, access: VersionAccess) -> Option<OperationId> {
-    versions.versions[access.version].writer
+/// Describes the operation of an access, as a clause.
+fn describe(versions: &Versions<'_>, access: VersionAccess) -> String {
+    explanation::operation(versions.operation(access.operation))
 }
 
 fn value_of(versions: &Versions<'_>, version: VersionId) -> String {

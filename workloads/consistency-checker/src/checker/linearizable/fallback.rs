@@ -2,7 +2,7 @@
 //! what they saw.
 
 use crate::checker::search::adapter::{self, SearchResult};
-use crate::checker::search::{self, Budget, Counterexample, Decision, UndecidedReason};
+use crate::checker::search::{self, Budget, Counterexample, Decision, LastState, UndecidedReason};
 use crate::checker::support::explanation;
 use crate::checker::support::findings::{Findings, restore_anomaly_ids};
 use crate::checker::support::versions::Versions;
@@ -29,6 +29,7 @@ pub(super) fn search(
         let Some(anomaly) = classify(history, key, &found.operations, counterexample.until) else {
             return explain_by_states(history, found, calls, counterexample);
         };
+
         // The counterexample omits writes that were sent too late to matter. With such a write the
         // anomaly is a future read, not a phantom.
         let Some(late) = late_write(history, operations, &anomaly) else { return anomaly };
@@ -64,56 +65,80 @@ fn late_write(
     operations: &[OperationId],
     phantom: &Anomaly,
 ) -> Option<OperationId> {
+    if phantom.kind != AnomalyKind::Phantom {
+        return None;
+    }
+
     let read = history.operation(phantom.culprit);
-    let seen = match read.reply().filter(|_| phantom.kind == AnomalyKind::Phantom)? {
+    let seen = match read.reply()? {
         Reply::Read(seen) | Reply::Compared { observed: seen, .. } => (*seen)?,
         _ => return None,
     };
+
     let mut all = operations.iter().map(|id| history.operation(*id));
-    let write = all.find(|operation| {
-        matches!(operation.op, Op::Write { value, .. } | Op::CompareAndSet { value, .. } if value == seen)
-            && !matches!(operation.outcome, Outcome::Fail(_))
-    })?;
+    let write = all.find(|operation| may_have_written(operation, seen))?;
     (Some(write.invoked.seq) > read.ended()).then_some(write.id)
+}
+
+/// Returns whether an operation sent the value `seen`, and did not fail.
+fn may_have_written(operation: &Operation, seen: Value) -> bool {
+    let (Op::Write { value, .. } | Op::CompareAndSet { value, .. }) = &operation.op else {
+        return false;
+    };
+    *value == seen && !matches!(operation.outcome, Outcome::Fail(_))
 }
 
 /// Gives a counterexample a specific name. Its few operations often have unique values, so the
 /// algorithm for those can classify it.
 fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
+    let excerpt = excerpt(history, key, kept, until);
+    let all: Vec<OperationId> = excerpt.operations.iter().map(|operation| operation.id).collect();
+    let versions = Versions::of(&excerpt, key.clone(), &all).ok()?;
+
+    let mut findings = Findings::new();
+    check_key(&versions, &mut KeySink::new(&mut findings, 0));
+    let judgement = findings.judge(NAME, Verdict::Unknown, String::new(), |candidate| {
+        explain::anomaly(&versions, candidate)
+    });
+
+    let mut anomaly = judgement.anomalies.into_iter().next()?;
+    restore_anomaly_ids(&mut anomaly, kept);
+    Some(anomaly)
+}
+
+/// Returns a history of only the operations `kept`, with new IDs. Those that end after `until` are
+/// open in it.
+fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> History {
     let may_need_absence = kept.iter().map(|id| history.operation(*id)).any(|operation| {
         matches!(operation.reply(), Some(Reply::Read(None)))
             || matches!(operation.op, Op::CompareAndSet { .. })
     });
-    let operations = kept.iter().zip(0..).map(|(id, index)| {
+
+    let mut operations = Vec::with_capacity(kept.len());
+    for (id, index) in kept.iter().zip(0..) {
         let mut operation: Operation = history.operation(*id).clone();
+        operation.id = OperationId(index);
+
         // If no answer depends on absence, a delete acts like a write of a value that is never
         // read.
-        if !may_need_absence
-            && matches!(operation.op, Op::Delete { .. })
-            && operation.reply().is_some()
-        {
+        let is_answered_delete =
+            matches!(operation.op, Op::Delete { .. }) && operation.reply().is_some();
+        if is_answered_delete && !may_need_absence {
             operation.op = Op::Write { key: key.clone(), value: Value::intern("absent") };
             operation.outcome = Outcome::Ok(Reply::Written);
         }
-        operation.id = OperationId(index);
+
         if operation.completed.is_some_and(|completed| completed.seq > until) {
             operation.outcome = Outcome::Info(Reason::new("open"));
         }
-        operation
-    });
-    let header = history.header.clone();
-    let small =
-        History { header, operations: Operations::in_order(operations.collect()), complete: true };
-    let all: Vec<OperationId> = small.operations.iter().map(|operation| operation.id).collect();
-    let versions = Versions::of(&small, key.clone(), &all).ok()?;
-    let mut findings = Findings::new();
-    check_key(&versions, &mut KeySink { findings: &mut findings, key: 0, found: false });
-    let judgement = findings.judge(NAME, Verdict::Unknown, String::new(), |candidate| {
-        explain::anomaly(&versions, candidate)
-    });
-    let mut anomaly = judgement.anomalies.into_iter().next()?;
-    restore_anomaly_ids(&mut anomaly, kept);
-    Some(anomaly)
+        operations.push(operation);
+    }
+
+    History {
+        header: history.header.clone(),
+        operations: Operations::in_order(operations),
+        complete: true,
+    }
 }
 
 /// Explains a counterexample by the states that the search reached.
@@ -124,29 +149,21 @@ fn explain_by_states(
     counterexample: &Counterexample,
 ) -> Anomaly {
     let dead_end = &counterexample.dead_end;
-    let (key, culprit) = (&anomaly.key, anomaly.culprit);
-    let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
-    let states = match dead_end.states > states.len() {
-        true => format!("one of {} values", dead_end.states),
-        false => either(&states),
+    let listed: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+    let states = if dead_end.states > listed.len() {
+        format!("one of {} values", dead_end.states)
+    } else {
+        either(&listed)
     };
+
+    let key = &anomaly.key;
     let mut explanation = vec![format!(
         "No order explains these operations: {}, but before that {key} can only have been \
          {states}.",
-        explanation::operation(history.operation(culprit)),
+        explanation::operation(history.operation(anomaly.culprit)),
     )];
-    let is_spurious = calls[dead_end.refused].output == Some(register::Output::RefusedSilently);
     for last in dead_end.last.iter().take(STATES_SHOWN).filter(|last| last.refuses.len() > 1) {
-        let refused = last.refuses.iter().map(|index| {
-            let call = &calls[*index];
-            let description = Register.show_call(&call.input, call.output.as_ref());
-            format!("{} \"{description}\"", call.client)
-        });
-        explanation.push(format!(
-            "If it was {}, none of these answers was possible: {}.",
-            last.state,
-            refused.collect::<Vec<_>>().join(", ")
-        ));
+        explanation.push(explain_refused_calls(last, calls));
     }
     if !counterexample.is_minimal {
         explanation.push(
@@ -154,21 +171,31 @@ fn explain_by_states(
                 .into(),
         );
     }
-    Anomaly {
-        kind: match is_spurious && dead_end.states == 1 {
-            true => AnomalyKind::SpuriousMismatch,
-            false => AnomalyKind::NonLinearizable,
-        },
-        explanation,
-        ..anomaly
+
+    // A silent refusal is impossible only in the state that it expected. If no other state was
+    // possible, the refusal itself is wrong.
+    let is_refusal = calls[dead_end.refused].output == Some(register::Output::RefusedSilently);
+    let is_spurious = is_refusal && dead_end.states == 1;
+    let kind =
+        if is_spurious { AnomalyKind::SpuriousMismatch } else { AnomalyKind::NonLinearizable };
+    Anomaly { kind, explanation, ..anomaly }
+}
+
+/// Lists the answers that are impossible in one state at the dead end.
+fn explain_refused_calls(last: &LastState, calls: &[CallOf<Register>]) -> String {
+    let mut answers = Vec::new();
+    for call in last.refuses.iter().map(|index| &calls[*index]) {
+        let description = Register.show_call(&call.input, call.output.as_ref());
+        answers.push(format!("{} \"{description}\"", call.client));
     }
+    format!("If it was {}, none of these answers was possible: {}.", last.state, answers.join(", "))
 }
 
 /// Formats "1, 2 or 3".
 fn either(alternatives: &[&str]) -> String {
     match alternatives {
         [] => "nothing".to_string(),
-        [one] => (*one).to_string(),
+        [only] => (*only).to_string(),
         [others @ .., last] => format!("{} or {last}", others.join(", ")),
     }
 }

@@ -28,6 +28,7 @@ const NONE: SlotId = SlotId::MAX;
 pub struct FastPath {
     keys: Vec<KeyState>,
     index: FxHashMap<Key, usize>,
+    /// The index of the key of the previous operation, which often saves a lookup.
     last: usize,
     /// The number of answered reads of a prefix, which belong to no key and are not judged here.
     pub(super) lists: u64,
@@ -78,6 +79,7 @@ impl FastPath {
         if operation.op.is_local() && matches!(operation.op, Op::Read { .. } | Op::List { .. }) {
             return;
         }
+
         let is_ok = matches!(operation.outcome, Outcome::Ok(_));
         if operation.client != ClientId::INITIAL {
             let reveals_state = !matches!(operation.reply(), Some(Reply::Written | Reply::Deleted));
@@ -85,11 +87,17 @@ impl FastPath {
             self.asked += u64::from(!operation.is_final);
             self.final_reads += u64::from(operation.is_final);
         }
+
         if matches!(operation.op, Op::List { .. }) {
             self.lists += u64::from(is_ok);
             return;
         }
-        let key = operation.op.key();
+        self.key_state(operation.op.key()).record(operation);
+    }
+
+    /// Returns the state of a key, and creates it if the key is new.
+    #[inline]
+    fn key_state(&mut self, key: &Key) -> &mut KeyState {
         let is_last = self.keys.get(self.last).is_some_and(|last| last.key == *key);
         if !is_last {
             self.last = match self.index.get(key) {
@@ -101,7 +109,7 @@ impl FastPath {
                 }
             };
         }
-        self.keys[self.last].record(operation);
+        &mut self.keys[self.last]
     }
 
     /// Returns the number of recorded operations.
@@ -157,6 +165,7 @@ impl ValueOperations {
     }
 }
 
+/// The state of the fast path for one key.
 #[derive(Debug)]
 struct KeyState {
     key: Key,
@@ -181,8 +190,10 @@ impl KeyState {
         if self.is_unproven {
             return;
         }
+
         // Operations need not come from a validated history.
         self.is_unproven |= end(operation) < begin(operation);
+
         match (&operation.op, &operation.outcome) {
             (Op::Read { .. }, Outcome::Ok(Reply::Read(seen))) => self.read(operation, *seen),
             (Op::Write { value, .. }, Outcome::Ok(Reply::Written) | Outcome::Info(_)) => {
@@ -209,29 +220,39 @@ impl KeyState {
         outcome: &Outcome,
     ) {
         match outcome {
-            Outcome::Ok(Reply::Compared { swapped, observed }) => {
-                if *swapped != (*observed == expect) {
-                    self.is_unproven = true;
-                } else if !swapped {
-                    if !is_seeded(Bug::SkipsRefusals) {
-                        self.read(operation, *observed);
-                    }
-                } else {
-                    let parent = self.slot(expect);
-                    let slot = self.write(operation, value);
-                    self.slots[slot as usize].parent = parent;
-                    self.link(parent, slot);
-                }
+            // The reply contradicts itself.
+            Outcome::Ok(Reply::Compared { swapped, observed })
+                if *swapped != (*observed == expect) =>
+            {
+                self.is_unproven = true;
             }
+            Outcome::Ok(Reply::Compared { swapped: false, .. })
+                if is_seeded(Bug::SkipsRefusals) => {}
+            Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
+                self.read(operation, *observed)
+            }
+            Outcome::Ok(Reply::Compared { swapped: true, .. }) => {
+                let slot = self.write_over(operation, expect, value);
+                self.link_to_parent(slot);
+            }
+            // It joins its chain only if it turns out to have been observed.
             Outcome::Info(_) => {
-                let parent = self.slot(expect);
-                let slot = self.write(operation, value);
-                self.slots[slot as usize].parent = parent;
+                let slot = self.write_over(operation, expect, value);
                 self.pending.push(slot);
             }
+            // A mismatch tells something about the value, but identifies no write.
             Outcome::Fail(reason) => self.is_unproven |= &*reason.0 == Reason::MISMATCH,
             Outcome::Ok(_) => self.is_unproven = true,
         }
+    }
+
+    /// Records the write of a compare-and-set, and the value that it expected as its parent.
+    #[inline]
+    fn write_over(&mut self, operation: &Operation, expect: Option<Value>, value: Value) -> SlotId {
+        let parent = self.slot(expect);
+        let slot = self.write(operation, value);
+        self.slots[slot as usize].parent = parent;
+        slot
     }
 
     #[inline]
@@ -239,8 +260,9 @@ impl KeyState {
         if seen.is_none() && is_seeded(Bug::IgnoresAbsentReads) {
             return;
         }
-        let slot = self.slot(seen);
-        let slot = &mut self.slots[slot as usize];
+
+        let id = self.slot(seen);
+        let slot = &mut self.slots[id as usize];
         let end = end(operation);
         self.is_unproven |= end == NEVER;
         slot.first_read_end = slot.first_read_end.min(end);
@@ -259,14 +281,16 @@ impl KeyState {
         id
     }
 
-    /// Records that a compare-and-set from `parent` to `slot` took effect.
-    fn link(&mut self, parent: SlotId, slot: SlotId) {
+    /// Records that the compare-and-set that wrote `slot` took effect.
+    fn link_to_parent(&mut self, slot: SlotId) {
+        let parent = self.slots[slot as usize].parent;
         let next = &mut self.slots[parent as usize].next;
         // Two compare-and-sets from one value.
         self.is_unproven |= *next != NONE && !is_seeded(Bug::AllowsTwoSwaps);
         *next = slot;
     }
 
+    /// Returns the slot of a value, and creates it if the value is new.
     #[inline]
     fn slot(&mut self, value: Option<Value>) -> SlotId {
         let Some(value) = value else { return ABSENT };
@@ -274,6 +298,7 @@ impl KeyState {
         if let Some(id) = found {
             return id;
         }
+
         let id = self.slots.len() as SlotId;
         if id == NONE {
             self.is_unproven = true;
@@ -284,118 +309,175 @@ impl KeyState {
         id
     }
 
+    /// Returns whether the recorded operations are certainly linearizable.
     fn prove(mut self) -> bool {
-        // An unanswered compare-and-set that was observed took effect, and so did its ancestors.
-        let mut pending = std::mem::take(&mut self.pending);
-        pending.retain(|slot| self.slots[*slot as usize].is_seen());
-        while let Some(slot) = pending.pop() {
-            let parent = self.slots[slot as usize].parent;
-            let before = self.slots[parent as usize];
-            self.link(parent, slot);
-            if self.is_unproven {
-                return false;
-            }
-            if !before.is_seen() && before.end == NEVER && before.parent != NONE {
-                pending.push(parent);
-            }
-        }
+        self.link_observed_pending();
         if self.is_unproven {
             return false;
         }
-        let (mut forward, mut backward) = (Vec::new(), Vec::new());
-        let (mut effective, mut in_chains) = (0, 0);
-        for head in 0..self.slots.len() {
-            let slot = &self.slots[head];
+
+        let Some(zones) = self.zones() else { return false };
+        !zones.have_conflict()
+    }
+
+    /// Links the unanswered compare-and-sets that were observed. They took effect, and so did their
+    /// ancestors.
+    fn link_observed_pending(&mut self) {
+        let mut pending = std::mem::take(&mut self.pending);
+        pending.retain(|slot| self.slots[*slot as usize].is_seen());
+
+        while let Some(slot) = pending.pop() {
+            let parent_id = self.slots[slot as usize].parent;
+            let parent = &self.slots[parent_id as usize];
+            // Linking makes the parent effective, so this must be tested first.
+            let is_parent_pending = !parent.is_effective() && parent.parent != NONE;
+
+            self.link_to_parent(slot);
+            if self.is_unproven {
+                return;
+            }
+            if is_parent_pending {
+                pending.push(parent_id);
+            }
+        }
+    }
+
+    /// Returns the zones of all chains, or `None` if a value or a chain is wrong by itself.
+    fn zones(&self) -> Option<Zones> {
+        let mut zones = Zones::default();
+        let mut effective_values = 0;
+        let mut values_in_chains = 0;
+
+        for (id, slot) in self.slots.iter().enumerate() {
             if !slot.is_effective() {
                 continue;
             }
-            effective += 1;
             if slot.begin == NEVER {
                 // A value was observed but never written.
-                return false;
+                return None;
             }
-            if slot.parent != NONE {
-                continue;
-            }
-            let Some(zone) = self.walk(head, &mut in_chains) else { return false };
-            if zone.first_end < zone.last_begin {
-                forward.push(zone);
-            } else {
-                backward.push(zone);
+
+            effective_values += 1;
+            let is_head = slot.parent == NONE;
+            if is_head {
+                zones.push(self.walk_chain(id, &mut values_in_chains)?);
             }
         }
+
         // A value that no chain reaches is in a cycle.
-        (effective == in_chains || is_seeded(Bug::AllowsTwoSwaps))
-            && !conflict(&mut forward, &backward)
+        if effective_values != values_in_chains && !is_seeded(Bug::AllowsTwoSwaps) {
+            return None;
+        }
+        Some(zones)
     }
 
-    /// Returns the zone of a chain, if its forced order agrees with real time.
+    /// Returns the zone of a chain, if its forced order agrees with real time. Adds the number of
+    /// its values to `count`.
     #[inline]
-    fn walk(&self, head: usize, count: &mut usize) -> Option<Zone> {
+    fn walk_chain(&self, head: usize, count: &mut usize) -> Option<Zone> {
         let mut first_end = NEVER;
-        let mut latest = 0;
-        let mut at = head;
+        let mut last_begin = 0;
+        let mut slot = &self.slots[head];
         loop {
             *count += 1;
-            let slot = &self.slots[at];
-            if slot.end < latest {
+
+            // The write must not end before an operation on an earlier value begins.
+            if slot.end < last_begin {
                 return None;
             }
             first_end = first_end.min(slot.end);
-            latest = latest.max(slot.begin);
-            if slot.first_read_end < latest {
+            last_begin = last_begin.max(slot.begin);
+
+            // A read must not end before any of those, or the write, begins.
+            if slot.first_read_end < last_begin {
                 return None;
             }
             first_end = first_end.min(slot.first_read_end);
             if !is_seeded(Bug::ReadsBeginEarly) {
-                latest = latest.max(slot.last_read_begin);
+                last_begin = last_begin.max(slot.last_read_begin);
             }
+
             if slot.next == NONE {
-                return Some(Zone { first_end, last_begin: latest });
+                return Some(Zone { first_end, last_begin });
             }
-            at = slot.next as usize;
+            slot = &self.slots[slot.next as usize];
         }
     }
 }
 
+/// The first completion and the last invocation among the operations of a chain.
 #[derive(Clone, Copy)]
 struct Zone {
     first_end: LogicalTime,
     last_begin: LogicalTime,
 }
 
-/// Returns whether two chains must each precede the other.
-fn conflict(forward: &mut [Zone], backward: &[Zone]) -> bool {
-    // The zones are nearly sorted already, which the stable sort exploits.
-    forward.sort_by_key(|zone| zone.first_end);
-    let overlap = |pair: &[Zone]| pair[1].first_end < pair[0].last_begin;
-    if forward.windows(2).any(overlap) && !is_seeded(Bug::AllowsZoneOverlap) {
-        return true;
-    }
-    // The first forward zone that begins at or after the current backward zone. Consecutive zones
-    // are usually close, so it is updated by galloping search.
-    let mut at = 0;
-    backward.iter().any(|zone| {
-        let limit = zone.last_begin;
-        let is_earlier = |other: &Zone| other.first_end < limit;
-        if forward[..at].last().is_none_or(is_earlier) {
-            let mut step = 1;
-            while at + step <= forward.len() && is_earlier(&forward[at + step - 1]) {
-                step *= 2;
-            }
-            let end = (at + step).min(forward.len());
-            at += forward[at..end].partition_point(is_earlier);
+/// The zones of one key. The module `zones` explains the two kinds.
+#[derive(Default)]
+struct Zones {
+    forward: Vec<Zone>,
+    backward: Vec<Zone>,
+}
+
+impl Zones {
+    #[inline]
+    fn push(&mut self, zone: Zone) {
+        if zone.first_end < zone.last_begin {
+            self.forward.push(zone);
         } else {
-            let mut step = 1;
-            while step <= at && !is_earlier(&forward[at - step]) {
-                step *= 2;
-            }
-            let start = at.saturating_sub(step);
-            at = start + forward[start..at].partition_point(is_earlier);
+            self.backward.push(zone);
         }
-        forward[..at].last().is_some_and(|other| zone.first_end < other.last_begin)
-            && !is_seeded(Bug::AllowsNestedZone)
-    })
+    }
+
+    /// Returns whether two chains must each precede the other: two forward zones overlap, or a
+    /// backward zone is inside a forward one.
+    fn have_conflict(self) -> bool {
+        let Zones { mut forward, backward } = self;
+
+        // The zones are nearly sorted already, which the stable sort exploits.
+        forward.sort_by_key(|zone| zone.first_end);
+        let overlap = |pair: &[Zone]| pair[1].first_end < pair[0].last_begin;
+        if forward.windows(2).any(overlap) && !is_seeded(Bug::AllowsZoneOverlap) {
+            return true;
+        }
+
+        // The forward zones are disjoint, so only the last one that starts before a backward zone
+        // can contain it.
+        let mut earlier = 0;
+        for zone in &backward {
+            earlier = count_starting_before(&forward, zone.last_begin, earlier);
+            let candidate = forward[..earlier].last();
+            let is_nested = candidate.is_some_and(|outer| zone.first_end < outer.last_begin);
+            if is_nested && !is_seeded(Bug::AllowsNestedZone) {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+/// Returns the number of sorted forward zones that start before `time`. Consecutive results are
+/// usually close, so this is a galloping search from the previous one, `hint`.
+#[inline]
+fn count_starting_before(forward: &[Zone], time: LogicalTime, hint: usize) -> usize {
+    let is_earlier = |zone: &Zone| zone.first_end < time;
+    let mut step = 1;
+
+    if forward[..hint].last().is_none_or(is_earlier) {
+        // The result is at least `hint`.
+        while hint + step <= forward.len() && is_earlier(&forward[hint + step - 1]) {
+            step *= 2;
+        }
+        let end = (hint + step).min(forward.len());
+        hint + forward[hint..end].partition_point(is_earlier)
+    } else {
+        // The result is below `hint`.
+        while step <= hint && !is_earlier(&forward[hint - step]) {
+            step *= 2;
+        }
+        let start = hint.saturating_sub(step);
+        start + forward[start..hint].partition_point(is_earlier)
+    }
 }
 
 /// An open-addressing hash table from values to slots. Most workloads write consecutive values, so

@@ -52,43 +52,44 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let first_pass = FastPathResult::of(history);
+
+    let FastPathResult { unproven, is_proven, mut coverage } = run_fast_path(history);
     // The fast path never proves a key that has operations of another kind.
-    if !first_pass.is_proven
-        && let Some(why) = beyond_registers(history)
-    {
+    if !is_proven && let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
+
     let mut findings: Findings<KeyedViolation> = Findings::new();
-    let mut keys = Vec::new();
-    let mut searched = Vec::new();
-    let mut undecided = UndecidedParts { keys: first_pass.keys, ..UndecidedParts::default() };
-    for (key, operations) in first_pass.unproven {
+    let mut checked_keys: Vec<Versions<'_>> = Vec::new();
+    let mut search_anomalies = Vec::new();
+    for (key, operations) in unproven {
+        // Comparing zones needs unique values. It ignores refusals that do not report what they
+        // saw, so with those it can only prove a violation.
         if let Ok(versions) = Versions::of(history, key.clone(), &operations) {
-            let mut sink = KeySink { findings: &mut findings, key: keys.len(), found: false };
+            let mut sink = KeySink::new(&mut findings, checked_keys.len());
             check_key(&versions, &mut sink);
-            let is_done = sink.found || versions.silent_mismatches == 0;
-            keys.push(versions);
-            if is_done {
+            let is_decided = sink.found || versions.silent_mismatches == 0;
+            checked_keys.push(versions);
+            if is_decided {
                 continue;
             }
         }
-        undecided.searched_keys += 1;
+
+        coverage.searched_keys += 1;
         match fallback::search(history, &key, &operations, budget) {
             SearchResult::Linearizable => {}
-            SearchResult::Violation(anomaly) => searched.push(anomaly),
+            SearchResult::Violation(anomaly) => search_anomalies.push(anomaly),
             SearchResult::Undecided(overrun) => {
-                undecided.add_key(&key, gave_up(&overrun), operations.len())
+                coverage.add_undecided_key(&key, gave_up(&overrun), operations.len());
             }
         }
     }
-    undecided.lists = first_pass.lists;
-    let (verdict, summary) =
-        undecided.without_anomaly(first_pass.doubt, first_pass.asked, first_pass.final_reads);
+
+    let (verdict, summary) = coverage.verdict_without_anomaly();
     let judgement = findings.judge(NAME, verdict, summary, |candidate| {
-        explain::anomaly(&keys[candidate.proof.key], candidate)
+        explain::anomaly(&checked_keys[candidate.proof.key], candidate)
     });
-    with_anomalies(judgement, searched).with_counts(&undecided.counts(history))
+    with_anomalies(judgement, search_anomalies).with_counts(&coverage.counts(history))
 }
 
 /// Returns a linearization of each key, for [`super::recheck::replay`] to verify. Fails if the
@@ -108,66 +109,76 @@ pub fn witness_registers(
     if history.operations.iter().any(is_list) {
         return Err("lists over registers are undecided".to_string());
     }
-    let keys = by_key(history).into_iter();
-    keys.map(|(key, operations)| {
-        if let Ok(versions) = Versions::of(history, key.clone(), &operations)
-            && versions.silent_mismatches == 0
-        {
-            let mut findings = Findings::new();
-            let mut sink = KeySink { findings: &mut findings, key: 0, found: false };
-            let blocks = check_key(&versions, &mut sink);
-            return match sink.found {
-                true => Err(format!(
-                    "there is no order of the operations on {key} that explains every answer"
-                )),
-                false => Ok((key, witness::order(&versions, &blocks))),
-            };
+
+    let mut orders = Vec::new();
+    for (key, operations) in by_key(history) {
+        let order = witness_key(history, &key, &operations, budget)?;
+        orders.push((key, order));
+    }
+    Ok(orders)
+}
+
+/// Returns a linearization of one key: from its blocks if they decide it, otherwise by a search.
+fn witness_key(
+    history: &History,
+    key: &Key,
+    operations: &[OperationId],
+    budget: Budget<'_>,
+) -> Result<Vec<OperationId>, String> {
+    let versions = match Versions::of(history, key.clone(), operations) {
+        Ok(versions) if versions.silent_mismatches == 0 => versions,
+        _ => {
+            let order = fallback::witness(history, operations, budget);
+            return order.map_err(|why| format!("of {key}, {why}"));
         }
-        let order = fallback::witness(history, &operations, budget);
-        Ok((key.clone(), order.map_err(|why| format!("of {key}, {why}"))?))
-    })
-    .collect()
+    };
+
+    let mut findings = Findings::new();
+    let mut sink = KeySink::new(&mut findings, 0);
+    let blocks = check_key(&versions, &mut sink);
+    if sink.found {
+        return Err(format!(
+            "there is no order of the operations on {key} that explains every answer"
+        ));
+    }
+    Ok(witness::order(&versions, &blocks))
 }
 
 /// The result of the fast path.
 struct FastPathResult {
     /// The keys that it could not prove linearizable, each with its operations.
     unproven: Vec<(Key, Vec<OperationId>)>,
+    /// Whether it proved all keys.
     is_proven: bool,
-    /// The number of all keys.
-    keys: u64,
-    lists: u64,
-    doubt: Option<&'static str>,
-    asked: u64,
-    final_reads: u64,
+    coverage: Coverage,
 }
 
-impl FastPathResult {
-    fn of(history: &History) -> Self {
-        let mut fast_path = FastPath::default();
-        for operation in &history.operations {
-            fast_path.record(operation);
-        }
-        let doubt = fast_path.observed.vacuous_reason();
-        let FastPath { lists, asked, final_reads, .. } = fast_path;
-        let keys: Vec<(Key, bool)> = fast_path.finish().collect();
-        let unproven: FxHashSet<&Key> =
-            keys.iter().filter(|(_, is_proven)| !is_proven).map(|(key, _)| key).collect();
-        let is_proven = unproven.is_empty();
-        let operations = match is_proven {
-            true => Vec::new(),
-            false => by_key(history),
-        };
-        FastPathResult {
-            unproven: operations.into_iter().filter(|(key, _)| unproven.contains(key)).collect(),
-            is_proven,
-            keys: keys.len() as u64,
-            lists,
-            doubt,
-            asked,
-            final_reads,
+fn run_fast_path(history: &History) -> FastPathResult {
+    let mut fast_path = FastPath::default();
+    for operation in &history.operations {
+        fast_path.record(operation);
+    }
+
+    let mut coverage = Coverage {
+        client_operations: fast_path.asked,
+        final_reads: fast_path.final_reads,
+        lists: fast_path.lists,
+        vacuous_reason: fast_path.observed.vacuous_reason(),
+        ..Coverage::default()
+    };
+    let mut unproven_keys: FxHashSet<Key> = FxHashSet::default();
+    for (key, is_proven) in fast_path.finish() {
+        coverage.keys += 1;
+        if !is_proven {
+            unproven_keys.insert(key);
         }
     }
+
+    // Grouping the operations takes another pass, which a proven history does not need.
+    let is_proven = unproven_keys.is_empty();
+    let mut unproven = if is_proven { Vec::new() } else { by_key(history) };
+    unproven.retain(|(key, _)| unproven_keys.contains(key));
+    FastPathResult { unproven, is_proven, coverage }
 }
 
 /// A violation and the index of its key.
@@ -185,7 +196,11 @@ struct KeySink<'a> {
     found: bool,
 }
 
-impl KeySink<'_> {
+impl<'a> KeySink<'a> {
+    fn new(findings: &'a mut Findings<KeyedViolation>, key: usize) -> Self {
+        KeySink { findings, key, found: false }
+    }
+
     fn push(
         &mut self,
         kind: AnomalyKind,
@@ -199,84 +214,96 @@ impl KeySink<'_> {
     }
 }
 
+/// Reports the violations of a key with unique values to `sink`, and returns its blocks.
 fn check_key(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
     for invalid in &versions.invalid_observations {
-        let (kind, culprit, operations) = match *invalid {
-            InvalidObservation::Unwritten { seen_by, failed: None } => {
-                (AnomalyKind::Phantom, seen_by, 1)
-            }
-            InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
-                (AnomalyKind::AbortedRead, seen_by, 2)
-            }
-            InvalidObservation::FromUnwritten { seen_by, .. } => (AnomalyKind::Phantom, seen_by, 2),
-            InvalidObservation::RefusedMatch { operation } => {
-                (AnomalyKind::SpuriousMismatch, operation, 1)
-            }
-            InvalidObservation::SwappedMismatch { operation } => {
-                (AnomalyKind::LostUpdate, operation, 1)
-            }
-        };
-        sink.push(
-            kind,
-            culprit,
-            Rank { operations, span: 0 },
-            RegisterViolation::Invalid(*invalid),
-        );
+        report_invalid(*invalid, sink);
     }
-    let blocks = blocks::blocks(versions, sink);
+
+    let blocks = blocks::build(versions, sink);
     zones::find_conflicts(versions, &blocks, sink);
     blocks
 }
 
-/// The parts of a history that were not decided, and counts for the summary.
+/// Reports an observation that is wrong in every order.
+fn report_invalid(invalid: InvalidObservation, sink: &mut KeySink<'_>) {
+    let (kind, culprit, proof_size) = match invalid {
+        InvalidObservation::Unwritten { seen_by, failed: None } => {
+            (AnomalyKind::Phantom, seen_by, 1)
+        }
+        InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
+            (AnomalyKind::AbortedRead, seen_by, 2)
+        }
+        InvalidObservation::FromUnwritten { seen_by, .. } => (AnomalyKind::Phantom, seen_by, 2),
+        InvalidObservation::RefusedMatch { operation } => {
+            (AnomalyKind::SpuriousMismatch, operation, 1)
+        }
+        InvalidObservation::SwappedMismatch { operation } => {
+            (AnomalyKind::LostUpdate, operation, 1)
+        }
+    };
+
+    let rank = Rank { operations: proof_size, span: 0 };
+    sink.push(kind, culprit, rank, RegisterViolation::Invalid(invalid));
+}
+
+/// The size of a history, and the parts of it that were not decided.
 #[derive(Debug, Default)]
-struct UndecidedParts {
+struct Coverage {
     keys: u64,
+    /// The number of client operations, without local and final reads.
+    client_operations: u64,
+    final_reads: u64,
+    /// The number of answered reads of a prefix, which are never decided.
+    lists: u64,
+    /// The reason why a pass would mean nothing, if there is one.
+    vacuous_reason: Option<&'static str>,
+    /// The number of keys that needed the general search.
     searched_keys: u64,
     undecided_keys: u64,
     /// The number of operations on undecided keys.
-    operations: u64,
-    first: Option<(Key, String)>,
-    lists: u64,
+    undecided_operations: u64,
+    /// The first undecided key, and the reason.
+    first_undecided: Option<(Key, String)>,
 }
 
-impl UndecidedParts {
-    fn add_key(&mut self, key: &Key, why: String, operations: usize) {
+impl Coverage {
+    fn add_undecided_key(&mut self, key: &Key, why: String, operations: usize) {
         self.undecided_keys += 1;
-        self.operations += operations as u64;
-        self.first.get_or_insert((key.clone(), why));
+        self.undecided_operations += operations as u64;
+        self.first_undecided.get_or_insert((key.clone(), why));
     }
 
-    fn without_anomaly(
-        &self,
-        doubt: Option<&'static str>,
-        asked: u64,
-        final_reads: u64,
-    ) -> (Verdict, String) {
-        if let Some((key, why)) = &self.first {
-            return (
-                Verdict::Unknown,
-                format!(
-                    "{} of {} keys with {} operations are undecided: of {key}, {why}; the others \
-                     are linearizable",
-                    self.undecided_keys, self.keys, self.operations
-                ),
-            );
+    /// Returns the verdict and the summary that apply if no anomaly was found.
+    fn verdict_without_anomaly(&self) -> (Verdict, String) {
+        if let Some(why) = self.undecided_reason() {
+            return (Verdict::Unknown, why);
         }
-        if self.lists > 0 {
-            let are = if self.lists == 1 { "is" } else { "are" };
-            let rest = format!("over registers {are} undecided; all else is linearizable");
-            return (Verdict::Unknown, format!("{} {rest}", counted(self.lists, "list")));
-        }
-        if let Some(why) = doubt {
-            return (Verdict::Unknown, why.to_string());
-        }
-        let mut ordered = counted(asked, "operation");
-        if final_reads > 0 {
-            ordered.push_str(&format!(" and {}", counted(final_reads, "final read")));
+
+        let mut ordered = counted(self.client_operations, "operation");
+        if self.final_reads > 0 {
+            ordered.push_str(&format!(" and {}", counted(self.final_reads, "final read")));
         }
         let keys = counted(self.keys, "key");
         (Verdict::Pass, format!("one order of all {ordered} on {keys} exists"))
+    }
+
+    /// Returns the reason why the history cannot pass even without an anomaly, if there is one.
+    fn undecided_reason(&self) -> Option<String> {
+        if let Some((key, why)) = &self.first_undecided {
+            return Some(format!(
+                "{} of {} keys with {} operations are undecided: of {key}, {why}; the others \
+                 are linearizable",
+                self.undecided_keys, self.keys, self.undecided_operations
+            ));
+        }
+
+        if self.lists > 0 {
+            let are = if self.lists == 1 { "is" } else { "are" };
+            let rest = format!("over registers {are} undecided; all else is linearizable");
+            return Some(format!("{} {rest}", counted(self.lists, "list")));
+        }
+        self.vacuous_reason.map(str::to_string)
     }
 
     fn counts(&self, history: &History) -> [(&'static str, u64); 5] {
@@ -285,7 +312,7 @@ impl UndecidedParts {
             ("keys", self.keys),
             ("searched-keys", self.searched_keys),
             ("undecided-keys", self.undecided_keys),
-            ("undecided-operations", self.operations + self.lists),
+            ("undecided-operations", self.undecided_operations + self.lists),
         ]
     }
 }

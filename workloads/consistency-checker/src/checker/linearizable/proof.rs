@@ -1,6 +1,6 @@
 //! Violations of registers, and the operations that prove them.
 //!
-//! A violation is found as a few [`VersionAccess`]es. [`close`] adds the operations that they depend on, so
+//! A violation is found as a few [`VersionAccess`]es. [`proof_closure`] adds the operations that they depend on, so
 //! that the result is illegal by itself: the writes of the observed values, the compare-and-sets
 //! that lead to them, and for an unanswered write an operation that saw its value.
 
@@ -19,6 +19,29 @@ pub(in crate::checker) struct VersionAccess {
     pub(in crate::checker) version: VersionId,
 }
 
+impl VersionAccess {
+    /// Returns the write of a version, or `None` for the initial version.
+    pub(super) fn writer(versions: &Versions<'_>, version: VersionId) -> Option<VersionAccess> {
+        versions.versions[version].writer.map(|operation| VersionAccess { operation, version })
+    }
+
+    /// Returns the access of an operation: the version that it wrote, or else the one that it saw.
+    /// Returns `None` unless that version certainly took effect.
+    pub(super) fn effective(
+        versions: &Versions<'_>,
+        operation: OperationId,
+    ) -> Option<VersionAccess> {
+        let version =
+            versions.written_by(operation).or_else(|| observed_version(versions, operation))?;
+        versions.versions[version].effective.then_some(VersionAccess { operation, version })
+    }
+
+    /// Returns whether the operation wrote the version, as opposed to seeing it.
+    pub(super) fn is_write(self, versions: &Versions<'_>) -> bool {
+        versions.written_by(self.operation) == Some(self.version)
+    }
+}
+
 /// A reason why a register is not linearizable.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RegisterViolation {
@@ -31,28 +54,44 @@ pub(super) enum RegisterViolation {
     Cycle { access: VersionAccess, witness: Option<VersionAccess> },
     /// Within a chain, `ended` comes after `began`, but ended before `began` began.
     ChainOrder { ended: VersionAccess, began: VersionAccess },
-    /// An old value came back. `old_seen` (`None` for the initial absence) ended before `new_began`
-    /// began, and `new_seen` ended before `again` accessed the old value.
-    ValueCameBack {
-        old_seen: Option<VersionAccess>,
-        again: VersionAccess,
-        new_began: VersionAccess,
-        new_seen: VersionAccess,
-    },
+    /// An old value came back.
+    ValueCameBack(Reappearance),
 }
 
-/// Estimates the size of the proof that [`close`] builds from these accesses.
+/// The accesses that show that an old value came back after a new one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reappearance {
+    /// The access of the old value that ended before `new_began` began; `None` for the initial
+    /// absence.
+    pub(super) old_seen: Option<VersionAccess>,
+    pub(super) new_began: VersionAccess,
+    /// The access of the new value that ended before `again` began.
+    pub(super) new_seen: VersionAccess,
+    /// The late access of the old value.
+    pub(super) again: VersionAccess,
+}
+
+impl Reappearance {
+    pub(super) fn accesses(self) -> Vec<VersionAccess> {
+        self.old_seen.into_iter().chain([self.again, self.new_began, self.new_seen]).collect()
+    }
+}
+
+/// Estimates the size of the proof that [`proof_closure`] builds from these accesses.
 pub(super) fn rank(versions: &Versions<'_>, accesses: &[VersionAccess]) -> Rank {
     let mut operations: Vec<OperationId> = Vec::with_capacity(2 * accesses.len());
-    let (mut first, mut last) = (NEVER, 0);
+    let mut first = NEVER;
+    let mut last = 0;
     for access in accesses {
         operations.push(access.operation);
         operations.extend(versions.versions[access.version].writer);
+
         let operation = versions.operation(access.operation);
-        first = first.min(begin(operation));
         let end = end(operation);
+        first = first.min(begin(operation));
         last = last.max(if end == NEVER { begin(operation) } else { end });
     }
+
     operations.sort_unstable();
     operations.dedup();
     Rank { operations: operations.len() as u64, span: last.saturating_sub(first) }
@@ -68,33 +107,62 @@ pub(in crate::checker) fn proof_closure(
     accesses: &[VersionAccess],
 ) -> (Vec<OperationId>, Vec<OperationId>) {
     // In order of importance: the accesses, the writes of their versions, the rest.
-    let mut ordered: Vec<OperationId> = accesses.iter().map(|access| access.operation).collect();
-    ordered.extend(accesses.iter().filter_map(|access| versions.versions[access.version].writer));
-    let mut pending: Vec<VersionId> = accesses.iter().map(|access| access.version).collect();
-    let mut seen: FxHashSet<VersionId> =
-        ordered.iter().filter_map(|id| observed_version(versions, *id)).collect();
-    let mut done: FxHashSet<VersionId> = FxHashSet::default();
-    loop {
-        while let Some(version) = pending.pop() {
-            for at in versions.ancestry(version) {
-                if !done.insert(at) {
-                    break;
-                }
-                if let Some(writer) = versions.versions[at].writer {
-                    ordered.push(writer);
-                    seen.extend(observed_version(versions, writer));
-                }
+    let mut proof = PartialProof::default();
+    for access in accesses {
+        proof.add(versions, access.operation);
+    }
+    for writer in accesses.iter().filter_map(|access| versions.versions[access.version].writer) {
+        proof.add(versions, writer);
+    }
+    for access in accesses.iter().rev() {
+        proof.add_ancestry(versions, access.version);
+    }
+
+    // An unanswered write needs an observer among the operations.
+    while let Some(witness) = proof.missing_witness(versions) {
+        proof.add(versions, witness);
+        if let Some(written) = versions.written_by(witness) {
+            proof.add_ancestry(versions, written);
+        }
+    }
+
+    split_off_swaps(versions, proof.operations)
+}
+
+/// The operations that [`proof_closure`] has collected so far.
+#[derive(Default)]
+struct PartialProof {
+    /// In order of importance, with repetitions.
+    operations: Vec<OperationId>,
+    /// The versions that these operations observed.
+    observed: FxHashSet<VersionId>,
+    /// The versions whose writes, and those of their ancestors, have been added.
+    traced: FxHashSet<VersionId>,
+}
+
+impl PartialProof {
+    fn add(&mut self, versions: &Versions<'_>, operation: OperationId) {
+        self.operations.push(operation);
+        self.observed.extend(observed_version(versions, operation));
+    }
+
+    /// Adds the writes of a version and of its ancestors.
+    fn add_ancestry(&mut self, versions: &Versions<'_>, version: VersionId) {
+        for ancestor in versions.ancestry(version) {
+            if !self.traced.insert(ancestor) {
+                break;
+            }
+            if let Some(writer) = versions.versions[ancestor].writer {
+                self.add(versions, writer);
             }
         }
-        // An unanswered write needs an observer among the operations.
-        let missing = done.iter().filter(|version| !seen.contains(version));
-        let witness = missing.filter_map(|id| versions.versions[*id].witness).min();
-        let Some(witness) = witness else { break };
-        ordered.push(witness);
-        seen.extend(observed_version(versions, witness));
-        pending.extend(versions.written_by(witness));
     }
-    split(versions, ordered)
+
+    /// Returns the first witness of an unanswered write that none of the operations observed.
+    fn missing_witness(&self, versions: &Versions<'_>) -> Option<OperationId> {
+        let unobserved = self.traced.difference(&self.observed);
+        unobserved.filter_map(|version| versions.versions[*version].witness).min()
+    }
 }
 
 /// Returns the version that an operation observed, or would observe if it took effect.
@@ -117,20 +185,24 @@ pub(super) fn observed_version(versions: &Versions<'_>, id: OperationId) -> Opti
 }
 
 /// Splits operations, given in order of importance, into the listed ones and the swaps.
-fn split(
+fn split_off_swaps(
     versions: &Versions<'_>,
     ordered: Vec<OperationId>,
 ) -> (Vec<OperationId>, Vec<OperationId>) {
     let mut seen = FxHashSet::default();
-    let ordered: Vec<OperationId> = ordered.into_iter().filter(|id| seen.insert(*id)).collect();
+    let distinct: Vec<OperationId> = ordered.into_iter().filter(|id| seen.insert(*id)).collect();
+
+    // All other operations must be listed. The room that is left goes to the first swaps.
     let may_be_swap = |id: &OperationId| {
         versions.written_by(*id).is_some()
             && matches!(versions.operation(*id).op, Op::CompareAndSet { .. })
     };
-    let fixed = ordered.iter().filter(|id| !may_be_swap(id)).count();
+    let fixed = distinct.iter().filter(|id| !may_be_swap(id)).count();
     let mut room = OPERATIONS_MAX.saturating_sub(fixed);
-    let (mut operations, mut swaps) = (Vec::new(), Vec::new());
-    for id in ordered {
+
+    let mut operations = Vec::new();
+    let mut swaps = Vec::new();
+    for id in distinct {
         if !may_be_swap(&id) {
             operations.push(id);
         } else if room > 0 {
@@ -140,6 +212,7 @@ fn split(
             swaps.push(id);
         }
     }
+
     operations.sort_unstable();
     swaps.sort_unstable();
     (operations, swaps)

@@ -38,6 +38,7 @@ pub fn check_set(history: &History) -> Judgement {
         Ok(sets) => sets,
         Err(why) => return Judgement::unknown(NAME, why),
     };
+
     let mut findings = Findings::new();
     for set in &sets {
         set.check_elements(&mut findings);
@@ -47,6 +48,7 @@ pub fn check_set(history: &History) -> Judgement {
             set.check_order(&mut findings);
         }
     }
+
     let lists = sets.iter().map(|set| set.lists.len() as u64).sum();
     let (verdict, summary) = if lists == 0 {
         (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string())
@@ -55,6 +57,7 @@ pub fn check_set(history: &History) -> Judgement {
         let lists = counted(lists, "list");
         (Verdict::Pass, format!("one order of all {adds} and {lists} exists"))
     };
+
     findings
         .judge(NAME, verdict, summary, |found| anomaly(history, found))
         .with_counts(&[("operations", history.client_operations() as u64), ("lists", lists)])
@@ -79,7 +82,9 @@ struct SetHistory<'h> {
     elements: Vec<Element>,
     /// In order of invocation.
     lists: Vec<SetRead<'h>>,
+    /// The index in `elements` of each value.
     by_value: FxHashMap<Value, usize>,
+    /// The adds that certainly failed.
     failed: FxHashMap<Value, OperationId>,
 }
 
@@ -90,12 +95,34 @@ struct Element {
     end: LogicalTime,
 }
 
+impl Element {
+    fn new(add: &Operation) -> Element {
+        Element { add: add.id, begin: begin(add), end: end(add) }
+    }
+
+    fn interval(&self) -> Interval {
+        Interval { begin: self.begin, end: self.end, by: self.add }
+    }
+}
+
+/// An answered list.
 struct SetRead<'h> {
     id: OperationId,
     begin: LogicalTime,
     end: LogicalTime,
     values: &'h [Value],
     is_final: bool,
+}
+
+/// An operation in a linearization. The order of the fields gives the order of the operations.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Placement {
+    /// The size of the list, or of the smallest list with the added element.
+    size: usize,
+    /// An add comes before the lists of its size.
+    is_list: bool,
+    begin: LogicalTime,
+    id: OperationId,
 }
 
 /// A reason why a set is not linearizable.
@@ -128,41 +155,40 @@ enum SetViolation {
 }
 
 impl<'h> SetHistory<'h> {
-    /// Returns one entry for each set that was read, and one for the adds to all other sets.
-    fn all(history: &'h History) -> Result<Vec<Self>, String> {
-        let prefixes = Prefixes::of(history);
-        let set = |_| SetHistory {
+    fn new(history: &'h History) -> Self {
+        SetHistory {
             history,
             elements: Vec::new(),
             lists: Vec::new(),
             by_value: FxHashMap::default(),
             failed: FxHashMap::default(),
-        };
-        let mut sets: Vec<Self> =
-            prefixes.all().iter().copied().map(Some).chain([None]).map(set).collect();
+        }
+    }
+
+    /// Returns one entry for each set that was read, and one for the adds to all other sets.
+    fn all(history: &'h History) -> Result<Vec<Self>, String> {
+        let prefixes = Prefixes::of(history);
+        let mut sets: Vec<Self> = prefixes.all().iter().map(|_| SetHistory::new(history)).collect();
+        let mut unread = SetHistory::new(history);
+
         for operation in &history.operations {
             match &operation.op {
                 op if op.is_local() => {}
                 Op::List { prefix, .. } => {
                     if let Some(Reply::Listed(values)) = operation.reply() {
-                        let (begin, end) = (begin(operation), end(operation));
-                        let is_final = history.shows_final_state(operation.id);
-                        let list = SetRead { id: operation.id, begin, end, values, is_final };
-                        sets[prefixes.index(prefix)].lists.push(list);
+                        sets[prefixes.index(prefix)].record_list(operation, values);
                     }
                 }
                 Op::Write { key, value } => match prefixes.set_of(key) {
                     Some(set) => sets[set].record_add(operation, *value)?,
                     None if matches!(operation.outcome, Outcome::Fail(_)) => {}
-                    None => {
-                        let (begin, end) = (begin(operation), end(operation));
-                        let others = sets.last_mut().expect("there is one more set than prefixes");
-                        others.elements.push(Element { add: operation.id, begin, end });
-                    }
+                    None => unread.elements.push(Element::new(operation)),
                 },
                 other => return Err(format!("a set with \"{other}\" is undecided")),
             }
         }
+
+        sets.push(unread);
         Ok(sets)
     }
 
@@ -170,23 +196,40 @@ impl<'h> SetHistory<'h> {
     fn witness(&self) -> Vec<OperationId> {
         // Lists of the same size are equal. An add precedes the smallest list with its element.
         let mut smallest = vec![usize::MAX; self.elements.len()];
-        let mut placed: Vec<(usize, bool, LogicalTime, OperationId)> = Vec::new();
+        let mut placements = Vec::new();
         for list in &self.lists {
             let size = list.values.len();
-            placed.push((size, true, list.begin, list.id));
+            placements.push(Placement { size, is_list: true, begin: list.begin, id: list.id });
             for element in list.values.iter().filter_map(|value| self.by_value.get(value)) {
                 smallest[*element] = smallest[*element].min(size);
             }
         }
+
         for (element, size) in self.elements.iter().zip(smallest) {
             // Of the adds that were never listed, the acknowledged ones come last and the others
             // are omitted.
             if size != usize::MAX || element.end != NEVER {
-                placed.push((size, false, element.begin, element.add));
+                placements.push(Placement {
+                    size,
+                    is_list: false,
+                    begin: element.begin,
+                    id: element.add,
+                });
             }
         }
-        placed.sort_unstable();
-        placed.into_iter().map(|(_, _, _, id)| id).collect()
+
+        placements.sort_unstable();
+        placements.into_iter().map(|placement| placement.id).collect()
+    }
+
+    fn record_list(&mut self, operation: &Operation, values: &'h [Value]) {
+        self.lists.push(SetRead {
+            id: operation.id,
+            begin: begin(operation),
+            end: end(operation),
+            values,
+            is_final: self.history.shows_final_state(operation.id),
+        });
     }
 
     fn record_add(&mut self, operation: &Operation, value: Value) -> Result<(), String> {
@@ -197,47 +240,57 @@ impl<'h> SetHistory<'h> {
         if self.by_value.insert(value, self.elements.len()).is_some() {
             return Err(format!("{value} was added more than once: undecided"));
         }
-        let (begin, end) = (begin(operation), end(operation));
-        self.elements.push(Element { add: operation.id, begin, end });
+        self.elements.push(Element::new(operation));
         Ok(())
     }
 
     /// Reports the violations that involve a single element.
     fn check_elements(&self, findings: &mut Findings<SetViolation>) {
-        for (index, element) in self.listed(findings).iter().enumerate() {
-            self.check_element(&self.elements[index], element, findings);
+        for (element, listed) in self.elements.iter().zip(self.lists_by_element(findings)) {
+            self.check_element(element, &listed, findings);
         }
     }
 
     /// Returns the ascending indices of the lists that contain each element. Reports phantoms and
     /// duplicates.
-    fn listed(&self, findings: &mut Findings<SetViolation>) -> Vec<Vec<u32>> {
+    fn lists_by_element(&self, findings: &mut Findings<SetViolation>) -> Vec<Vec<u32>> {
         let mut listed: Vec<Vec<u32>> = vec![Vec::new(); self.elements.len()];
-        for (index, list) in self.lists.iter().enumerate() {
-            let index = index as u32;
+        for (list, index) in self.lists.iter().zip(0_u32..) {
             for value in list.values {
                 let Some(element) = self.by_value.get(value).copied() else {
-                    let failed = self.failed.get(value).copied();
-                    let proof = SetViolation::Unwritten { list: list.id, value: *value, failed };
-                    let kind = match failed {
-                        None => AnomalyKind::Phantom,
-                        Some(_) => AnomalyKind::AbortedRead,
-                    };
-                    self.push(findings, kind, list.id, proof);
+                    self.report_unwritten(list.id, *value, findings);
                     continue;
                 };
-                let add = self.elements[element].add;
+
                 if listed[element].last() == Some(&index) {
+                    let add = self.elements[element].add;
                     let proof = SetViolation::Duplicate { add, list: list.id };
                     self.push(findings, AnomalyKind::Duplicate, list.id, proof);
-                    continue;
+                } else {
+                    listed[element].push(index);
                 }
-                listed[element].push(index);
             }
         }
         listed
     }
 
+    /// Reports a list with a value that was never added, or only by an add that failed.
+    fn report_unwritten(
+        &self,
+        list: OperationId,
+        value: Value,
+        findings: &mut Findings<SetViolation>,
+    ) {
+        let failed = self.failed.get(&value).copied();
+        let kind = match failed {
+            None => AnomalyKind::Phantom,
+            Some(_) => AnomalyKind::AbortedRead,
+        };
+        self.push(findings, kind, list, SetViolation::Unwritten { list, value, failed });
+    }
+
+    /// Reports an element that is listed before its add, or is missing after it was known to be
+    /// present. `listed` has the indices of the lists that contain it.
     fn check_element(
         &self,
         element: &Element,
@@ -245,76 +298,89 @@ impl<'h> SetHistory<'h> {
         findings: &mut Findings<SetViolation>,
     ) {
         let add = element.add;
+
         // The first completion that shows the element to be present.
-        let mut known = (element.end, add);
+        let mut first_evidence = (element.end, add);
         for index in listed {
             let list = &self.lists[*index as usize];
             if list.end < element.begin && !is_seeded(Bug::AllowsFutureElements) {
                 let proof = SetViolation::FutureRead { add, list: list.id };
                 self.push(findings, AnomalyKind::FutureRead, list.id, proof);
             }
-            known = known.min((list.end, list.id));
+            first_evidence = first_evidence.min((list.end, list.id));
         }
-        let (since, known) = known;
-        let Some(absent) = self.first_absent(listed, since) else { return };
-        let is_after = |index: &u32| self.lists[*index as usize].begin > absent.begin;
-        let again = listed.last().filter(|index| is_after(index));
-        let again = again.map(|index| self.lists[*index as usize].id);
 
+        let (since, known) = first_evidence;
+        if let Some(absent) = self.first_absent(listed, since) {
+            self.report_missing(add, known, absent, listed, findings);
+        }
+    }
+
+    /// Reports that the list `absent` lacks the element of `add`, although the operation `known`
+    /// had added or listed it. The kind of anomaly depends on whether the element comes back.
+    fn report_missing(
+        &self,
+        add: OperationId,
+        known: OperationId,
+        absent: &SetRead<'_>,
+        listed: &[u32],
+        findings: &mut Findings<SetViolation>,
+    ) {
+        let last_with_element = listed.last().map(|index| &self.lists[*index as usize]);
+        let again = last_with_element.filter(|list| list.begin > absent.begin).map(|list| list.id);
         let final_list =
             self.lists.iter().rfind(|list| list.is_final && list.begin >= absent.begin);
-        let (kind, culprit) = match again {
-            None if final_list.is_some() => (AnomalyKind::LostWrite, add),
-            None => (AnomalyKind::StaleRead, absent.id),
-            Some(_) if known == add => (AnomalyKind::StaleRead, absent.id),
-            Some(_) => (AnomalyKind::Resurrected, absent.id),
+
+        let (kind, culprit, evidence) = match (again, final_list) {
+            // For a lost element the last final list is the strongest evidence.
+            (None, Some(final_list)) => (AnomalyKind::LostWrite, add, final_list.id),
+            (Some(_), _) if known != add => (AnomalyKind::Resurrected, absent.id, absent.id),
+            _ => (AnomalyKind::StaleRead, absent.id, absent.id),
         };
-        // For a lost element the last final list is the strongest evidence.
-        let last = match final_list {
-            Some(last) if kind == AnomalyKind::LostWrite => last,
-            _ => absent,
-        };
-        let proof = SetViolation::Missing { add, known, absent: last.id, again };
+
+        let proof = SetViolation::Missing { add, known, absent: evidence, again };
         self.push(findings, kind, culprit, proof);
     }
 
     /// Returns the first list that began after `since` and is not in `listed`.
     fn first_absent(&self, listed: &[u32], since: LogicalTime) -> Option<&SetRead<'h>> {
         let first = self.lists.partition_point(|list| list.begin <= since);
-        let mut holding =
-            listed[listed.partition_point(|index| (*index as usize) < first)..].iter();
-        (first..self.lists.len())
-            .find(|index| holding.next().is_none_or(|held| *held as usize != *index))
-            .map(|index| &self.lists[index])
+        let later = &listed[listed.partition_point(|index| (*index as usize) < first)..];
+
+        // The indices are ascending, so the first gap in them is the first list without the element.
+        let consecutive =
+            later.iter().zip(first..).take_while(|(index, next)| **index as usize == *next);
+        self.lists.get(first + consecutive.count())
     }
 
     /// Reports violations that involve two elements: lists of which neither includes the other, and
     /// an add that overtook another.
     fn check_order(&self, findings: &mut Findings<SetViolation>) {
-        // The lists by size, which is their chain by inclusion if they form one. `rank` is its
-        // inverse.
+        // The lists by size, which is their chain by inclusion if they form one.
         let mut chain: Vec<usize> = (0..self.lists.len()).collect();
         chain.sort_by_key(|index| self.lists[*index].values.len());
-        let listed = self.listed(findings);
-        let mut rank = vec![0; chain.len()];
+        let mut position_of = vec![0; chain.len()];
         for (position, list) in chain.iter().enumerate() {
-            rank[*list] = position;
+            position_of[*list] = position;
         }
-        let mut firsts = Vec::with_capacity(listed.len());
-        for (element, listed) in listed.iter().enumerate() {
-            let first = listed.iter().map(|list| rank[*list as usize]).min();
+
+        // In a chain, all lists from the first one with an element on contain that element.
+        let mut firsts = Vec::with_capacity(self.elements.len());
+        for (element, listed) in self.lists_by_element(findings).iter().enumerate() {
+            let first = listed.iter().map(|list| position_of[*list as usize]).min();
             if let Some(first) = first
                 && chain.len() - first != listed.len()
             {
-                return self.push_fork(element, &chain[first..], listed, findings);
+                return self.report_fork(element, &chain[first..], listed, findings);
             }
             firsts.push(first);
         }
+
         self.check_overtaking(&chain, &firsts, findings);
     }
 
     /// Reports a fork: the first list of `chain` contains the element, and a later one does not.
-    fn push_fork(
+    fn report_fork(
         &self,
         element: usize,
         chain: &[usize],
@@ -323,12 +389,15 @@ impl<'h> SetHistory<'h> {
     ) {
         let holders: FxHashSet<usize> = listed.iter().map(|list| *list as usize).collect();
         let Some(without) = chain.iter().find(|list| !holders.contains(list)) else { return };
-        let (with_x, with_y) = (&self.lists[chain[0]], &self.lists[*without]);
+        let with_x = &self.lists[chain[0]];
+        let with_y = &self.lists[*without];
+
         // The second list is no smaller and lacks an element, so it has one that the first lacks.
         let first: FxHashSet<Value> = with_x.values.iter().copied().collect();
         let Some(other) = with_y.values.iter().find(|value| !first.contains(value)) else { return };
-        let y = self.elements[self.by_value[other]].add;
+
         let x = self.elements[element].add;
+        let y = self.elements[self.by_value[other]].add;
         let proof = SetViolation::Fork { x, y, with_x: with_x.id, with_y: with_y.id };
         self.push(findings, AnomalyKind::FlipFlop, with_x.id.max(with_y.id), proof);
     }
@@ -350,31 +419,45 @@ impl<'h> SetHistory<'h> {
                 None => {}
             }
         }
+
         // Only pairs of adds remain: a pair that includes a list involves a single element, and has
         // been checked.
+        let list_at = |position: usize| self.lists[chain[position]].id;
         let mut order = ForcedOrder::new();
         for (position, group) in adds.iter().enumerate() {
-            let group = group.iter().map(|index| {
-                let element = &self.elements[*index];
-                let time = Interval { begin: element.begin, end: element.end, by: element.add };
-                (time, (position, firsts[*index]))
-            });
-            order.push_group(group, |(first, (_, listed)), (second, (position, _))| {
-                let list = self.lists[chain[position]].id;
-                let (kind, culprit) = match listed {
-                    None if self.history.shows_final_state(list) => {
-                        (AnomalyKind::LostWrite, first.by)
-                    }
-                    _ => (AnomalyKind::StaleRead, list),
-                };
-                let again = listed.map(|position| self.lists[chain[position]].id);
-                let proof =
-                    SetViolation::Skipped { first: first.by, second: second.by, list, again };
-                self.push(findings, kind, culprit, proof);
+            let members = group.iter().map(|index| (self.elements[*index].interval(), position));
+            order.push_group(members, |(skipped, _), (overtaking, earlier_position)| {
+                let again = if position < chain.len() { Some(list_at(position)) } else { None };
+                self.report_skipped(
+                    skipped.by,
+                    overtaking.by,
+                    list_at(earlier_position),
+                    again,
+                    findings,
+                );
             });
         }
     }
 
+    /// Reports a [`SetViolation::Skipped`]. The add `first` is lost if no list contains it and
+    /// `list` shows the final state.
+    fn report_skipped(
+        &self,
+        first: OperationId,
+        second: OperationId,
+        list: OperationId,
+        again: Option<OperationId>,
+        findings: &mut Findings<SetViolation>,
+    ) {
+        let proof = SetViolation::Skipped { first, second, list, again };
+        if again.is_none() && self.history.shows_final_state(list) {
+            self.push(findings, AnomalyKind::LostWrite, first, proof);
+        } else {
+            self.push(findings, AnomalyKind::StaleRead, list, proof);
+        }
+    }
+
+    /// Records a violation, ranked by the number of its operations and the span of their invocations.
     fn push(
         &self,
         findings: &mut Findings<SetViolation>,
@@ -392,83 +475,123 @@ impl<'h> SetHistory<'h> {
 
 fn anomaly(history: &History, candidate: &Candidate<SetViolation>) -> Anomaly {
     let operations = candidate.proof.operations();
-    let is_list = |id: &OperationId| match &history.operation(*id).op {
+    let listed_prefix = |id: &OperationId| match &history.operation(*id).op {
         Op::List { prefix, .. } => Some(prefix),
         _ => None,
     };
-    let prefix = operations.iter().find_map(is_list).expect("every proof has a list");
-    let explanation = explain(history, prefix, candidate.proof);
+    let prefix = operations.iter().find_map(listed_prefix).expect("every proof has a list");
+
+    let explanation = Explainer { history, prefix }.explain(candidate.proof);
     candidate.anomaly(&Key::new(explanation::set(prefix)), operations, explanation)
 }
 
-fn explain(history: &History, prefix: &Key, proof: SetViolation) -> Vec<String> {
-    let saw = |id| explanation::saw(history.operation(id));
-    let describe = |id, times| explanation::added(history.operation(id), prefix, times);
-    let added = |id| describe(id, Times::End);
-    let later = |id| describe(id, Times::Both);
-    let value = |id: OperationId| match &history.operation(id).op {
-        Op::Write { value, .. } => value.to_string(),
-        other => other.to_string(),
-    };
-    let sentence = match proof {
-        SetViolation::Unwritten { list, value, failed: None } => {
-            format!("{}, with {value}, which no client ever added.", saw(list))
-        }
-        SetViolation::Unwritten { list, value, failed: Some(failed) } => {
-            format!("{}; {}, with {value}.", added(failed), saw(list))
-        }
-        SetViolation::Duplicate { add, list } => {
-            format!("{}; {}, with {} twice.", added(add), saw(list), value(add))
-        }
-        SetViolation::FutureRead { add, list } => {
-            format!("{}, with {}; only then {}.", saw(list), value(add), later(add))
-        }
+/// Describes the violations of one set.
+struct Explainer<'a> {
+    history: &'a History,
+    prefix: &'a Key,
+}
+
+impl Explainer<'_> {
+    fn explain(&self, proof: SetViolation) -> Vec<String> {
+        let sentence = match proof {
+            SetViolation::Unwritten { list, value, failed: None } => {
+                format!("{}, with {value}, which no client ever added.", self.saw(list))
+            }
+            SetViolation::Unwritten { list, value, failed: Some(failed) } => {
+                format!("{}; {}, with {value}.", self.added(failed), self.saw(list))
+            }
+            SetViolation::Duplicate { add, list } => {
+                format!("{}; {}, with {} twice.", self.added(add), self.saw(list), self.value(add))
+            }
+            SetViolation::FutureRead { add, list } => {
+                let added = self.added_later(add);
+                format!("{}, with {}; only then {}.", self.saw(list), self.value(add), added)
+            }
+            SetViolation::Missing { add, known, absent, again } => {
+                return self.explain_missing(add, known, absent, again);
+            }
+            SetViolation::Fork { x, y, with_x, with_y } => format!(
+                "{}, with {} but without {}; {}, with {} but without {}: neither can be the \
+                 earlier one, because nothing is ever removed.",
+                self.saw(with_x),
+                self.value(x),
+                self.value(y),
+                self.saw(with_y),
+                self.value(y),
+                self.value(x)
+            ),
+            SetViolation::Skipped { first, second, list, .. } => format!(
+                "{}; only then {}; {}, with {} but without {}.",
+                self.added(first),
+                self.added_later(second),
+                self.saw(list),
+                self.value(second),
+                self.value(first)
+            ),
+        };
+        vec![sentence]
+    }
+
+    /// Explains a [`SetViolation::Missing`].
+    fn explain_missing(
+        &self,
+        add: OperationId,
+        known: OperationId,
+        absent: OperationId,
+        again: Option<OperationId>,
+    ) -> Vec<String> {
+        let value = self.value(add);
+        let was_listed = known != add;
+
         // Mention the add last, because it may have been acknowledged after these lists.
-        SetViolation::Missing { add, known, absent, again: Some(again) } if known != add => {
-            let value = value(add);
+        if was_listed && let Some(again) = again {
             return vec![
                 format!(
                     "{}, with {value}; then {}, without {value}; then {}, with it again.",
-                    saw(known),
-                    saw(absent),
-                    saw(again)
+                    self.saw(known),
+                    self.saw(absent),
+                    self.saw(again)
                 ),
-                format!("{}; nothing is ever removed.", added(add)),
+                format!("{}; nothing is ever removed.", self.added(add)),
             ];
         }
-        SetViolation::Missing { add, known, absent, again } => {
-            let (mut sentence, value) = (added(add), value(add));
-            if known != add {
-                sentence += &format!("; {}, with {value}", saw(known));
-            }
-            sentence += &format!("; {}, without {value}", saw(absent));
-            match again {
-                Some(again) => sentence += &format!("; but {}, with it.", saw(again)),
-                None => sentence += ", and no later list has it.",
-            }
-            sentence
+
+        let mut sentence = self.added(add);
+        if was_listed {
+            sentence += &format!("; {}, with {value}", self.saw(known));
         }
-        SetViolation::Fork { x, y, with_x, with_y } => format!(
-            "{}, with {} but without {}; {}, with {} but without {}: neither can be the \
-             earlier one, because nothing is ever removed.",
-            saw(with_x),
-            value(x),
-            value(y),
-            saw(with_y),
-            value(y),
-            value(x)
-        ),
-        SetViolation::Skipped { first, second, list, .. } => format!(
-            "{}; only then {}; {}, with {} but without {}.",
-            added(first),
-            later(second),
-            saw(list),
-            value(second),
-            value(first)
-        ),
-    };
-    vec![sentence]
+        sentence += &format!("; {}, without {value}", self.saw(absent));
+        match again {
+            Some(again) => sentence += &format!("; but {}, with it.", self.saw(again)),
+            None => sentence += ", and no later list has it.",
+        }
+        vec![sentence]
+    }
+
+    /// Describes a list.
+    fn saw(&self, list: OperationId) -> String {
+        explanation::saw(self.history.operation(list))
+    }
+
+    /// Describes an add with the time of its end.
+    fn added(&self, add: OperationId) -> String {
+        explanation::added(self.history.operation(add), self.prefix, Times::End)
+    }
+
+    /// Describes an add with the times of its start and its end.
+    fn added_later(&self, add: OperationId) -> String {
+        explanation::added(self.history.operation(add), self.prefix, Times::Both)
+    }
+
+    /// Formats the element of an add.
+    fn value(&self, add: OperationId) -> String {
+        match &self.history.operation(add).op {
+            Op::Write { value, .. } => value.to_string(),
+            other => other.to_string(),
+        }
+    }
 }
+
 impl SetViolation {
     fn operations(self) -> Vec<OperationId> {
         match self {

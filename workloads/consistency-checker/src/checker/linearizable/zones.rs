@@ -15,47 +15,54 @@
 
 use super::KeySink;
 use super::blocks::{Block, Blocks};
-use super::proof::{RegisterViolation, VersionAccess, observed_version, rank};
+use super::proof::{Reappearance, RegisterViolation, VersionAccess, rank};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::Versions;
-use crate::history::OperationId;
 use crate::verdict::AnomalyKind;
 
 /// Reports every block that conflicts with another one. Takes O(n log n) time for n operations.
 pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mut KeySink<'_>) {
-    let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| is_forward(block)).collect();
-    forward.sort_unstable_by_key(|block| block.first_end.0);
-    // For each prefix, the forward zone that reaches furthest.
-    let mut furthest: Vec<usize> = Vec::with_capacity(forward.len());
-    for (index, block) in forward.iter().enumerate() {
-        let before = furthest.last().copied().unwrap_or(index);
-        let further = block.last_begin.0 >= forward[before].last_begin.0;
-        furthest.push(if further { index } else { before });
-    }
+    let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
+    forward.sort_unstable_by_key(|block| block.first_end);
+    let furthest = furthest_by_prefix(&forward);
+
     // Computed only if there is a conflict.
     let mut members: Option<BlockMembers> = None;
     for block in &blocks.list {
-        if is_seeded(Bug::OneSidedZones) && !is_forward(block) {
+        if is_seeded(Bug::OneSidedZones) && !block.is_forward() {
             continue;
         }
-        let limit = if is_forward(block) { block.first_end.0 } else { block.last_begin.0 };
-        let earlier = forward.partition_point(|other| other.first_end.0 < limit);
+
+        // The forward zones that start before this zone must precede it. There is a conflict if
+        // this block must also precede one of them.
+        let zone_start = block.first_end.min(block.last_begin);
+        let earlier = forward.partition_point(|other| other.first_end < zone_start);
         let Some(last) = earlier.checked_sub(1) else { continue };
+
         // The zone that reaches furthest decides, but the one that began last may give a smaller
         // proof.
-        for index in [furthest[last], last] {
-            if forward[index].last_begin.0 > block.first_end.0 {
-                let members = members.get_or_insert_with(|| BlockMembers::of(versions, blocks));
-                report(versions, members, forward[index], block, sink);
+        for other in [forward[furthest[last]], forward[last]] {
+            if block.first_end < other.last_begin {
+                let members = members.get_or_insert_with(|| BlockMembers::new(versions, blocks));
+                report(versions, members, other, block, sink);
             }
         }
     }
 }
 
-pub(super) fn is_forward(block: &Block) -> bool {
-    block.first_end.0 < block.last_begin.0
+/// Returns, for each prefix of `forward`, the index of the zone in it that reaches furthest.
+fn furthest_by_prefix(forward: &[&Block]) -> Vec<usize> {
+    let mut furthest = Vec::with_capacity(forward.len());
+    let mut best = 0;
+    for (index, block) in forward.iter().enumerate() {
+        if block.last_begin >= forward[best].last_begin {
+            best = index;
+        }
+        furthest.push(best);
+    }
+    furthest
 }
 
 /// Reports the conflict of two blocks at the first moment at which it shows, so that the culprit is
@@ -63,26 +70,28 @@ pub(super) fn is_forward(block: &Block) -> bool {
 fn report(
     versions: &Versions<'_>,
     members: &BlockMembers,
-    one: &Block,
-    other: &Block,
+    first: &Block,
+    second: &Block,
     sink: &mut KeySink<'_>,
 ) {
-    let conflicts = [(one, other), (other, one)];
-    let conflicts = conflicts.into_iter().filter_map(|(old, new)| Conflict::of(members, old, new));
-    let Some(conflict) = conflicts.min_by_key(|conflict| conflict.again.begin) else { return };
-    let Conflict { old, new, new_began, new_seen, again } = conflict;
-    let new_began = new_began.access;
-    let is_write = versions.written_by(new_began.operation) == Some(new_began.version);
-    let kind = match !is_write && alternate(members.of_block(old), members.of_block(new)) {
-        true => AnomalyKind::FlipFlop,
-        false => AnomalyKind::StaleRead,
+    // Either block can be regarded as the old one.
+    let both_ways =
+        [Conflict::find(members, first, second), Conflict::find(members, second, first)];
+    let earliest = both_ways.into_iter().flatten().min_by_key(|conflict| conflict.again.begin);
+    let Some(Conflict { old, new, new_began, new_seen, again }) = earliest else { return };
+
+    let is_flip_flop = !new_began.access.is_write(versions)
+        && alternate(members.of_block(old), members.of_block(new));
+    let kind = if is_flip_flop { AnomalyKind::FlipFlop } else { AnomalyKind::StaleRead };
+
+    let reappearance = Reappearance {
+        old_seen: old.first_ended,
+        new_began: new_began.access,
+        new_seen,
+        again: again.access,
     };
-    let old_seen = old.first_end.1;
-    let again = again.access;
-    let proof = RegisterViolation::ValueCameBack { old_seen, again, new_began, new_seen };
-    let accesses: Vec<VersionAccess> =
-        old_seen.into_iter().chain([again, new_began, new_seen]).collect();
-    sink.push(kind, again.operation, rank(versions, &accesses), proof);
+    let rank = rank(versions, &reappearance.accesses());
+    sink.push(kind, again.access.operation, rank, RegisterViolation::ValueCameBack(reappearance));
 }
 
 /// A conflict in order of time: the old block took effect, the new one began and took effect, and
@@ -96,10 +105,11 @@ struct Conflict<'b> {
 }
 
 impl<'b> Conflict<'b> {
-    fn of(members: &BlockMembers, old: &'b Block, new: &'b Block) -> Option<Self> {
-        let new_seen = new.first_end.1?;
-        let new_began = first_after(members.of_block(new), old.first_end.0)?;
-        let since = new_began.begin.max(new.first_end.0);
+    /// Returns the earliest such conflict of two blocks, if there is one.
+    fn find(members: &BlockMembers, old: &'b Block, new: &'b Block) -> Option<Self> {
+        let new_seen = new.first_ended?;
+        let new_began = first_after(members.of_block(new), old.first_end)?;
+        let since = new_began.begin.max(new.first_end);
         let again = first_after(members.of_block(old), since)?;
         Some(Conflict { old, new, new_began, new_seen, again })
     }
@@ -110,8 +120,7 @@ impl<'b> Conflict<'b> {
 fn alternate(old: &[BlockMember], new: &[BlockMember]) -> bool {
     let mut after = 0;
     for members in [old, new, old, new, old] {
-        let began = members.partition_point(|member| member.begin <= after);
-        match members.get(began) {
+        match first_after(members, after) {
             Some(member) if after != NEVER => after = member.first_end_from_here,
             _ => return false,
         }
@@ -139,26 +148,29 @@ struct BlockMembers {
 }
 
 impl BlockMembers {
-    fn of(versions: &Versions<'_>, blocks: &Blocks) -> Self {
-        let member = |id: &OperationId| {
-            let version = versions.written_by(*id).or_else(|| observed_version(versions, *id));
-            let version = version.filter(|id| versions.versions[*id].effective)?;
+    fn new(versions: &Versions<'_>, blocks: &Blocks) -> Self {
+        // Each member with the head of its block.
+        let mut members: Vec<(u32, BlockMember)> = Vec::new();
+        for id in &versions.operations {
+            let Some(access) = VersionAccess::effective(versions, *id) else { continue };
+            let Some(head) = blocks.head_of[access.version] else { continue };
             let operation = versions.operation(*id);
             let member = BlockMember {
                 begin: begin(operation),
                 first_end_from_here: end(operation),
-                access: VersionAccess { operation: *id, version },
+                access,
             };
-            Some((blocks.head_of[version]? as u32, member))
-        };
-        let mut members: Vec<(u32, BlockMember)> =
-            versions.operations.iter().filter_map(member).collect();
+            members.push((head as u32, member));
+        }
+
+        // So far each member has its own completion. Take the minimum from the back, by block.
         let mut first_ends = vec![NEVER; versions.versions.len()];
         for (head, member) in members.iter_mut().rev() {
             let first_end = &mut first_ends[*head as usize];
             *first_end = member.first_end_from_here.min(*first_end);
             member.first_end_from_here = *first_end;
         }
+
         BlockMembers { by_head: Rows::of(versions.versions.len(), &members) }
     }
 

@@ -16,47 +16,50 @@
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::LockViolation;
 use crate::checker::search::Budget;
 use crate::checker::search::adapter::{self, SearchResult};
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::findings::Findings;
-use crate::checker::support::time::{LogicalTime, begin, end};
+use crate::checker::support::findings::{Findings, Rank};
+use crate::checker::support::time::Interval;
 use crate::history::{History, Operation, OperationId};
 use crate::model::guarded::{FencedRegister, Input, Output};
-
 use crate::operation::{Key, Op, Outcome, Reply, Token, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
-/// A write that may have taken effect.
+/// A write with its token.
 #[derive(Clone, Copy, Debug)]
 struct FencedWrite {
     token: Token,
-    begin: LogicalTime,
-    end: LogicalTime,
-    by: OperationId,
+    time: Interval,
 }
 
-/// Evidence that the resource's greatest token was at least `token` at some moment.
+/// Evidence that the resource's greatest token was at least `token` at some moment of `time`.
 #[derive(Clone, Copy, Debug)]
 struct TokenObservation {
     token: Token,
-    begin: LogicalTime,
-    end: LogicalTime,
-    by: OperationId,
+    time: Interval,
     /// The write with that token; for a refusal, the refused write.
-    write: FencedWrite,
-    is_read: bool,
-    is_refusal: bool,
+    write: Interval,
+    source: Source,
+}
+
+/// The kind of operation that made a [`TokenObservation`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    AcceptedWrite,
+    RefusedWrite,
+    Read,
 }
 
 /// The operations on one resource.
 #[derive(Default)]
 struct Resource {
+    /// The writes that may have taken effect.
     writes: FxHashMap<Value, FencedWrite>,
-    reads: Vec<(Value, LogicalTime, LogicalTime, OperationId)>,
+    reads: Vec<(Value, Interval)>,
     /// The accepted and the refused writes. `check` adds the reads.
     observations: Vec<TokenObservation>,
 }
@@ -77,66 +80,49 @@ pub(super) fn check(
     findings: &mut Findings<LockViolation>,
     budget: Budget<'_>,
 ) -> FencingResult {
-    let mut resources: BTreeMap<&Key, Resource> = BTreeMap::new();
-    for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
-        let (begin, end, by) = (begin(operation), end(operation), operation.id);
-        match (&operation.op, &operation.outcome) {
-            (Op::WriteGuarded { resource, value, token }, outcome) => {
-                let resource = resources.entry(resource).or_default();
-                let write = FencedWrite { token: *token, begin, end, by };
-                let (token, is_refusal) = match outcome {
-                    Outcome::Fail(_) => continue,
-                    Outcome::Ok(Reply::StaleToken) => (Token(token.0.saturating_add(1)), true),
-                    _ => (*token, false),
-                };
-                if !is_refusal {
-                    resource.writes.insert(*value, write);
-                }
-                if matches!(outcome, Outcome::Ok(_)) {
-                    let is_read = false;
-                    resource.observations.push(TokenObservation {
-                        token,
-                        begin,
-                        end,
-                        by,
-                        write,
-                        is_read,
-                        is_refusal,
-                    });
-                }
-            }
-            (Op::ReadGuarded { resource, .. }, Outcome::Ok(Reply::Read(Some(value)))) => {
-                resources.entry(resource).or_default().reads.push((*value, begin, end, by));
-            }
-            _ => {}
-        }
-    }
-    let (mut accepted, mut refused) = (0, 0);
-    let (mut found, mut undecided) = (Vec::new(), Vec::new());
-    for (key, resource) in &mut resources {
-        refused += resource.observations.iter().filter(|observation| observation.is_refusal).count()
-            as u64;
-        accepted +=
-            resource.observations.iter().filter(|observation| !observation.is_refusal).count()
-                as u64;
-        let before = findings.count();
+    let mut accepted = 0;
+    let mut refused = 0;
+    let mut searched = Vec::new();
+    let mut undecided = Vec::new();
+
+    for (key, mut resource) in group_by_resource(history) {
+        accepted += resource.observations_by(Source::AcceptedWrite).count() as u64;
+        refused += resource.observations_by(Source::RefusedWrite).count() as u64;
+
+        let found_before = findings.count();
         resource.check(findings);
-        if findings.count() > before || resource.are_refusals_explained() {
+        if findings.count() > found_before || resource.are_refusals_explained() {
             continue;
         }
+
         match adapter::search_key(&FencedRegister, history, budget, key, translate) {
             SearchResult::Linearizable => {}
-            SearchResult::Violation(anomaly) => found.push(anomaly),
+            SearchResult::Violation(anomaly) => searched.push(anomaly),
             SearchResult::Undecided(overrun) => {
                 undecided.push(format!("{key} is undecided: {}", adapter::gave_up(&overrun)))
             }
         }
     }
-    FencingResult {
-        counts: [("accepted", accepted), ("refused", refused)],
-        searched: found,
-        undecided,
+
+    FencingResult { counts: [("accepted", accepted), ("refused", refused)], searched, undecided }
+}
+
+fn group_by_resource(history: &History) -> BTreeMap<&Key, Resource> {
+    let mut resources: BTreeMap<&Key, Resource> = BTreeMap::new();
+    for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
+        let time = Interval::of(operation);
+        match (&operation.op, &operation.outcome) {
+            (Op::WriteGuarded { resource, value, token }, outcome) => {
+                let write = FencedWrite { token: *token, time };
+                resources.entry(resource).or_default().record_write(*value, write, outcome);
+            }
+            (Op::ReadGuarded { resource, .. }, Outcome::Ok(Reply::Read(Some(value)))) => {
+                resources.entry(resource).or_default().reads.push((*value, time));
+            }
+            _ => {}
+        }
     }
+    resources
 }
 
 /// Translates an operation for [`adapter::search_key`].
@@ -159,97 +145,138 @@ fn translate(operation: &Operation) -> Option<(Input, Option<Output>)> {
 }
 
 impl Resource {
+    fn record_write(&mut self, value: Value, write: FencedWrite, outcome: &Outcome) {
+        let time = write.time;
+        let observation = |token, source| TokenObservation { token, time, write: time, source };
+
+        match outcome {
+            Outcome::Fail(_) => {}
+            Outcome::Ok(Reply::StaleToken) => {
+                let greater = Token(write.token.0.saturating_add(1));
+                self.observations.push(observation(greater, Source::RefusedWrite));
+            }
+            Outcome::Ok(_) => {
+                self.writes.insert(value, write);
+                self.observations.push(observation(write.token, Source::AcceptedWrite));
+            }
+            Outcome::Info(_) => {
+                self.writes.insert(value, write);
+            }
+        }
+    }
+
+    fn observations_by(&self, source: Source) -> impl Iterator<Item = &TokenObservation> {
+        self.observations.iter().filter(move |observation| observation.source == source)
+    }
+
     fn check(&mut self, findings: &mut Findings<LockViolation>) {
-        for (value, begin, end, by) in &self.reads {
+        self.observe_reads();
+        self.report_stale_tokens(findings);
+        self.report_spurious_refusals(findings);
+    }
+
+    /// Adds an observation for each read: the token of the write that it saw.
+    fn observe_reads(&mut self) {
+        for (value, read) in &self.reads {
             // The register checker reports phantoms and future reads.
-            let Some(write) = self.writes.get(value).filter(|write| write.begin < *end) else {
+            let Some(write) = self.writes.get(value).filter(|write| write.time.begin < read.end)
+            else {
                 continue;
             };
-            let (token, is_refusal) = (write.token, false);
+
             // The read took effect after its write began.
-            let (begin, end, by, write) = ((*begin).max(write.begin), *end, *by, *write);
+            let time = Interval { begin: read.begin.max(write.time.begin), ..*read };
             self.observations.push(TokenObservation {
-                token,
-                begin,
-                end,
-                by,
-                write,
-                is_read: true,
-                is_refusal,
+                token: write.token,
+                time,
+                write: write.time,
+                source: Source::Read,
             });
         }
+    }
+
+    /// Compares each observation with the greatest token of those that ended before it began.
+    fn report_stale_tokens(&mut self, findings: &mut Findings<LockViolation>) {
         let mut by_end = self.observations.clone();
-        by_end.sort_unstable_by_key(|observation| observation.end);
-        self.observations.sort_unstable_by_key(|observation| observation.begin);
-        let (mut ended, mut newest) = (by_end.iter().peekable(), None::<&TokenObservation>);
-        let mut accepted_late = rustc_hash::FxHashSet::default();
-        for observation in &self.observations {
-            while let Some(before) = ended.next_if(|before| before.end < observation.begin) {
+        by_end.sort_unstable_by_key(|observation| observation.time.end);
+        self.observations.sort_unstable_by_key(|observation| observation.time.begin);
+
+        let mut ended = by_end.iter().peekable();
+        let mut newest: Option<&TokenObservation> = None;
+        // The writes that are reported already. Reads of their values need no second report.
+        let mut accepted_late = FxHashSet::default();
+        for &TokenObservation { token, time, write, source } in &self.observations {
+            while let Some(before) = ended.next_if(|before| before.time.end < time.begin) {
                 if newest.is_none_or(|newest| newest.token < before.token) {
                     newest = Some(before);
                 }
             }
+
             // A refusal gives only a lower bound, so a greater token does not contradict it.
-            let Some(newer) =
-                newest.filter(|newest| newest.token > observation.token && !observation.is_refusal)
-            else {
+            if source == Source::RefusedWrite {
                 continue;
-            };
-            let (span, written) = (observation.begin - newer.begin, self.written(newer));
-            if !observation.is_read {
-                accepted_late.insert(observation.by);
-                let proof = LockViolation::Accepted { newer: newer.by, written };
-                findings.add(AnomalyKind::StaleToken, observation.by, (2, span), proof);
-            } else if newer.write.begin < observation.write.end
-                && !accepted_late.contains(&observation.write.by)
-            {
-                let (older, newer) = (observation.write.by, newer.by);
-                let proof = LockViolation::Overwrote { newer, written, older };
-                findings.add(AnomalyKind::StaleToken, observation.by, (3, span), proof);
+            }
+            let Some(newer) = newest.filter(|newest| newest.token > token) else { continue };
+
+            let span = time.begin - newer.time.begin;
+            let written = self.written(newer);
+            if source == Source::AcceptedWrite {
+                accepted_late.insert(time.by);
+                let proof = LockViolation::Accepted { newer: newer.time.by, written };
+                findings.add(AnomalyKind::StaleToken, time.by, Rank { operations: 2, span }, proof);
+            } else if newer.write.begin < write.end && !accepted_late.contains(&write.by) {
+                let proof =
+                    LockViolation::Overwrote { newer: newer.time.by, written, older: write.by };
+                findings.add(AnomalyKind::StaleToken, time.by, Rank { operations: 3, span }, proof);
             }
         }
-        self.report_spurious_refusals(findings);
     }
 
     /// Returns whether, for each refusal, an operation with a greater token ended before it did.
     fn are_refusals_explained(&self) -> bool {
         let mut by_end: Vec<&TokenObservation> = self.observations.iter().collect();
-        by_end.sort_unstable_by_key(|observation| observation.end);
+        by_end.sort_unstable_by_key(|observation| observation.time.end);
+
+        // The token of a refusal is the refused one plus one.
         let mut greatest = Token(0);
-        by_end.iter().all(|observation| match observation.is_refusal {
-            // The token of a refusal is the refused one plus one.
-            true => observation.token <= greatest || is_seeded(Bug::AllowsAnyRefusal),
-            false => {
+        for observation in by_end {
+            if observation.source != Source::RefusedWrite {
                 greatest = greatest.max(observation.token);
-                true
+            } else if observation.token > greatest && !is_seeded(Bug::AllowsAnyRefusal) {
+                return false;
             }
-        })
+        }
+        true
     }
 
     /// Returns the write whose token an observation showed; for a refusal, the greatest token sent.
     fn written(&self, observation: &TokenObservation) -> OperationId {
-        if !observation.is_refusal {
+        if observation.source != Source::RefusedWrite {
             return observation.write.by;
         }
-        let sent = self.writes.values().filter(|write| write.begin < observation.end);
-        sent.max_by_key(|write| (write.token, write.by)).map_or(observation.by, |write| write.by)
+
+        let sent = self.writes.values().filter(|write| write.time.begin < observation.time.end);
+        let greatest = sent.max_by_key(|write| (write.token, write.time.by));
+        greatest.map_or(observation.time.by, |write| write.time.by)
     }
 
     /// Reports writes that were refused although no greater token had been sent.
     fn report_spurious_refusals(&self, findings: &mut Findings<LockViolation>) {
         let mut writes: Vec<&FencedWrite> = self.writes.values().collect();
-        writes.sort_unstable_by_key(|write| write.begin);
+        writes.sort_unstable_by_key(|write| write.time.begin);
+
+        // For each prefix of `writes`, the greatest token.
         let mut greatest = Vec::with_capacity(writes.len());
         for write in &writes {
             let before = greatest.last().copied().unwrap_or(Token(0));
             greatest.push(write.token.max(before));
         }
-        for dead_end in self.observations.iter().filter(|observation| observation.is_refusal) {
-            let sent = writes.partition_point(|write| write.begin < dead_end.end);
-            let greatest = sent.checked_sub(1).map(|last| greatest[last]);
-            if greatest.is_none_or(|greatest| greatest < dead_end.token) {
+
+        for refusal in self.observations_by(Source::RefusedWrite) {
+            let sent = writes.partition_point(|write| write.time.begin < refusal.time.end);
+            if sent == 0 || greatest[sent - 1] < refusal.token {
                 let kind = AnomalyKind::SpuriousMismatch;
-                findings.add(kind, dead_end.by, (1, 0), LockViolation::Refused);
+                findings.add(kind, refusal.time.by, Rank::operations(1), LockViolation::Refused);
             }
         }
     }

@@ -30,7 +30,7 @@ use super::support::findings::{Candidate, Findings, with_anomalies};
 use super::support::time::{LogicalTime, NEVER};
 use super::{linearizable, unjudged};
 use crate::checker::search::Budget;
-use crate::history::{History, Micros, Operation, OperationId, Operations};
+use crate::history::{History, Micros, Operation, OperationId};
 use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Outcome, Reason, Reply, Token};
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
@@ -43,44 +43,52 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let mut findings = Findings::new();
-    let clock = Clock::of(history);
+
     let mut locks: BTreeMap<&Key, tenure::LockHistory> = BTreeMap::new();
     for operation in &history.operations {
         if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
             locks.entry(operation.op.key()).or_default().record(operation);
         }
     }
+
+    let clock = Clock::new(history);
+    let mut findings = Findings::new();
     let mut counts = BTreeMap::new();
     let mut undecided: Vec<String> = Vec::new();
     for (key, lock) in &locks {
-        if !lock.check(&clock, &mut findings, budget) {
+        let is_decided = lock.check(&clock, &mut findings, budget);
+        if !is_decided {
             undecided.push(format!("{key}: too many ways to explain requests without an answer"));
         }
         for (name, count) in lock.counts() {
             *counts.entry(name.to_string()).or_insert(0) += count;
         }
     }
+
     let fenced = fencing::check(history, &mut findings, budget);
     for (name, count) in fenced.counts {
         counts.insert(name.to_string(), count);
     }
     undecided.extend(fenced.undecided);
+
     let granted = counts.get("granted").copied().unwrap_or(0);
-    let (verdict, summary) = match granted {
-        0 => (Verdict::Unknown, "no lock was granted, so nothing can be checked".to_string()),
-        _ if !undecided.is_empty() => (Verdict::Unknown, undecided.swap_remove(0)),
-        _ => {
-            let (grants, locks) = (counted(granted, "grant"), counted(locks.len() as u64, "lock"));
-            let summary =
-                format!("{grants} of {locks}, and no lock was held twice at the same time");
-            (Verdict::Pass, summary)
-        }
-    };
+    let (verdict, summary) = summarize(granted, locks.len(), &undecided);
     let judgement = findings.judge(NAME, verdict, summary, |found| explain(history, found));
-    let mut judgement = with_anomalies(judgement, fenced.searched);
-    judgement.counts = counts;
-    judgement
+    Judgement { counts, ..with_anomalies(judgement, fenced.searched) }
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(granted: u64, locks: usize, undecided: &[String]) -> (Verdict, String) {
+    if granted == 0 {
+        return (Verdict::Unknown, "no lock was granted, so nothing can be checked".to_string());
+    }
+    if let Some(why) = undecided.first() {
+        return (Verdict::Unknown, why.clone());
+    }
+
+    let grants = counted(granted, "grant");
+    let locks = counted(locks as u64, "lock");
+    (Verdict::Pass, format!("{grants} of {locks}, and no lock was held twice at the same time"))
 }
 
 /// Checks that the protected resources are linearizable registers, regardless of the locks.
@@ -93,35 +101,33 @@ pub fn check_lost(history: &History) -> Judgement {
     lost_write::check_registers(&as_registers(history))
 }
 
-/// Translates fenced writes and reads to plain ones, and keeps all IDs. A refused write becomes a
-/// failed one. A lock operation becomes a read of unknown outcome, which constrains nothing.
+/// Translates fenced writes and reads to plain ones, and keeps all IDs.
 fn as_registers(history: &History) -> History {
-    let plain = |operation: &Operation| {
-        let mut operation = operation.clone();
-        match operation.op {
-            Op::WriteGuarded { resource, value, .. } => {
-                operation.op = Op::Write { key: resource, value };
-                if operation.outcome == Outcome::Ok(Reply::StaleToken) {
-                    operation.outcome = Outcome::Fail(Reason::new("stale-token"));
-                }
+    let operations = history.operations.iter().map(as_register_operation).collect();
+    history.translated(history.header.kind.clone(), operations)
+}
+
+/// Translates one operation for [`as_registers`]. A refused write becomes a failed one. A lock
+/// operation becomes a read of unknown outcome, which constrains nothing.
+fn as_register_operation(operation: &Operation) -> Operation {
+    let mut operation = operation.clone();
+    match operation.op {
+        Op::WriteGuarded { resource, value, .. } => {
+            operation.op = Op::Write { key: resource, value };
+            if operation.outcome == Outcome::Ok(Reply::StaleToken) {
+                operation.outcome = Outcome::Fail(Reason::new("stale-token"));
             }
-            Op::ReadGuarded { resource, consistency } => {
-                operation.op = Op::Read { key: resource, consistency };
-            }
-            Op::Acquire { lock, .. } | Op::Renew { lock, .. } | Op::Release { lock, .. } => {
-                operation.op = Op::Read { key: lock, consistency: Default::default() };
-                operation.outcome = Outcome::Info(Reason::new("no-register"));
-            }
-            _ => {}
         }
-        operation
-    };
-    let operations = history.operations.iter().map(plain).collect();
-    History {
-        header: history.header.clone(),
-        operations: Operations::in_order(operations),
-        complete: history.complete,
+        Op::ReadGuarded { resource, consistency } => {
+            operation.op = Op::Read { key: resource, consistency };
+        }
+        Op::Acquire { lock, .. } | Op::Renew { lock, .. } | Op::Release { lock, .. } => {
+            operation.op = Op::Read { key: lock, consistency: Default::default() };
+            operation.outcome = Outcome::Info(Reason::new("no-register"));
+        }
+        _ => {}
     }
+    operation
 }
 
 /// A map from clock times to logical times.
@@ -132,7 +138,7 @@ struct Clock {
 }
 
 impl Clock {
-    fn of(history: &History) -> Clock {
+    fn new(history: &History) -> Clock {
         let mut events: Vec<(LogicalTime, u64)> = history
             .operations
             .iter()
@@ -141,6 +147,7 @@ impl Clock {
             .map(|stamp| (stamp.seq.saturating_add(1), stamp.at.0))
             .collect();
         events.sort_unstable();
+
         let mut latest = 0;
         for (_, at) in &mut events {
             latest = latest.max(*at);
@@ -149,11 +156,20 @@ impl Clock {
         Clock { events }
     }
 
-    /// Returns the logical time of the first event at or after `at` microseconds, or [`NEVER`].
-    fn logical_time(&self, at: u64) -> LogicalTime {
-        let index = self.events.partition_point(|event| event.1 < at);
-        self.events.get(index).map_or(NEVER, |event| event.0)
+    /// Returns the logical time of the first event at which a time to live has passed, or [`NEVER`].
+    fn expiry(&self, start: SendTime, ttl_ms: u32) -> LogicalTime {
+        let expires_at = start.at.saturating_add(u64::from(ttl_ms) * 1000);
+        let index = self.events.partition_point(|(_, at)| *at < expires_at);
+        self.events.get(index).map_or(NEVER, |(time, _)| *time)
     }
+}
+
+/// The moment at which a request for a lock or a renewal was sent. A time to live counts from then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct SendTime {
+    /// The clock time in microseconds.
+    at: u64,
+    by: OperationId,
 }
 
 /// The evidence that a lock was certainly held from one operation to another.
@@ -174,6 +190,7 @@ struct CertainHold {
     acquire: Option<OperationId>,
 }
 
+/// The proof of an anomaly, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum LockViolation {
     /// Two holds overlap.
@@ -198,7 +215,7 @@ enum LockViolation {
     /// A lock was denied to its own holder.
     DeniedOwnLock,
     /// Two releases with the same token succeeded.
-    ReleasedTwice { one: OperationId },
+    ReleasedTwice { first: OperationId },
     /// A holder had the lock before the tenure of a smaller token can have ended.
     Succession { blocker: Blocker, acquire: Option<OperationId>, holder: ClientId, token: Token },
     /// The lock was reported as not held during a tenure, whichever request started that.
@@ -210,147 +227,156 @@ enum LockViolation {
 }
 
 fn explain(history: &History, found: &Candidate<LockViolation>) -> Anomaly {
-    let culprit = found.culprit;
+    let key = history.operation(found.culprit).op.key();
+    found.anomaly(key, proof_operations(history, found), proof_sentences(history, found))
+}
+
+/// Returns the operations that prove an anomaly together with its culprit.
+fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<OperationId> {
+    match found.proof {
+        LockViolation::Overlap(earlier, later)
+        | LockViolation::SameToken(earlier, later)
+        | LockViolation::SmallerToken { earlier, later } => {
+            [earlier.operations(), later.operations()].concat()
+        }
+        LockViolation::LostEarly(hold) => hold.operations(),
+        LockViolation::NoRequest { asked, .. } => asked.into_iter().collect(),
+        LockViolation::Released { acquire, released, .. } => {
+            acquire.into_iter().chain([released]).collect()
+        }
+        LockViolation::Accepted { newer, written } => vec![newer, written],
+        LockViolation::Overwrote { newer, written, older } => vec![newer, written, older],
+        LockViolation::Refused | LockViolation::DeniedOwnLock => Vec::new(),
+        LockViolation::ReleasedTwice { first } => vec![first],
+        LockViolation::Succession { blocker, acquire, .. } => {
+            acquire.into_iter().chain(blocker.operations()).collect()
+        }
+        LockViolation::HeldThroughout { blocker } => blocker.operations().collect(),
+        LockViolation::TooFewRequests { holder, .. } => {
+            related_operations(history, found.culprit, Some(holder))
+        }
+        LockViolation::NoOrder => related_operations(history, found.culprit, None),
+    }
+}
+
+/// Returns the explanation of an anomaly.
+fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<String> {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
     let after = |id: OperationId| explanation::later(history.operation(id));
-    let (operations, sentences) = match found.proof {
-        LockViolation::Overlap(one, other) => (
-            [one.operations(), other.operations()].concat(),
-            vec![
-                format!("{}.", one.explain(history)),
-                format!(
-                    "{}: {} and {} held it at the same time.",
-                    other.explain(history),
-                    one.holder,
-                    other.holder
-                ),
-            ],
-        ),
-        LockViolation::LostEarly(hold) => (
-            hold.operations(),
-            vec![format!("{}.", hold.explain(history)), format!("But {}.", describe(culprit))],
-        ),
-        LockViolation::SameToken(one, other) => (
-            [one.operations(), other.operations()].concat(),
-            vec![format!(
-                "{}; {}: {} was given out twice.",
-                describe(one.first),
-                describe(other.first),
-                one.token
-            )],
-        ),
-        LockViolation::SmallerToken { earlier, later } => (
-            [earlier.operations(), later.operations()].concat(),
-            vec![format!(
-                "{}; only then {}, and token {} is smaller than {}.",
-                describe(earlier.first),
-                after(later.first),
-                later.token,
-                earlier.token
-            )],
-        ),
-        LockViolation::NoRequest { holder, token, asked } => (
-            asked.into_iter().collect(),
-            match asked {
-                Some(asked) => vec![format!("{}; only then {}.", describe(culprit), after(asked))],
-                None => vec![format!(
-                    "{}; but no request of {holder} can have given it token {token}.",
-                    describe(culprit)
-                )],
-            },
-        ),
-        LockViolation::Released { holder, token, acquire, released } => (
-            [acquire, Some(released)].into_iter().flatten().collect(),
-            vec![format!(
-                "{}; only then {}: {holder} had released the lock, and token {token} is never \
-                 given out again.",
-                describe(released),
-                after(culprit)
-            )],
-        ),
-        LockViolation::Accepted { newer, written } => (
-            vec![newer, written],
-            match newer == written {
-                true => vec![format!("{}; only then {}.", describe(newer), after(culprit))],
-                false => vec![format!(
-                    "{}, and {}; only then {}.",
-                    describe(written),
-                    describe(newer),
-                    after(culprit)
-                )],
-            },
-        ),
-        LockViolation::Overwrote { newer, written, older } => (
-            vec![newer, written, older],
-            explain_overwrite(history, [older, written, newer, culprit]),
-        ),
-        LockViolation::Refused => (
-            Vec::new(),
-            vec![format!("{}; but no client had sent a greater token before.", describe(culprit))],
-        ),
-        LockViolation::DeniedOwnLock => {
-            (Vec::new(), vec![format!("{}: it was denied its own lock.", describe(culprit))])
+    let culprit = describe(found.culprit);
+
+    match found.proof {
+        // Mutual exclusion.
+        LockViolation::Overlap(earlier, later) => explain_overlap(history, earlier, later),
+        LockViolation::LostEarly(hold) => {
+            vec![format!("{}.", hold.explain(history)), format!("But {culprit}.")]
         }
-        LockViolation::ReleasedTwice { one } => (
-            vec![one],
-            vec![format!(
-                "{}; {}: the same lock was released twice.",
-                describe(one),
-                describe(culprit)
-            )],
-        ),
-        LockViolation::Succession { blocker, acquire, holder, token } => {
-            let (other, smaller, blocked) =
-                (blocker.holder, blocker.token, blocker.explain(history));
-            let sentences = match found.kind {
-                AnomalyKind::TokenOrder => vec![
-                    format!("{}.", describe(culprit)),
-                    format!(
-                        "{blocked}; but {smaller} is smaller than {token}, so {other} must have lost \
-                         the lock under {smaller} before {holder} got {token}."
-                    ),
-                ],
-                AnomalyKind::LockLost => vec![
-                    format!("{blocked}."),
-                    format!(
-                        "{}: {holder} held it under both tokens at the same time.",
-                        describe(culprit)
-                    ),
-                ],
-                _ => {
-                    vec![
-                        format!("{blocked}."),
-                        format!(
-                            "{}: {other} and {holder} held it at the same time.",
-                            describe(culprit)
-                        ),
-                    ]
-                }
-            };
-            (acquire.into_iter().chain(blocker.operations()).collect(), sentences)
+        LockViolation::HeldThroughout { blocker } => {
+            vec![format!("{}.", blocker.explain(history)), format!("But {culprit}.")]
         }
-        LockViolation::HeldThroughout { blocker } => (
-            blocker.operations().collect(),
-            vec![format!("{}.", blocker.explain(history)), format!("But {}.", describe(culprit))],
+        LockViolation::Succession { blocker, holder, token, .. } => {
+            explain_succession(history, found, blocker, holder, token)
+        }
+        LockViolation::NoOrder => vec![format!(
+            "{culprit}: no order of the requests allows this answer, whatever happened to the \
+             requests without an answer."
+        )],
+
+        // Tokens.
+        LockViolation::SameToken(earlier, later) => vec![format!(
+            "{}; {}: {} was given out twice.",
+            describe(earlier.first),
+            describe(later.first),
+            earlier.token
+        )],
+        LockViolation::SmallerToken { earlier, later } => vec![format!(
+            "{}; only then {}, and token {} is smaller than {}.",
+            describe(earlier.first),
+            after(later.first),
+            later.token,
+            earlier.token
+        )],
+
+        // Answers without a cause.
+        LockViolation::NoRequest { asked: Some(asked), .. } => {
+            vec![format!("{culprit}; only then {}.", after(asked))]
+        }
+        LockViolation::NoRequest { holder, token, asked: None } => {
+            vec![format!("{culprit}; but no request of {holder} can have given it token {token}.")]
+        }
+        LockViolation::TooFewRequests { holder, token } => vec![format!(
+            "{culprit}; but each token needs its own request, and every request of {holder} that can \
+             have led to {token} is needed for a smaller token."
+        )],
+        LockViolation::Released { holder, token, released, .. } => vec![format!(
+            "{}; only then {}: {holder} had released the lock, and token {token} is never \
+             given out again.",
+            describe(released),
+            after(found.culprit)
+        )],
+        LockViolation::DeniedOwnLock => vec![format!("{culprit}: it was denied its own lock.")],
+        LockViolation::ReleasedTwice { first } => {
+            vec![format!("{}; {culprit}: the same lock was released twice.", describe(first))]
+        }
+
+        // Fencing.
+        LockViolation::Accepted { newer, written } if newer == written => {
+            vec![format!("{}; only then {}.", describe(newer), after(found.culprit))]
+        }
+        LockViolation::Accepted { newer, written } => {
+            let accepted = after(found.culprit);
+            vec![format!("{}, and {}; only then {accepted}.", describe(written), describe(newer))]
+        }
+        LockViolation::Overwrote { newer, written, older } => {
+            explain_overwrite(history, [older, written, newer, found.culprit])
+        }
+        LockViolation::Refused => {
+            vec![format!("{culprit}; but no client had sent a greater token before.")]
+        }
+    }
+}
+
+fn explain_overlap(history: &History, earlier: CertainHold, later: CertainHold) -> Vec<String> {
+    vec![
+        format!("{}.", earlier.explain(history)),
+        format!(
+            "{}: {} and {} held it at the same time.",
+            later.explain(history),
+            earlier.holder,
+            later.holder
         ),
-        LockViolation::TooFewRequests { holder, token } => (
-            related_operations(history, culprit, Some(holder)),
-            vec![format!(
-                "{}; but each token needs its own request, and every request of {holder} that can \
-                 have led to {token} is needed for a smaller token.",
-                describe(culprit)
-            )],
-        ),
-        LockViolation::NoOrder => (
-            related_operations(history, culprit, None),
-            vec![format!(
-                "{}: no order of the requests allows this answer, whatever happened to the \
-                 requests without an answer.",
-                describe(culprit)
-            )],
-        ),
-    };
-    found.anomaly(history.operation(culprit).op.key(), operations, sentences)
+    ]
+}
+
+/// Explains that `holder` had the lock under `token` before the tenure of `blocker` can have ended.
+fn explain_succession(
+    history: &History,
+    found: &Candidate<LockViolation>,
+    blocker: Blocker,
+    holder: ClientId,
+    token: Token,
+) -> Vec<String> {
+    let Blocker { holder: other, token: smaller, .. } = blocker;
+    let blocked = blocker.explain(history);
+    let culprit = explanation::operation(history.operation(found.culprit));
+
+    match found.kind {
+        AnomalyKind::TokenOrder => vec![
+            format!("{culprit}."),
+            format!(
+                "{blocked}; but {smaller} is smaller than {token}, so {other} must have lost \
+                 the lock under {smaller} before {holder} got {token}."
+            ),
+        ],
+        AnomalyKind::LockLost => vec![
+            format!("{blocked}."),
+            format!("{culprit}: {holder} held it under both tokens at the same time."),
+        ],
+        _ => vec![
+            format!("{blocked}."),
+            format!("{culprit}: {other} and {holder} held it at the same time."),
+        ],
+    }
 }
 
 /// Explains that the write `older` took effect after `written`: `newer` shows the newer token in
@@ -361,16 +387,18 @@ fn explain_overwrite(
 ) -> Vec<String> {
     let operation = |id: OperationId| history.operation(id);
     let token = |id: OperationId| match &operation(id).op {
-        Op::WriteGuarded { token, .. } => format!("token {}", token),
+        Op::WriteGuarded { token, .. } => format!("token {token}"),
         other => other.to_string(),
     };
-    let mut clauses = vec![older, written];
-    clauses.sort_by_key(|id| operation(*id).invoked.seq);
+
+    let mut evidence = vec![older, written];
+    evidence.sort_by_key(|id| operation(*id).invoked.seq);
     if newer != written {
-        clauses.push(newer);
+        evidence.push(newer);
     }
     let clauses: Vec<String> =
-        clauses.iter().map(|id| explanation::operation(operation(*id))).collect();
+        evidence.iter().map(|id| explanation::operation(operation(*id))).collect();
+
     // A refusal shows that there was a greater token, but not which.
     let was_refused = operation(newer).reply() == Some(&Reply::StaleToken);
     let greater = if was_refused {
@@ -378,6 +406,7 @@ fn explain_overwrite(
     } else {
         format!("the write with {}", token(written))
     };
+
     vec![
         format!("{}.", clauses.join("; ")),
         format!(
@@ -396,7 +425,27 @@ fn related_operations(
     holder: Option<ClientId>,
 ) -> Vec<OperationId> {
     let culprit = history.operation(culprit);
-    let named = |operation: &Operation| match (&operation.op, operation.reply()) {
+    let culprit_token = named_tenure(culprit).and_then(|(_, token)| token);
+
+    let mut related = Vec::new();
+    for operation in &history.operations {
+        if operation.op.key() != culprit.op.key() || matches!(operation.outcome, Outcome::Fail(_)) {
+            continue;
+        }
+        let Some((named_holder, token)) = named_tenure(operation) else { continue };
+
+        let has_related_token = token.is_none_or(|token| Some(token) <= culprit_token);
+        if has_related_token && holder.is_none_or(|holder| holder == named_holder) {
+            related.push(operation.id);
+        }
+    }
+    related
+}
+
+/// Returns the holder and the token that an operation on a lock is about. An unanswered request for
+/// the lock has no token.
+fn named_tenure(operation: &Operation) -> Option<(ClientId, Option<Token>)> {
+    match (&operation.op, operation.reply()) {
         (Op::Acquire { .. }, Some(Reply::Denied { holder, token })) => {
             Some((*holder, Some(*token)))
         }
@@ -408,17 +457,7 @@ fn related_operations(
             Some((*holder, Some(*token)))
         }
         _ => None,
-    };
-    let own = named(culprit).and_then(|(_, token)| token);
-    let related = history.operations.iter().filter(|operation| {
-        let is_concerned = |(of, token): (ClientId, Option<Token>)| {
-            token.is_none_or(|token| Some(token) <= own) && holder.is_none_or(|holder| of == holder)
-        };
-        operation.op.key() == culprit.op.key()
-            && !matches!(operation.outcome, Outcome::Fail(_))
-            && named(operation).is_some_and(is_concerned)
-    });
-    related.map(|operation| operation.id).collect()
+    }
 }
 
 impl Blocker {
@@ -432,8 +471,9 @@ impl Blocker {
     /// Explains why the lock cannot have passed to the next holder earlier.
     fn explain(&self, history: &History) -> String {
         let Blocker { holder, token, by, first, begun, .. } = *self;
-        let [waits_for, shows] =
-            [by, first].map(|id| explanation::operation(history.operation(id)));
+        let waits_for = explanation::operation(history.operation(by));
+        let shows = explanation::operation(history.operation(first));
+
         match self.why {
             EndReason::Requested if first == by => format!("Only then {waits_for}"),
             EndReason::Requested => format!("Only then {waits_for}, and {shows}"),
@@ -446,10 +486,16 @@ impl Blocker {
             }
             EndReason::Released => format!("{shows}; only then {waits_for}"),
             EndReason::TimeToLive(ttl_ms) => {
-                let (ttl_ms, acquire) = (Some(ttl_ms), Some(begun));
-                let renewed = None;
-                CertainHold { holder, token, first, last: by, ttl_ms, renewed, acquire }
-                    .explain(history)
+                let hold = CertainHold {
+                    holder,
+                    token,
+                    first,
+                    last: by,
+                    ttl_ms: Some(ttl_ms),
+                    renewed: None,
+                    acquire: Some(begun),
+                };
+                hold.explain(history)
             }
         }
     }
@@ -467,7 +513,9 @@ impl CertainHold {
     fn explain(&self, history: &History) -> String {
         let first = explanation::operation(history.operation(self.first));
         let last = history.operation(self.last);
-        let (holder, begin) = (self.holder, explanation::at(last.invoked.at));
+        let holder = self.holder;
+        let begin = explanation::at(last.invoked.at);
+
         match self.ttl_ms {
             Some(ttl) => {
                 let until = Micros(last.invoked.at.0.saturating_add(u64::from(ttl) * 1000));
@@ -482,11 +530,12 @@ impl CertainHold {
             }
             None if self.first == self.last => first,
             None => {
-                let again = self
-                    .renewed
-                    .filter(|by| ![Some(self.first), self.acquire].contains(&Some(*by)));
-                let again = again.map(|by| explanation::operation(history.operation(by)));
-                let again = again.map_or_else(String::new, |again| format!("{again}; "));
+                let again = match self.renewed {
+                    Some(renewal) if renewal != self.first && Some(renewal) != self.acquire => {
+                        format!("{}; ", explanation::operation(history.operation(renewal)))
+                    }
+                    _ => String::new(),
+                };
                 let last = explanation::operation(last);
                 format!("{first}; {again}{holder} held it at least until {begin}, because {last}")
             }

@@ -34,7 +34,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Clock, LockViolation};
+use super::{Clock, LockViolation, SendTime};
 use crate::checker::search::Budget;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::time::{Interval, LogicalTime};
@@ -48,11 +48,17 @@ const ASSIGNMENTS_MAX: usize = 1000;
 
 /// A request that may have started a tenure.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Request {
+pub(super) struct AcquireRequest {
     pub(super) time: Interval,
     /// The send time in microseconds.
     pub(super) at: u64,
     pub(super) ttl_ms: u32,
+}
+
+impl AcquireRequest {
+    pub(super) fn sent(self) -> SendTime {
+        SendTime { at: self.at, by: self.time.by }
+    }
 }
 
 /// A tenure with all evidence about it.
@@ -64,10 +70,10 @@ pub(super) struct TenureSummary {
     pub(super) first: Interval,
     /// The operation at whose invocation the tenure had not ended.
     pub(super) last: Interval,
-    /// The send time and the ID of the last acknowledged grant or renewal.
-    pub(super) renewed: Option<(u64, OperationId)>,
+    /// The last acknowledged grant or renewal.
+    pub(super) renewed: Option<SendTime>,
     /// The requests that were granted this token.
-    pub(super) granted: Vec<Request>,
+    pub(super) granted: Vec<AcquireRequest>,
     pub(super) acknowledged_release: Option<Interval>,
     /// The first release that may have taken effect.
     pub(super) possible_release: Option<Interval>,
@@ -95,7 +101,7 @@ pub(super) struct Blocker {
     pub(super) evidence: [Option<OperationId>; 2],
 }
 
-/// The result of [`walk`].
+/// The result of [`schedule`].
 pub(super) enum Succession {
     /// An order exists.
     Possible,
@@ -109,6 +115,7 @@ pub(super) enum Succession {
 #[derive(Clone, Copy, Debug)]
 struct EarliestEnd {
     at_least: LogicalTime,
+    /// The index of the tenure.
     tenure: usize,
     /// The request that started the tenure.
     begun: OperationId,
@@ -163,66 +170,89 @@ impl Assignment {
 
 /// Schedules the tenures of one lock, which are sorted by token and have distinct tokens.
 /// `unanswered` has each holder's requests of unknown outcome, in order of invocation.
-pub(super) fn walk(
+pub(super) fn schedule(
     tenures: &[TenureSummary],
-    unanswered: &FxHashMap<ClientId, Vec<Request>>,
+    unanswered: &FxHashMap<ClientId, Vec<AcquireRequest>>,
     clock: &Clock,
     budget: Budget<'_>,
 ) -> Succession {
-    let last_of: FxHashMap<ClientId, usize> =
+    let last_tenure_of: FxHashMap<ClientId, usize> =
         tenures.iter().enumerate().map(|(index, tenure)| (tenure.holder, index)).collect();
     let mut assignments = vec![Assignment { earliest_end: None, used: Vec::new() }];
+    // Whether there was never a choice of assignment. Only then does one conflict explain a failure.
     let mut is_forced = true;
+
     for (index, tenure) in tenures.iter().enumerate() {
         let unanswered = unanswered.get(&tenure.holder).map_or(&[][..], Vec::as_slice);
-        let mut next: Vec<Assignment> = Vec::new();
-        let mut conflict = Conflict::NoRequest;
-        for assignment in &assignments {
-            let granted = tenure.granted.iter().map(|request| (request, false));
-            let others = unused(unanswered, &assignment.used).map(|request| (request, true));
-            let in_time = |(request, _): &(&Request, bool)| request.time.begin < tenure.first.end;
-            for (request, is_unanswered) in granted.chain(others).filter(in_time) {
-                match tenure.follow(index, assignment.earliest_end, request, clock) {
-                    Ok(earliest_end) => {
-                        let mut used = assignment.used.clone();
-                        used.extend(is_unanswered.then_some(request.time.by));
-                        insert_undominated(
-                            &mut next,
-                            Assignment { earliest_end: Some(earliest_end), used },
-                        );
-                    }
-                    Err(why) => conflict = why,
-                }
+        assignments = match extend_assignments(&assignments, index, tenure, unanswered, clock) {
+            Ok(extended) => extended,
+            Err(conflict) if is_forced => return classify(tenures, index, conflict),
+            Err(_) => {
+                let kind = AnomalyKind::NonLinearizable;
+                return Succession::Impossible(kind, tenure.first.by, LockViolation::NoOrder);
             }
-        }
-        if next.is_empty() {
-            let (kind, culprit, proof) = match is_forced {
-                true => classify(tenures, index, conflict),
-                false => (AnomalyKind::NonLinearizable, tenure.first.by, LockViolation::NoOrder),
-            };
-            return Succession::Impossible(kind, culprit, proof);
-        }
-        if next.len() > ASSIGNMENTS_MAX || next.len() > 1 && budget.is_time_over() {
+        };
+
+        let has_choice = assignments.len() > 1;
+        if assignments.len() > ASSIGNMENTS_MAX || (has_choice && budget.is_time_over()) {
             return Succession::Undecided;
         }
-        is_forced &= next.len() == 1;
-        assignments = next;
-        if last_of[&tenure.holder] == index {
+        is_forced &= !has_choice;
+
+        // After a holder's last tenure, it no longer matters which of its requests are used up.
+        if last_tenure_of[&tenure.holder] == index {
+            let is_of_holder =
+                |id: &OperationId| unanswered.iter().any(|request| request.time.by == *id);
             for assignment in &mut assignments {
-                assignment
-                    .used
-                    .retain(|id| !unanswered.iter().any(|request| request.time.by == *id));
+                assignment.used.retain(|id| !is_of_holder(id));
             }
         }
     }
     Succession::Possible
 }
 
+/// Extends each assignment by each request that can have started `tenure`, which is at `index`.
+/// `unanswered` has the requests of unknown outcome of its holder. If nothing fits, fails with the
+/// last conflict.
+fn extend_assignments(
+    assignments: &[Assignment],
+    index: usize,
+    tenure: &TenureSummary,
+    unanswered: &[AcquireRequest],
+    clock: &Clock,
+) -> Result<Vec<Assignment>, Conflict> {
+    let mut extended: Vec<Assignment> = Vec::new();
+    let mut conflict = Conflict::NoRequest;
+
+    for assignment in assignments {
+        let granted = tenure.granted.iter().map(|request| (request, false));
+        let others = unused(unanswered, &assignment.used).map(|request| (request, true));
+        for (request, is_unanswered) in granted.chain(others) {
+            if request.time.begin >= tenure.first.end {
+                continue;
+            }
+
+            match tenure.schedule_after(index, assignment.earliest_end, request, clock) {
+                Ok(end) => {
+                    let mut used = assignment.used.clone();
+                    if is_unanswered {
+                        used.push(request.time.by);
+                    }
+                    insert_undominated(&mut extended, Assignment { earliest_end: Some(end), used });
+                }
+                Err(why) => conflict = why,
+            }
+        }
+    }
+
+    if extended.is_empty() { Err(conflict) } else { Ok(extended) }
+}
+
 /// Returns the first unused request for each time to live.
 fn unused<'r>(
-    unanswered: &'r [Request],
+    unanswered: &'r [AcquireRequest],
     used: &'r [OperationId],
-) -> impl Iterator<Item = &'r Request> {
+) -> impl Iterator<Item = &'r AcquireRequest> {
     let mut times: Vec<u32> = Vec::new();
     unanswered.iter().filter(|request| !used.contains(&request.time.by)).filter(move |request| {
         let is_first = !times.contains(&request.ttl_ms);
@@ -241,11 +271,11 @@ fn insert_undominated(assignments: &mut Vec<Assignment>, assignment: Assignment)
 
 impl TenureSummary {
     /// Returns the earliest end of this tenure and its predecessors, if `request` started it.
-    fn follow(
+    fn schedule_after(
         &self,
         tenure: usize,
         before: Option<EarliestEnd>,
-        request: &Request,
+        request: &AcquireRequest,
         clock: &Clock,
     ) -> Result<EarliestEnd, Conflict> {
         let must_begin = self.first.end;
@@ -254,93 +284,109 @@ impl TenureSummary {
         {
             return Err(Conflict::Before(before));
         }
-        let earliest_end =
+
+        let bound =
             |at_least, why, by| EarliestEnd { at_least, tenure, begun: request.time.by, why, by };
-        let time = earliest_end(request.time.begin, EndReason::Requested, request.time.by);
-        let mut begin = later(time, before);
+        let requested = bound(request.time.begin, EndReason::Requested, request.time.by);
+        let mut begin = before.map_or(requested, |before| later(requested, before));
+        let own_end = self.own_end(tenure, request, clock);
+
+        // Delay the beginning until no answer that the lock was not held falls inside the tenure.
         loop {
-            let end = later(self.end(tenure, request, clock), Some(begin));
-            let begun = begin.at_least;
-            let in_between =
-                |not_held: &&Interval| not_held.begin > begun && not_held.end < end.at_least;
-            let Some(not_held) =
-                self.not_held.iter().filter(in_between).max_by_key(|answer| answer.begin)
-            else {
+            let end = later(own_end, begin);
+            let Some(not_held) = self.last_not_held_between(begin.at_least, end.at_least) else {
                 return Ok(end);
             };
             if not_held.begin > must_begin {
-                return Err(Conflict::Held { not_held: *not_held, earliest_end: end });
+                return Err(Conflict::Held { not_held, earliest_end: end });
             }
-            begin = earliest_end(not_held.begin, EndReason::NotYetHeld, not_held.by);
+            begin = bound(not_held.begin, EndReason::NotYetHeld, not_held.by);
         }
+    }
+
+    /// Of the answers that the lock was not held that lie strictly between two times, returns the
+    /// one that began last.
+    fn last_not_held_between(&self, from: LogicalTime, until: LogicalTime) -> Option<Interval> {
+        let inside =
+            self.not_held.iter().filter(|answer| answer.begin > from && answer.end < until);
+        inside.max_by_key(|answer| answer.begin).copied()
     }
 
     /// Returns the earliest end that the tenure's own observations and time to live allow.
-    fn end(&self, tenure: usize, request: &Request, clock: &Clock) -> EarliestEnd {
-        let earliest_end =
+    fn own_end(&self, tenure: usize, request: &AcquireRequest, clock: &Clock) -> EarliestEnd {
+        let bound =
             |at_least, why, by| EarliestEnd { at_least, tenure, begun: request.time.by, why, by };
-        let seen = earliest_end(self.last.begin, EndReason::StillHeld, self.last.by);
+        let seen = bound(self.last.begin, EndReason::StillHeld, self.last.by);
         if self.acknowledged_release.is_some() {
             return seen;
         }
-        let sent = (request.at, request.time.by);
-        let (at, by) = self.renewed.map_or(sent, |renewed| renewed.max(sent));
-        let ttl_ms = request.ttl_ms;
-        let until = clock.logical_time(at.saturating_add(u64::from(ttl_ms) * 1000));
-        let mut end = earliest_end(until, EndReason::TimeToLive(ttl_ms), by);
-        if let Some(release) = self.possible_release.filter(|release| release.begin < until) {
-            end = earliest_end(release.begin, EndReason::Released, release.by);
-        }
+
+        let start = self.renewed.map_or(request.sent(), |renewed| renewed.max(request.sent()));
+        let expiry = clock.expiry(start, request.ttl_ms);
+        let given_up = match self.possible_release {
+            Some(release) if release.begin < expiry => {
+                bound(release.begin, EndReason::Released, release.by)
+            }
+            _ => bound(expiry, EndReason::TimeToLive(request.ttl_ms), start.by),
+        };
+
         // In a tie prefer the observation, which does not depend on the request.
-        later(seen, Some(end))
+        later(seen, given_up)
     }
 }
 
-/// Returns the later of two ends, or `one` in a tie.
-fn later(one: EarliestEnd, other: Option<EarliestEnd>) -> EarliestEnd {
-    other.filter(|other| other.at_least > one.at_least).unwrap_or(one)
+/// Returns the later of two ends, or `preferred` in a tie.
+fn later(preferred: EarliestEnd, other: EarliestEnd) -> EarliestEnd {
+    if other.at_least > preferred.at_least { other } else { preferred }
 }
 
-/// Returns the anomaly, the culprit and the proof for a tenure that does not fit.
-fn classify(
-    tenures: &[TenureSummary],
-    index: usize,
-    conflict: Conflict,
-) -> (AnomalyKind, OperationId, LockViolation) {
+/// Names the anomaly of the tenure at `index`, which does not fit.
+fn classify(tenures: &[TenureSummary], index: usize, conflict: Conflict) -> Succession {
     let tenure = &tenures[index];
-    let (holder, token, first) = (tenure.holder, tenure.token, tenure.first.by);
-    let blocked = |earliest_end: EarliestEnd| {
-        let EarliestEnd { why, by, begun, .. } = earliest_end;
-        let before = &tenures[earliest_end.tenure];
-        let renewed = before.renewed.map(|(_, by)| by);
-        let evidence = match why {
-            EndReason::NotYetHeld => [Some(before.last.by), renewed],
-            EndReason::Released => [None, renewed],
-            EndReason::Requested | EndReason::StillHeld | EndReason::TimeToLive(_) => [None, None],
-        };
-        let (holder, token, first) = (before.holder, before.token, before.first.by);
-        Blocker { holder, token, why, by, begun, first, evidence }
-    };
+    let TenureSummary { holder, token, acquire, .. } = *tenure;
+
     match conflict {
         Conflict::NoRequest => {
-            (AnomalyKind::Phantom, first, LockViolation::TooFewRequests { holder, token })
+            let proof = LockViolation::TooFewRequests { holder, token };
+            Succession::Impossible(AnomalyKind::Phantom, tenure.first.by, proof)
         }
-        Conflict::Held { not_held, earliest_end } => (
-            AnomalyKind::LockLost,
-            not_held.by,
-            LockViolation::HeldThroughout { blocker: blocked(earliest_end) },
-        ),
+        Conflict::Held { not_held, earliest_end } => {
+            let blocker = Blocker::new(tenures, earliest_end);
+            let proof = LockViolation::HeldThroughout { blocker };
+            Succession::Impossible(AnomalyKind::LockLost, not_held.by, proof)
+        }
         Conflict::Before(earliest_end) => {
             let before = &tenures[earliest_end.tenure];
             // If the tenures fit in the opposite order, only their tokens are wrong.
-            let fits_behind = tenure.until <= before.first.end;
-            let kind = match (fits_behind, before.holder == holder) {
-                (true, _) => AnomalyKind::TokenOrder,
-                (false, true) => AnomalyKind::LockLost,
-                (false, false) => AnomalyKind::TwoHolders,
+            let kind = if tenure.until <= before.first.end {
+                AnomalyKind::TokenOrder
+            } else if before.holder == holder {
+                AnomalyKind::LockLost
+            } else {
+                AnomalyKind::TwoHolders
             };
-            let (blocker, acquire) = (blocked(earliest_end), tenure.acquire);
-            (kind, first, LockViolation::Succession { blocker, acquire, holder, token })
+
+            let blocker = Blocker::new(tenures, earliest_end);
+            let proof = LockViolation::Succession { blocker, acquire, holder, token };
+            Succession::Impossible(kind, tenure.first.by, proof)
         }
+    }
+}
+
+impl Blocker {
+    /// Describes the tenure that cannot end before `earliest_end`.
+    fn new(tenures: &[TenureSummary], earliest_end: EarliestEnd) -> Blocker {
+        let EarliestEnd { why, by, begun, .. } = earliest_end;
+        let tenure = &tenures[earliest_end.tenure];
+
+        let renewed = tenure.renewed.map(|renewal| renewal.by);
+        let evidence = match why {
+            EndReason::NotYetHeld => [Some(tenure.last.by), renewed],
+            EndReason::Released => [None, renewed],
+            EndReason::Requested | EndReason::StillHeld | EndReason::TimeToLive(_) => [None, None],
+        };
+
+        let TenureSummary { holder, token, first, .. } = *tenure;
+        Blocker { holder, token, why, by, begun, first: first.by, evidence }
     }
 }

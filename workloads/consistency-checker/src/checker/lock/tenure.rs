@@ -26,11 +26,11 @@
 
 use rustc_hash::FxHashMap;
 
-use super::succession::{Request, Succession, TenureSummary, walk};
-use super::{CertainHold, Clock, LockViolation};
+use super::succession::{AcquireRequest, Succession, TenureSummary, schedule};
+use super::{CertainHold, Clock, LockViolation, SendTime};
 use crate::checker::search::Budget;
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::findings::Findings;
+use crate::checker::support::findings::{Findings, Rank};
 use crate::checker::support::time::{Interval, LogicalTime};
 use crate::history::{Operation, OperationId};
 use crate::operation::{ClientId, Op, Outcome, Reply, Token};
@@ -66,7 +66,7 @@ struct AnswerAfterRelease {
 
 #[derive(Clone, Copy, Debug)]
 struct Acquire {
-    request: Request,
+    request: AcquireRequest,
     result: AcquireOutcome,
 }
 
@@ -85,8 +85,8 @@ struct Tenure {
     first: Interval,
     /// The operation at whose invocation the tenure had not ended.
     last: Interval,
-    /// The send time in microseconds and the ID of the last acknowledged renewal.
-    renewed: Option<(u64, OperationId)>,
+    /// The last acknowledged renewal.
+    renewed: Option<SendTime>,
     /// The acknowledged release that ended first.
     acknowledged_release: Option<Interval>,
 }
@@ -108,42 +108,17 @@ impl LockHistory {
     pub(super) fn record(&mut self, operation: &Operation) {
         let time = Interval::of(operation);
         let at = operation.invoked.at.0;
+
         match (&operation.op, &operation.outcome) {
             (Op::Acquire { holder, ttl_ms, .. }, outcome) => {
-                let result = match outcome {
-                    Outcome::Ok(Reply::Granted { token }) => AcquireOutcome::Granted(*token),
-                    Outcome::Info(_) => AcquireOutcome::Unknown,
-                    _ => AcquireOutcome::Nothing,
-                };
-                let request = Request { time, at, ttl_ms: *ttl_ms };
-                self.acquires.entry(*holder).or_default().push(Acquire { request, result });
-                match outcome {
-                    Outcome::Ok(Reply::Granted { token }) => {
-                        self.granted += 1;
-                        self.record_held(*holder, *token, time, false);
-                    }
-                    Outcome::Ok(Reply::Denied { holder: by, token }) => {
-                        self.denied += 1;
-                        self.denied_own.extend((by == holder).then_some(time));
-                        self.record_held(*by, *token, time, true);
-                    }
-                    _ => {}
-                }
+                self.record_acquire(*holder, AcquireRequest { time, at, ttl_ms: *ttl_ms }, outcome);
             }
             (Op::Renew { holder, token, .. }, Outcome::Ok(Reply::WasHeld(true))) => {
-                self.record_held(*holder, *token, time, false).renewed = Some((at, operation.id));
+                let tenure = self.record_held(*holder, *token, time, false);
+                tenure.renewed = Some(SendTime { at, by: operation.id });
             }
             (Op::Release { holder, token, .. }, Outcome::Ok(Reply::WasHeld(true))) => {
-                let tenure = self.record_held(*holder, *token, time, false);
-                let before = tenure.acknowledged_release;
-                tenure.acknowledged_release = match before {
-                    Some(before) if before.end < time.end => Some(before),
-                    _ => Some(time),
-                };
-                // If the releases are sequential, `record_held` has already noted the second.
-                let overlaps = |before: &Interval| before.end > time.begin;
-                self.released_twice.extend(before.filter(overlaps).map(|before| (before, time)));
-                self.released.entry((*holder, *token)).or_insert(time);
+                self.record_release(*holder, *token, time);
             }
             (Op::Release { holder, token, .. }, Outcome::Info(_)) => {
                 self.released.entry((*holder, *token)).or_insert(time);
@@ -154,6 +129,44 @@ impl LockHistory {
             ) => self.not_held.push((*holder, *token, time)),
             _ => {}
         }
+    }
+
+    fn record_acquire(&mut self, client: ClientId, request: AcquireRequest, outcome: &Outcome) {
+        let result = match outcome {
+            Outcome::Ok(Reply::Granted { token }) => {
+                self.granted += 1;
+                self.record_held(client, *token, request.time, false);
+                AcquireOutcome::Granted(*token)
+            }
+            Outcome::Ok(Reply::Denied { holder, token }) => {
+                self.denied += 1;
+                if *holder == client {
+                    self.denied_own.push(request.time);
+                }
+                self.record_held(*holder, *token, request.time, true);
+                AcquireOutcome::Nothing
+            }
+            Outcome::Info(_) => AcquireOutcome::Unknown,
+            _ => AcquireOutcome::Nothing,
+        };
+        self.acquires.entry(client).or_default().push(Acquire { request, result });
+    }
+
+    /// Records a release that succeeded.
+    fn record_release(&mut self, holder: ClientId, token: Token, time: Interval) {
+        let tenure = self.record_held(holder, token, time, false);
+        let earlier = tenure.acknowledged_release;
+        if earlier.is_none_or(|earlier| time.end <= earlier.end) {
+            tenure.acknowledged_release = Some(time);
+        }
+
+        // If the releases are sequential, `record_held` has already noted the second.
+        if let Some(earlier) = earlier
+            && earlier.end > time.begin
+        {
+            self.released_twice.push((earlier, time));
+        }
+        self.released.entry((holder, token)).or_insert(time);
     }
 
     /// Records that the lock was held with `token` at some moment of an operation.
@@ -173,23 +186,16 @@ impl LockHistory {
         if time.end < tenure.first.end {
             tenure.first = time;
         }
-        match tenure
-            .acknowledged_release
-            .filter(|acknowledged_release| acknowledged_release.end < time.begin)
+
+        if let Some(release) = tenure.acknowledged_release
+            && release.end < time.begin
         {
             // This answer is an anomaly of its own, and does not extend the tenure.
-            Some(acknowledged_release) => {
-                let released = acknowledged_release.by;
-                self.after_release.push(AnswerAfterRelease {
-                    holder,
-                    token,
-                    time,
-                    released,
-                    is_denial,
-                });
-            }
-            None if time.begin > tenure.last.begin => tenure.last = time,
-            None => {}
+            let answer =
+                AnswerAfterRelease { holder, token, time, released: release.by, is_denial };
+            self.after_release.push(answer);
+        } else if time.begin > tenure.last.begin {
+            tenure.last = time;
         }
         tenure
     }
@@ -205,46 +211,60 @@ impl LockHistory {
         findings: &mut Findings<LockViolation>,
         budget: Budget<'_>,
     ) -> bool {
-        let before = findings.count();
+        let found_before = findings.count();
         let mut all: Vec<TenureBounds> = Vec::with_capacity(self.tenures.len());
         for ((holder, token), tenure) in &self.tenures {
             all.push(self.bounds(*holder, *token, tenure, clock, findings));
         }
         all.sort_unstable_by_key(|bounds| (bounds.from, bounds.hold.token, bounds.hold.holder));
-        self.check_overlaps(&all, findings);
-        check_tokens(&all, findings);
+
+        check_overlaps(&all, findings);
+        check_unique_tokens(&all, findings);
+        check_token_order(&all, findings);
+        self.check_answers(&all, findings);
+        self.report_recorded(findings);
+
+        // A conflicting pair is the better explanation, so look no further if there is one.
+        findings.count() > found_before || self.check_succession(&all, clock, findings, budget)
+    }
+
+    /// Reports the answers that name a tenure after its release, and those that deny it while it
+    /// certainly lasted.
+    fn check_answers(&self, all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
         let by_id: FxHashMap<(ClientId, Token), &TenureBounds> =
             all.iter().map(|bounds| ((bounds.hold.holder, bounds.hold.token), bounds)).collect();
-        for late in &self.after_release {
-            let kind = match late.is_denial {
-                true => AnomalyKind::StaleRead,
-                false => AnomalyKind::Resurrected,
-            };
-            let (holder, token, released) = (late.holder, late.token, late.released);
+
+        for &AnswerAfterRelease { holder, token, time, released, is_denial } in &self.after_release
+        {
+            let kind = if is_denial { AnomalyKind::StaleRead } else { AnomalyKind::Resurrected };
             let acquire = by_id.get(&(holder, token)).and_then(|bounds| bounds.hold.acquire);
+            let rank = Rank { operations: 2, span: time.end - time.begin };
             let proof = LockViolation::Released { holder, token, acquire, released };
-            let span = late.time.end - late.time.begin;
-            findings.add(kind, late.time.by, (2, span), proof);
+            findings.add(kind, time.by, rank, proof);
         }
+
         for (holder, token, not_held) in &self.not_held {
             let Some(held) = by_id.get(&(*holder, *token)) else { continue };
             if held.from < not_held.begin && not_held.end < held.until {
-                let span = not_held.end - held.from;
+                let rank = Rank { operations: 3, span: not_held.end - held.from };
                 let proof = LockViolation::LostEarly(held.hold);
-                findings.add(AnomalyKind::LockLost, not_held.by, (3, span), proof);
+                findings.add(AnomalyKind::LockLost, not_held.by, rank, proof);
             }
         }
+    }
+
+    /// Reports the anomalies that [`LockHistory::record`] has found by itself.
+    fn report_recorded(&self, findings: &mut Findings<LockViolation>) {
         for denied in &self.denied_own {
             let kind = AnomalyKind::SpuriousMismatch;
-            findings.add(kind, denied.by, (1, 0), LockViolation::DeniedOwnLock);
+            findings.add(kind, denied.by, Rank::operations(1), LockViolation::DeniedOwnLock);
         }
-        for (one, other) in &self.released_twice {
-            let proof = LockViolation::ReleasedTwice { one: one.by };
-            let span = other.begin - one.begin;
-            findings.add(AnomalyKind::Duplicate, other.by, (2, span), proof);
+
+        for (first, second) in &self.released_twice {
+            let rank = Rank { operations: 2, span: second.begin - first.begin };
+            let proof = LockViolation::ReleasedTwice { first: first.by };
+            findings.add(AnomalyKind::Duplicate, second.by, rank, proof);
         }
-        // A conflicting pair is the better explanation, so look no further if there is one.
-        findings.count() > before || self.check_succession(&all, clock, findings, budget)
     }
 
     /// Looks for an order of all tenures together. Returns false if that is undecided.
@@ -255,52 +275,62 @@ impl LockHistory {
         findings: &mut Findings<LockViolation>,
         budget: Budget<'_>,
     ) -> bool {
+        let mut unanswered: FxHashMap<ClientId, Vec<AcquireRequest>> = FxHashMap::default();
+        for (holder, acquires) in &self.acquires {
+            let unknown =
+                acquires.iter().filter(|acquire| acquire.result == AcquireOutcome::Unknown);
+            unanswered.insert(*holder, unknown.map(|acquire| acquire.request).collect());
+        }
+
+        match schedule(&self.summarize_tenures(all), &unanswered, clock, budget) {
+            Succession::Possible => true,
+            Succession::Impossible(kind, culprit, proof) => {
+                findings.add(kind, culprit, Rank::operations(4), proof);
+                true
+            }
+            Succession::Undecided => false,
+        }
+    }
+
+    /// Gathers all evidence about each tenure, in order of tokens.
+    fn summarize_tenures(&self, all: &[TenureBounds]) -> Vec<TenureSummary> {
         let mut not_held: FxHashMap<(ClientId, Token), Vec<Interval>> = FxHashMap::default();
         for (holder, token, time) in &self.not_held {
             not_held.entry((*holder, *token)).or_default().push(*time);
         }
-        let unanswered = self.acquires.iter().map(|(holder, acquires)| {
-            let related =
-                acquires.iter().filter(|acquire| acquire.result == AcquireOutcome::Unknown);
-            (*holder, related.map(|acquire| acquire.request).collect())
-        });
-        let unanswered: FxHashMap<ClientId, Vec<Request>> = unanswered.collect();
-        let mut granted: FxHashMap<(ClientId, Token), Vec<Request>> = FxHashMap::default();
+
+        let mut grants: FxHashMap<(ClientId, Token), Vec<AcquireRequest>> = FxHashMap::default();
         for (holder, acquires) in &self.acquires {
             for acquire in acquires {
                 let AcquireOutcome::Granted(token) = acquire.result else { continue };
-                granted.entry((*holder, token)).or_default().push(acquire.request);
+                grants.entry((*holder, token)).or_default().push(acquire.request);
             }
         }
-        let summarize = |bounds: &TenureBounds| {
-            let id = (bounds.hold.holder, bounds.hold.token);
+
+        let mut summaries = Vec::with_capacity(all.len());
+        for bounds in all {
+            let CertainHold { holder, token, acquire, .. } = bounds.hold;
+            let id = (holder, token);
             let tenure = &self.tenures[&id];
-            let granted = granted.remove(&id).unwrap_or_default();
-            let again = granted.iter().map(|request| (request.at, request.time.by)).max();
-            TenureSummary {
-                holder: id.0,
-                token: id.1,
+            let granted = grants.remove(&id).unwrap_or_default();
+            let last_grant = granted.iter().map(|request| request.sent()).max();
+            summaries.push(TenureSummary {
+                holder,
+                token,
                 first: tenure.first,
                 last: tenure.last,
-                renewed: again.max(tenure.renewed),
+                renewed: last_grant.max(tenure.renewed),
                 granted,
                 acknowledged_release: tenure.acknowledged_release,
                 possible_release: self.released.get(&id).copied(),
                 not_held: not_held.remove(&id).unwrap_or_default(),
                 until: bounds.until,
-                acquire: bounds.hold.acquire,
-            }
-        };
-        let mut tenures: Vec<TenureSummary> = all.iter().map(summarize).collect();
-        tenures.sort_unstable_by_key(|tenure| tenure.token);
-        match walk(&tenures, &unanswered, clock, budget) {
-            Succession::Possible => true,
-            Succession::Impossible(kind, culprit, proof) => {
-                findings.add(kind, culprit, (4, 0), proof);
-                true
-            }
-            Succession::Undecided => false,
+                acquire,
+            });
         }
+
+        summaries.sort_unstable_by_key(|tenure| tenure.token);
+        summaries
     }
 
     /// Computes the bounds of a tenure, and reports it if its holder had not requested the lock.
@@ -313,94 +343,142 @@ impl LockHistory {
         findings: &mut Findings<LockViolation>,
     ) -> TenureBounds {
         let acquires = self.acquires.get(&holder).map_or(&[][..], Vec::as_slice);
-        let granted = |acquire: &&Acquire| acquire.result == AcquireOutcome::Granted(token);
-        let may =
-            |acquire: &&Acquire| granted(acquire) || acquire.result == AcquireOutcome::Unknown;
-        let first =
-            acquires.iter().filter(granted).min_by_key(|acquire| acquire.request.time.begin);
-        // The first request that may have been granted; the tenure cannot begin before it.
-        let earliest = acquires.iter().filter(may).min_by_key(|acquire| acquire.request.time.begin);
-        let in_time = earliest.filter(|acquire| acquire.request.time.begin < tenure.first.end);
+        let granted = acquires
+            .iter()
+            .filter(|acquire| acquire.result == AcquireOutcome::Granted(token))
+            .map(|acquire| acquire.request);
+        let first_grant = granted.clone().min_by_key(|request| request.time.begin);
+        let last_grant = granted.max_by_key(|request| request.at);
+
+        // The tenure cannot begin before its first possible request.
+        let earliest = first_possible_request(acquires, token);
+        let in_time = earliest.filter(|request| request.time.begin < tenure.first.end);
         if in_time.is_none() {
-            let (kind, by) = match earliest {
-                Some(late) => (AnomalyKind::FutureRead, Some(late.request.time.by)),
-                None => (AnomalyKind::Phantom, None),
-            };
-            let proof = LockViolation::NoRequest { holder, token, asked: by };
-            findings.add(kind, tenure.first.by, (2, 0), proof);
+            let asked = earliest.map(|request| request.time.by);
+            let kind = if asked.is_some() { AnomalyKind::FutureRead } else { AnomalyKind::Phantom };
+            let proof = LockViolation::NoRequest { holder, token, asked };
+            findings.add(kind, tenure.first.by, Rank::operations(2), proof);
         }
-        // A second grant with the same token acts as a renewal.
-        let ttl_ms = acquires.iter().map(|acquire| acquire.request.ttl_ms).min().unwrap_or(0);
-        let again = acquires.iter().filter(granted).max_by_key(|acquire| acquire.request.at);
-        let sent = |acquire: &Acquire| (acquire.request.at, acquire.request.time.by);
-        let begun = [again.map(sent), tenure.renewed];
-        let begun = begun.into_iter().flatten().max().or(in_time.map(sent));
-        let released = self.released.get(&(holder, token));
-        let released = released.filter(|_| !is_seeded(Bug::ForgetsReleases));
-        let seen = (tenure.last.begin, tenure.last.by, None, None);
-        let ends = begun.map(|(at, by)| {
-            let end = clock.logical_time(at.saturating_add(u64::from(ttl_ms) * 1000));
-            match released.filter(|released| released.begin < end) {
-                Some(released) => (released.begin, released.by, None, Some(by)),
-                None => (end, by, Some(ttl_ms), None),
-            }
-        });
-        let (until, last, ttl_ms, renewed) = ends.filter(|end| end.0 > seen.0).unwrap_or(seen);
-        let acquire = first.or(in_time).map(|acquire| acquire.request.time.by);
-        let hold =
-            CertainHold { holder, token, first: tenure.first.by, last, ttl_ms, renewed, acquire };
-        let requested = in_time.map_or(0, |acquire| acquire.request.time.begin);
-        TenureBounds { from: tenure.first.end, until, requested, hold }
+
+        // The answers alone show that the tenure lasted from `first` to `last`.
+        let hold = CertainHold {
+            holder,
+            token,
+            first: tenure.first.by,
+            last: tenure.last.by,
+            ttl_ms: None,
+            renewed: None,
+            acquire: first_grant.or(in_time).map(|request| request.time.by),
+        };
+        let requested = in_time.map_or(0, |request| request.time.begin);
+        let mut bounds =
+            TenureBounds { from: tenure.first.end, until: tenure.last.begin, requested, hold };
+
+        // The time to live may show more. A second grant with the same token acts as a renewal.
+        let renewed = last_grant.map(AcquireRequest::sent).max(tenure.renewed);
+        if let Some(start) = renewed.or(in_time.map(AcquireRequest::sent)) {
+            let ttl_ms = acquires.iter().map(|acquire| acquire.request.ttl_ms).min().unwrap_or(0);
+            self.extend_by_ttl(&mut bounds, start, ttl_ms, clock);
+        }
+        bounds
     }
 
-    /// Reports conflicting pairs. Compares each tenure with the longest-lasting one that had begun
-    /// before its U.
-    fn check_overlaps(&self, all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
-        let mut longest: Vec<usize> = Vec::with_capacity(all.len());
-        for (index, later) in all.iter().enumerate() {
-            let begun = all[..index].partition_point(|earlier| earlier.from < later.until);
-            if let Some(earlier) = begun.checked_sub(1).map(|last| &all[longest[last]])
-                && earlier.until > later.from
-            {
-                let kind = match earlier.hold.holder == later.hold.holder {
-                    true => AnomalyKind::LockLost,
-                    false => AnomalyKind::TwoHolders,
-                };
-                let span = later.from - earlier.from;
-                let proof = LockViolation::Overlap(earlier.hold, later.hold);
-                findings.add(kind, later.hold.first, (4, span), proof);
+    /// Extends a tenure to the end of a time to live, or to a release that may have cut that short.
+    fn extend_by_ttl(
+        &self,
+        bounds: &mut TenureBounds,
+        start: SendTime,
+        ttl_ms: u32,
+        clock: &Clock,
+    ) {
+        let expiry = clock.expiry(start, ttl_ms);
+        let release = self.released.get(&(bounds.hold.holder, bounds.hold.token));
+
+        if let Some(release) = release
+            && release.begin < expiry
+            && !is_seeded(Bug::ForgetsReleases)
+        {
+            if release.begin > bounds.until {
+                bounds.until = release.begin;
+                bounds.hold.last = release.by;
+                bounds.hold.renewed = Some(start.by);
             }
-            let best = match longest.last() {
-                Some(best) if all[*best].until >= later.until => *best,
-                _ => index,
-            };
-            longest.push(best);
+        } else if expiry > bounds.until {
+            bounds.until = expiry;
+            bounds.hold.last = start.by;
+            bounds.hold.ttl_ms = Some(ttl_ms);
         }
     }
 }
 
-/// Reports grants whose token is not greater than those of earlier grants.
-fn check_tokens(all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
+/// Returns the first of a holder's requests that may have been granted `token`.
+fn first_possible_request(acquires: &[Acquire], token: Token) -> Option<AcquireRequest> {
+    let possible_results = [AcquireOutcome::Granted(token), AcquireOutcome::Unknown];
+    acquires
+        .iter()
+        .filter(|acquire| possible_results.contains(&acquire.result))
+        .map(|acquire| acquire.request)
+        .min_by_key(|request| request.time.begin)
+}
+
+/// Reports conflicting pairs. Compares each tenure with the longest-lasting one that had begun
+/// before its U. `all` is sorted by F.
+fn check_overlaps(all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
+    // For each prefix of `all`, the index of the tenure that lasts longest.
+    let mut longest: Vec<usize> = Vec::with_capacity(all.len());
+
+    for (index, later) in all.iter().enumerate() {
+        let begun = all[..index].partition_point(|earlier| earlier.from < later.until);
+        if let Some(earlier) = begun.checked_sub(1).map(|last| &all[longest[last]])
+            && earlier.until > later.from
+        {
+            let is_same_holder = earlier.hold.holder == later.hold.holder;
+            let kind = if is_same_holder { AnomalyKind::LockLost } else { AnomalyKind::TwoHolders };
+            let rank = Rank { operations: 4, span: later.from - earlier.from };
+            let proof = LockViolation::Overlap(earlier.hold, later.hold);
+            findings.add(kind, later.hold.first, rank, proof);
+        }
+
+        let best = match longest.last() {
+            Some(best) if all[*best].until >= later.until => *best,
+            _ => index,
+        };
+        longest.push(best);
+    }
+}
+
+/// Reports tokens that were granted to several holders.
+fn check_unique_tokens(all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
     let mut by_token: Vec<&TenureBounds> = all.iter().collect();
     by_token.sort_by_key(|bounds| (bounds.hold.token, bounds.from));
+
     for pair in by_token.windows(2).filter(|pair| pair[0].hold.token == pair[1].hold.token) {
-        let span = pair[1].from - pair[0].from;
+        let rank = Rank { operations: 2, span: pair[1].from - pair[0].from };
         let proof = LockViolation::SameToken(pair[0].hold, pair[1].hold);
-        findings.add(AnomalyKind::Duplicate, pair[1].hold.first, (2, span), proof);
+        findings.add(AnomalyKind::Duplicate, pair[1].hold.first, rank, proof);
     }
-    let mut by_asked: Vec<&TenureBounds> = all.iter().collect();
-    by_asked.sort_by_key(|bounds| bounds.requested);
-    let (mut before, mut greatest) = (all.iter().peekable(), None::<&TenureBounds>);
-    for later in by_asked {
-        while let Some(earlier) = before.next_if(|earlier| earlier.from < later.requested) {
+}
+
+/// Reports grants whose token is smaller than one that was granted before they were requested. `all`
+/// is sorted by F.
+fn check_token_order(all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
+    let mut by_request: Vec<&TenureBounds> = all.iter().collect();
+    by_request.sort_by_key(|bounds| bounds.requested);
+
+    let mut by_begin = all.iter().peekable();
+    // Of the tenures that began before the request, the one with the greatest token.
+    let mut greatest: Option<&TenureBounds> = None;
+    for later in by_request {
+        while let Some(earlier) = by_begin.next_if(|earlier| earlier.from < later.requested) {
             if greatest.is_none_or(|greatest| greatest.hold.token < earlier.hold.token) {
                 greatest = Some(earlier);
             }
         }
+
         if let Some(earlier) = greatest.filter(|earlier| earlier.hold.token > later.hold.token) {
-            let span = later.from.abs_diff(earlier.from);
+            let rank = Rank { operations: 2, span: later.from.abs_diff(earlier.from) };
             let proof = LockViolation::SmallerToken { earlier: earlier.hold, later: later.hold };
-            findings.add(AnomalyKind::TokenOrder, later.hold.first, (2, span), proof);
+            findings.add(AnomalyKind::TokenOrder, later.hold.first, rank, proof);
         }
     }
 }

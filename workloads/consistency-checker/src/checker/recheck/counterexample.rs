@@ -23,12 +23,18 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     if let Some(level) = history.header.consistency.filter(Level::is_convergent) {
         return Some(level);
     }
-    let level = judgement.checker.parse::<Level>().ok();
-    let level = level.filter(|_| author(history, judgement).is_none());
-    match history.header.lacks_real_time && level.is_none_or(|level| level.spec.needs_real_time()) {
-        true => Some(STRONG_SESSION_SERIALIZABLE.level()),
-        false => level,
+
+    // The checker of a level has the level's name.
+    let level = match author(history, judgement) {
+        Some(_) => None,
+        None => judgement.checker.parse::<Level>().ok(),
+    };
+
+    let needs_real_time = level.is_none_or(|level| level.spec.needs_real_time());
+    if needs_real_time && history.header.lacks_real_time {
+        return Some(STRONG_SESSION_SERIALIZABLE.level());
     }
+    level
 }
 
 /// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in `history`.
@@ -47,6 +53,7 @@ pub fn minimal(
     if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
         return Ok(excerpt);
     }
+
     let Some(level) = level_judged(history, judgement) else {
         let checker = author(history, judgement)
             .ok_or("the level of consistency needs no single order of all operations")?;
@@ -58,7 +65,8 @@ pub fn minimal(
     if history.header.kind == Kind::Set {
         return Err("the second checker does not know the weaker levels of sets");
     }
-    let mut part = recheck::minimal::of_level(history, anomaly);
+
+    let mut part = recheck::minimal::for_level(history, anomaly);
     part.header.consistency = Some(level);
     match consistency::judge(&part, level, Budget::default()).verdict {
         Verdict::Fail => Ok(part),

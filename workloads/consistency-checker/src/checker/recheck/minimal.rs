@@ -14,7 +14,7 @@ use crate::checker::search::Budget;
 use crate::checker::support::elements::multiset_difference;
 use crate::checker::{Checker, run};
 use crate::history::{History, Operation, OperationId, Operations};
-use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Value};
+use crate::operation::{Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
 use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 
 /// Returns the minimal history of an anomaly that `checker` found in `history`.
@@ -27,81 +27,108 @@ use crate::verdict::{Anomaly, AnomalyKind, Verdict};
 ///
 /// If the anomaly names operations that the history does not have.
 pub fn minimal(history: &History, anomaly: &Anomaly, checker: &Checker) -> History {
-    let mut ids: BTreeSet<OperationId> = anomaly.operations.iter().copied().collect();
-    ids.extend(&anomaly.swaps);
+    let mut ids = named_operations(anomaly);
     let disputed = disputed(history, anomaly);
-    // The search keeps every enqueue that a read of a queue may contain, so its reads stay
-    // complete.
-    let is_whole = anomaly.kind == AnomalyKind::NonLinearizable;
-    let part = |ids: &BTreeSet<OperationId>| restrict(history, ids, &disputed, is_whole);
-    let shows = |part: &History| {
-        let judgement = run(checker, part, Budget::default());
-        // The proof of a flip-flop keeps only the first alternation, which is a stale read.
-        let same = |kind| kind == anomaly.kind || anomaly.kind == AnomalyKind::FlipFlop;
-        judgement.verdict == Verdict::Fail && judgement.found.keys().any(|kind| same(*kind))
-    };
-    // The general search has minimized its counterexample already.
-    if anomaly.kind == AnomalyKind::NonLinearizable || !shows(&part(&ids)) {
-        // If the checker does not find its own anomaly again, let the brute force judge the
-        // operations that it named.
+
+    // The general search has minimized its counterexample already. It keeps every enqueue that a read
+    // of a queue may contain, so its reads stay complete.
+    if anomaly.kind == AnomalyKind::NonLinearizable {
+        return restrict(history, &ids, &disputed, true);
+    }
+
+    // If the checker does not find its own anomaly again, let the brute force judge the
+    // operations that it named.
+    let part = |ids: &BTreeSet<OperationId>| restrict(history, ids, &disputed, false);
+    if !shows(&part(&ids), anomaly.kind, checker) {
         return part(&ids);
     }
+
     for id in &anomaly.operations {
         ids.remove(id);
         // Without its write, a value would be a phantom and prove something else.
-        if *id == anomaly.culprit || ids.is_empty() || !shows(&part(&ids)) {
+        if *id == anomaly.culprit || ids.is_empty() || !shows(&part(&ids), anomaly.kind, checker) {
             ids.insert(*id);
         }
     }
     part(&ids)
 }
 
+fn named_operations(anomaly: &Anomaly) -> BTreeSet<OperationId> {
+    anomaly.operations.iter().chain(&anomaly.swaps).copied().collect()
+}
+
+/// Returns whether `checker` finds an anomaly of this kind in a history.
+fn shows(history: &History, kind: AnomalyKind, checker: &Checker) -> bool {
+    let judgement = run(checker, history, Budget::default());
+    // The proof of a flip-flop keeps only the first alternation, which is a stale read.
+    let is_same = |found: &AnomalyKind| *found == kind || kind == AnomalyKind::FlipFlop;
+    judgement.verdict == Verdict::Fail && judgement.found.keys().any(is_same)
+}
+
 /// Returns the history of only the operations that an anomaly names.
 pub(crate) fn part(history: &History, anomaly: &Anomaly) -> History {
-    let ids = anomaly.operations.iter().chain(&anomaly.swaps).copied().collect();
-    restrict(history, &ids, &disputed(history, anomaly), false)
+    restrict(history, &named_operations(anomaly), &disputed(history, anomaly), false)
 }
 
 /// Returns the history that shows a violation of a consistency level: the anomaly's operations, and
 /// the writers of the values that they read. Omits steps on keys that only one of them uses, and
 /// the reads of the added writers. Neither omission can create a violation.
-pub(crate) fn of_level(history: &History, anomaly: &Anomaly) -> History {
-    let proof: BTreeSet<OperationId> =
-        anomaly.operations.iter().chain(&anomaly.swaps).copied().collect();
-    let mut users: FxHashMap<&Key, BTreeSet<OperationId>> = FxHashMap::default();
-    for id in &proof {
-        for (key, _) in accesses(history.operation(*id)) {
-            users.entry(key).or_default().insert(*id);
-        }
-    }
-    let is_shared =
-        |key: &Key| *key == anomaly.key || users.get(key).is_some_and(|ids| ids.len() > 1);
-    let mut read: FxHashSet<(&Key, Access)> = FxHashSet::default();
+pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
+    let proof = named_operations(anomaly);
+    let mut shared_keys = keys_used_by_several(history, &proof);
+    shared_keys.insert(&anomaly.key);
+
+    // Collect the accesses that remain in the proof. Only transactions lose steps.
+    let mut remaining: FxHashSet<(&Key, Access)> = FxHashSet::default();
     for operation in proof.iter().map(|id| history.operation(*id)) {
         let is_single = !matches!(operation.op, Op::Transaction(_));
-        read.extend(accesses(operation).into_iter().filter(|(key, _)| is_single || is_shared(key)));
+        let all = accesses(operation).into_iter();
+        remaining.extend(all.filter(|(key, _)| is_single || shared_keys.contains(*key)));
     }
     let is_read = |key: &Key, value: Option<Value>| {
-        read.contains(&(key, Access::Read(value))) || read.contains(&(key, Access::ReadAny))
+        remaining.contains(&(key, Access::Read(value)))
+            || remaining.contains(&(key, Access::ReadAny))
     };
-    let is_writer = |operation: &&Operation| {
-        let mut accesses = accesses(operation).into_iter();
-        accesses.any(|(key, access)| matches!(access, Access::Write(value) if is_read(key, value)))
-    };
-    let writers = history.operations.iter().filter(is_writer).map(|operation| operation.id);
-    let ids: BTreeSet<OperationId> = writers.chain(proof.iter().copied()).collect();
+
+    // Add the writers of the values that the proof reads.
+    let mut ids = proof.clone();
+    for operation in &history.operations {
+        let mut all = accesses(operation).into_iter();
+        if all.any(|(key, access)| matches!(access, Access::Write(value) if is_read(key, value))) {
+            ids.insert(operation.id);
+        }
+    }
+
     let part = restrict(history, &ids, &disputed(history, anomaly), false);
     let mut operations = part.operations.into_vec();
     for (operation, id) in operations.iter_mut().zip(&ids) {
-        match proof.contains(id) {
-            true => retain_steps(operation, |step| is_shared(step.key())),
-            false => keep_writes(operation, is_read),
+        if proof.contains(id) {
+            retain_steps(operation, |step| shared_keys.contains(step.key()));
+        } else {
+            keep_writes(operation, is_read);
         }
     }
     History { operations: Operations::in_order(operations), ..part }
 }
 
-/// An access to a key, as far as [`of_level`] needs it.
+/// Returns the keys that more than one of these operations access.
+fn keys_used_by_several<'h>(
+    history: &'h History,
+    ids: &BTreeSet<OperationId>,
+) -> FxHashSet<&'h Key> {
+    let mut first_users: FxHashMap<&Key, OperationId> = FxHashMap::default();
+    let mut shared = FxHashSet::default();
+    for id in ids {
+        for (key, _) in accesses(history.operation(*id)) {
+            if *first_users.entry(key).or_insert(*id) != *id {
+                shared.insert(key);
+            }
+        }
+    }
+    shared
+}
+
+/// An access to a key, as far as [`for_level`] needs it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Access {
     Read(Option<Value>),
@@ -127,25 +154,39 @@ fn accesses(operation: &Operation) -> Vec<(&Key, Access)> {
             };
             vec![(key, read), (key, Access::Write(Some(*value)))]
         }
-        (Op::Transaction(transaction), reply) => {
-            let (succeeded, results) = match reply {
-                Some(Reply::Transacted { succeeded, results }) => (*succeeded, &results[..]),
-                _ => (true, &[][..]),
-            };
-            let steps = transaction.side(succeeded).iter().enumerate().map(|(at, step)| {
-                let access = match (step, results.get(at)) {
-                    (Step::Write(_, value), _) => Access::Write(Some(*value)),
-                    (Step::Delete(_), _) => Access::Write(None),
-                    (_, Some(StepReply::Read(seen))) => Access::Read(*seen),
-                    _ => Access::Other,
-                };
-                (step.key(), access)
-            });
-            let conditions = transaction.conditions.iter().filter(|_| succeeded);
-            conditions.map(|Condition(key, held)| (key, Access::Read(*held))).chain(steps).collect()
-        }
+        (Op::Transaction(transaction), reply) => accesses_of_transaction(transaction, reply),
         (op, _) => vec![(op.key(), Access::Other)],
     }
+}
+
+/// Returns the conditions that held as reads, and then the steps of the branch that ran. A transaction
+/// without a reply counts as successful.
+fn accesses_of_transaction<'t>(
+    transaction: &'t Transaction,
+    reply: Option<&Reply>,
+) -> Vec<(&'t Key, Access)> {
+    let (succeeded, results) = match reply {
+        Some(Reply::Transacted { succeeded, results }) => (*succeeded, &results[..]),
+        _ => (true, &[][..]),
+    };
+
+    let mut accesses = Vec::new();
+    if succeeded {
+        for Condition(key, held) in &transaction.conditions {
+            accesses.push((key, Access::Read(*held)));
+        }
+    }
+
+    for (index, step) in transaction.side(succeeded).iter().enumerate() {
+        let access = match (step, results.get(index)) {
+            (Step::Write(_, value), _) => Access::Write(Some(*value)),
+            (Step::Delete(_), _) => Access::Write(None),
+            (_, Some(StepReply::Read(seen))) => Access::Read(*seen),
+            _ => Access::Other,
+        };
+        accesses.push((step.key(), access));
+    }
+    accesses
 }
 
 /// Removes all reads of an operation, and the writes that `is_kept` rejects.
@@ -156,6 +197,7 @@ fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) 
             *reply = Reply::Written;
         }
     }
+
     retain_steps(operation, |step| match step {
         Step::Write(key, value) => is_kept(key, Some(*value)),
         Step::Delete(key) => is_kept(key, None),
@@ -167,6 +209,8 @@ fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) 
 fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     let Op::Transaction(transaction) = &mut operation.op else { return };
     transaction.conditions.retain(|Condition(key, _)| is_kept(&Step::Read(key.clone())));
+
+    // The results go first, while they still line up with the steps.
     if let Outcome::Ok(Reply::Transacted { succeeded, results }) = &mut operation.outcome {
         let mut steps = transaction.side(*succeeded).iter();
         results.retain(|_| steps.next().is_some_and(&is_kept));
@@ -186,21 +230,21 @@ fn restrict(
     let mut kept: FxHashSet<Value> =
         ids.iter().flat_map(|id| added(&history.operation(*id).op)).collect();
     kept.extend(disputed);
-    let operations = ids
-        .iter()
-        .enumerate()
-        .map(|(index, id)| {
-            let mut operation: Operation = history.operation(*id).clone();
-            operation.id = OperationId(index as u32);
-            if are_queues_whole && matches!(operation.op, Op::ReadQueue { .. }) {
-                return operation;
-            }
+
+    let mut operations = Vec::with_capacity(ids.len());
+    for (new_id, id) in (0..).zip(ids) {
+        let mut operation: Operation = history.operation(*id).clone();
+        operation.id = OperationId(new_id);
+
+        let stays_whole = are_queues_whole && matches!(operation.op, Op::ReadQueue { .. });
+        if !stays_whole {
             for values in listed_mut(&mut operation.outcome) {
                 values.retain(|value| kept.contains(value));
             }
-            operation
-        })
-        .collect();
+        }
+        operations.push(operation);
+    }
+
     let operations = Operations::in_order(operations);
     History { header: history.header.clone(), operations, complete: true }
 }
@@ -214,17 +258,32 @@ fn added(op: &Op) -> Vec<Value> {
         Op::Once { op, .. } => added(op),
         Op::Transaction(transaction) => {
             let steps = transaction.then.iter().chain(&transaction.otherwise);
-            let appended = |step: &Step| match step {
+            let appended = steps.filter_map(|step| match step {
                 Step::Append(_, value) => Some(*value),
                 _ => None,
-            };
-            steps.filter_map(appended).collect()
+            });
+            appended.collect()
         }
         _ => Vec::new(),
     }
 }
 
-/// Returns the lists of elements in a reply.
+/// Returns the lists of elements in an operation's reply.
+fn listed(operation: &Operation) -> Vec<&[Value]> {
+    match operation.reply() {
+        Some(Reply::Listed(values)) => vec![values.as_slice()],
+        Some(Reply::Transacted { results, .. }) => {
+            let listed = results.iter().filter_map(|result| match result {
+                StepReply::Listed(values) => Some(values.as_slice()),
+                _ => None,
+            });
+            listed.collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Like [`listed`], for changing them.
 fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
     match outcome {
         Outcome::Ok(Reply::Listed(values)) => vec![values],
@@ -242,35 +301,33 @@ fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
 /// Returns the elements that reads must keep although the proof has no add for them: a phantom, an
 /// element that one of two nodes lacks, or the first two that the nodes order differently.
 fn disputed(history: &History, anomaly: &Anomaly) -> Vec<Value> {
-    let listed = |id: &OperationId| match history.operation(*id).reply() {
-        Some(Reply::Listed(values)) => vec![values.as_slice()],
-        Some(Reply::Transacted { results, .. }) => {
-            let listed = results.iter().filter_map(|result| match result {
-                StepReply::Listed(values) => Some(values.as_slice()),
-                _ => None,
-            });
-            listed.collect()
-        }
-        _ => Vec::new(),
-    };
-    let mut lists = anomaly.operations.iter().flat_map(listed);
+    let mut lists = anomaly.operations.iter().flat_map(|id| listed(history.operation(*id)));
     match anomaly.kind {
-        AnomalyKind::Divergence => {
-            let (Some(one), Some(other)) = (lists.next(), lists.next()) else { return Vec::new() };
-            if let Some(lacking) =
-                multiset_difference(one, other).first().or(multiset_difference(other, one).first())
-            {
-                return vec![*lacking];
-            }
-            let turned = one.iter().zip(other).find(|(one, other)| one != other);
-            turned.map_or_else(Vec::new, |(one, other)| vec![*one, *other])
-        }
+        AnomalyKind::Divergence => match (lists.next(), lists.next()) {
+            (Some(left), Some(right)) => first_disagreement(left, right),
+            _ => Vec::new(),
+        },
         AnomalyKind::Phantom => {
             let operations = history.operations.iter();
             let added: FxHashSet<Value> =
                 operations.flat_map(|operation| added(&operation.op)).collect();
-            lists.flatten().find(|value| !added.contains(value)).copied().into_iter().collect()
+            let phantom = lists.flatten().find(|value| !added.contains(value));
+            Vec::from_iter(phantom.copied())
         }
         _ => Vec::new(),
+    }
+}
+
+/// Returns an element that one of two lists lacks, or else the first two that they order differently.
+fn first_disagreement(left: &[Value], right: &[Value]) -> Vec<Value> {
+    let only_left = multiset_difference(left, right);
+    let only_right = multiset_difference(right, left);
+    if let Some(lacking) = only_left.first().or(only_right.first()) {
+        return vec![*lacking];
+    }
+
+    match left.iter().zip(right).find(|(left, right)| left != right) {
+        Some((left, right)) => vec![*left, *right],
+        None => Vec::new(),
     }
 }

@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::history::{History, OperationId};
+use crate::history::{History, Operation, OperationId};
 use crate::model::{CallOf, Model};
 use crate::operation::{Key, Op, Outcome, Reply, Value};
 
@@ -21,10 +21,12 @@ use crate::operation::{Key, Op, Outcome, Reply, Value};
 /// read of a prefix must be in the order of its keys. The error names the first wrong operation.
 pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), String> {
     let mut is_done = vec![false; history.operations.len()];
-    let mut order_of: HashMap<&Key, usize> = HashMap::new();
+    let mut order_of_key: HashMap<&Key, usize> = HashMap::new();
+
     for (number, order) in orders.iter().enumerate() {
         let mut state: BTreeMap<&Key, Value> = BTreeMap::new();
         let mut last_begin = None;
+
         for id in order {
             let index = id.0 as usize;
             let Some(operation) = history.operations.get(index) else {
@@ -32,42 +34,56 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
             };
             let wrong =
                 |what: &str| Err(format!("operation {index}, \"{}\", {what}", operation.op));
+
             if std::mem::replace(&mut is_done[index], true) {
                 return wrong("is in the order twice");
             }
-            if *order_of.entry(operation.op.key()).or_insert(number) != number {
+            if *order_of_key.entry(operation.op.key()).or_insert(number) != number {
                 return wrong("is in another order than the other operations on its key");
             }
-            let ended = match operation.outcome {
-                Outcome::Info(_) => None,
-                _ => operation.completed.map(|stamp| stamp.seq),
-            };
-            if ended.is_some_and(|ended| last_begin.is_some_and(|begin| ended < begin)) {
+
+            if is_before(end(operation), last_begin) {
                 return wrong("comes after one that began after it had ended");
             }
             last_begin = last_begin.max(Some(operation.invoked.seq));
-            if !answers(&mut state, &operation.op, &operation.outcome) {
+
+            if !apply(&mut state, &operation.op, &operation.outcome) {
                 return wrong("has another answer at this position");
             }
         }
     }
-    let must = |index: &usize| {
-        let operation = &history.operations[*index];
-        let is_mismatch = matches!(&operation.op, Op::CompareAndSet { .. })
-            && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == "mismatch");
-        !operation.op.is_local() && (matches!(operation.outcome, Outcome::Ok(_)) || is_mismatch)
-    };
-    match (0..is_done.len()).filter(must).find(|index| !is_done[*index]) {
-        None => Ok(()),
-        Some(index) => {
-            let op = &history.operations[index].op;
-            Err(format!("operation {index}, \"{op}\", was answered and is in no order"))
+
+    for (index, operation) in history.operations.iter().enumerate() {
+        if must_be_ordered(operation) && !is_done[index] {
+            let op = &operation.op;
+            return Err(format!("operation {index}, \"{op}\", was answered and is in no order"));
         }
+    }
+    Ok(())
+}
+
+/// Returns the event at which an operation ended; `None` if its outcome is unknown.
+fn end(operation: &Operation) -> Option<u64> {
+    match operation.outcome {
+        Outcome::Info(_) => None,
+        _ => operation.completed.map(|stamp| stamp.seq),
     }
 }
 
+/// Returns whether both events exist, and `end` came first.
+fn is_before(end: Option<u64>, begin: Option<u64>) -> bool {
+    end.zip(begin).is_some_and(|(end, begin)| end < begin)
+}
+
+/// Returns whether an operation is not local and has an answer. A refused compare-and-set counts.
+fn must_be_ordered(operation: &Operation) -> bool {
+    let is_mismatch = matches!(&operation.op, Op::CompareAndSet { .. })
+        && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == "mismatch");
+    !operation.op.is_local() && (matches!(operation.outcome, Outcome::Ok(_)) || is_mismatch)
+}
+
 /// Applies an operation, and returns whether its outcome matches the map's reply.
-fn answers<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outcome) -> bool {
+fn apply<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outcome) -> bool {
     let held = state.get(op.key()).copied();
     let answer = match op {
         Op::Read { .. } => Reply::Read(held),
@@ -92,6 +108,7 @@ fn answers<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outco
         // Not an operation on a key-value map.
         _ => return false,
     };
+
     match (outcome, answer) {
         (Outcome::Ok(reply), answer) => *reply == answer,
         // A refusal that does not report what it saw.
@@ -110,24 +127,29 @@ pub fn replay_calls<M: Model + ?Sized>(
     let mut state = model.initial();
     let mut is_done = vec![false; calls.len()];
     let mut last_begin = None;
+
     for index in order {
         let Some(call) = calls.get(*index) else { return Err(format!("there is no call {index}")) };
-        let output = call.output.as_ref().filter(|_| call.ended.is_some());
+        let output = if call.ended.is_some() { call.output.as_ref() } else { None };
         let wrong = |what: &str| {
             Err(format!("call {index}, \"{}\", {what}", model.show_call(&call.input, output)))
         };
+
         if std::mem::replace(&mut is_done[*index], true) {
             return wrong("is in the order twice");
         }
-        if call.ended.is_some_and(|ended| last_begin.is_some_and(|begin| ended < begin)) {
+
+        if is_before(call.ended, last_begin) {
             return wrong("comes after one that began after it had ended");
         }
         last_begin = last_begin.max(Some(call.began));
+
         match model.step(&state, &call.input, output) {
             Some(next) => state = next,
             None => return wrong("has another answer at this position"),
         }
     }
+
     match (0..calls.len()).find(|index| calls[*index].ended.is_some() && !is_done[*index]) {
         None => Ok(()),
         Some(index) => Err(format!("call {index} ended and is in no order")),

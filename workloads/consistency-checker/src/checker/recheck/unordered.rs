@@ -15,20 +15,24 @@ use crate::verdict::{Anomaly, AnomalyKind};
 pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     let of_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
     let of_key: Vec<&Operation> = of_key.collect();
+
     let needs_final_state =
         [AnomalyKind::LostWrite, AnomalyKind::Resurrected].contains(&anomaly.kind);
     let is_in_proof = |operation: &Operation| {
         anomaly.operations.contains(&operation.id) || (needs_final_state && operation.is_final)
     };
+
     let mut operations: Vec<Operation> = match history.header.kind {
         _ if anomaly.kind == AnomalyKind::Divergence => return None,
         Kind::CounterWithoutSums => {
-            let kept = of_key.into_iter().filter(|one| !one.op.is_read() || is_in_proof(one));
-            kept.cloned().collect()
+            let is_kept =
+                |operation: &&Operation| !operation.op.is_read() || is_in_proof(operation);
+            of_key.into_iter().filter(is_kept).cloned().collect()
         }
-        Kind::Siblings => of_siblings(&of_key, anomaly, is_in_proof),
+        Kind::Siblings => select_siblings(&of_key, anomaly, is_in_proof),
         _ => return None,
     };
+
     for (operation, id) in operations.iter_mut().zip(0..) {
         operation.id = OperationId(id);
     }
@@ -38,29 +42,36 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
 
 /// Returns the operations of the proof, and for a lost write all writes that had seen it, directly
 /// or not. Sets of values are restricted to those of these writes, and to a phantom.
-fn of_siblings(
+fn select_siblings(
     of_key: &[&Operation],
     anomaly: &Anomaly,
     is_in_proof: impl Fn(&Operation) -> bool,
 ) -> Vec<Operation> {
-    let (mut operations, mut kept, mut written) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    for operation in of_key {
+    let mut operations: Vec<Operation> = Vec::new();
+    let mut kept = BTreeSet::new();
+    let mut written = BTreeSet::new();
+
+    for operation in of_key.iter().copied() {
         let mut is_needed = is_in_proof(operation);
         if let Op::WriteSiblings { value, seen, .. } = &operation.op {
             is_needed |= anomaly.kind == AnomalyKind::LostWrite && !seen.values.is_disjoint(&kept);
-            kept.extend(is_needed.then_some(*value));
             written.insert(*value);
+            if is_needed {
+                kept.insert(*value);
+            }
         }
-        operations.extend(is_needed.then(|| (*operation).clone()));
+        if is_needed {
+            operations.push(operation.clone());
+        }
     }
+
     let is_kept = |value: &Value| {
         kept.contains(value) || (anomaly.kind == AnomalyKind::Phantom && !written.contains(value))
     };
     for operation in &mut operations {
-        if let (Op::WriteSiblings { seen: siblings, .. }, _)
-        | (_, Outcome::Ok(Reply::Siblings(siblings))) =
-            (&mut operation.op, &mut operation.outcome)
-        {
+        if let Op::WriteSiblings { seen, .. } = &mut operation.op {
+            seen.values.retain(is_kept);
+        } else if let Outcome::Ok(Reply::Siblings(siblings)) = &mut operation.outcome {
             siblings.values.retain(is_kept);
         }
     }

@@ -1,6 +1,6 @@
 //! Runs the general search on operations of a history, and turns a counterexample into an anomaly.
 
-use crate::checker::search::{self, Budget, Counterexample, Decision, UndecidedReason};
+use crate::checker::search::{self, Budget, Counterexample, DeadEnd, Decision, UndecidedReason};
 use crate::checker::support::explanation;
 use crate::history::{History, Operation, OperationId};
 use crate::model::{Call, CallOf, Model};
@@ -36,13 +36,20 @@ pub(crate) fn search<M: Model>(
         Decision::Undecided(overrun) => return SearchResult::Undecided(overrun),
         Decision::Impossible(dead_end) => search::minimize(model, &calls, &dead_end, budget),
     };
+
     let culprit = ids[counterexample.dead_end.refused];
     let mut operations: Vec<OperationId> =
         counterexample.calls.iter().map(|index| ids[*index]).collect();
     operations.sort_unstable();
-    let (kind, key) = (AnomalyKind::NonLinearizable, history.operation(culprit).op.key().clone());
-    let (swaps, explanation) = (Vec::new(), Vec::new());
-    let anomaly = Anomaly { kind, key, culprit, operations, swaps, explanation };
+
+    let anomaly = Anomaly {
+        kind: AnomalyKind::NonLinearizable,
+        key: history.operation(culprit).op.key().clone(),
+        culprit,
+        operations,
+        swaps: Vec::new(),
+        explanation: Vec::new(),
+    };
     SearchResult::Violation(explain(anomaly, &counterexample, &calls))
 }
 
@@ -55,30 +62,41 @@ pub(crate) fn search_key<M: Model>(
     key: &Key,
     translate: impl Fn(&Operation) -> Option<(M::Input, Option<M::Output>)>,
 ) -> SearchResult {
-    let calls = history.operations.iter().filter_map(|operation| {
-        let is_selected = !operation.op.is_local() && operation.op.key() == key;
-        let (input, output) = is_selected.then(|| translate(operation))??;
-        let (client, began, ended) = (operation.client, operation.invoked.seq, operation.ended());
-        Some((operation.id, Call { client, input, output, began, ended }))
-    });
-    search(
-        model,
-        history,
-        budget,
-        calls.collect(),
-        |anomaly, Counterexample { dead_end, .. }, _| {
-            let states: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
-            let states = if dead_end.states > states.len() {
-                format!("one of {} things", dead_end.states)
-            } else {
-                states.join(" or ")
-            };
-            let culprit = explanation::operation(history.operation(anomaly.culprit));
-            let sentence = format!(
-                "No order explains these operations: {culprit}, but before that {key} can only have \
-             held {states}."
-            );
-            Anomaly { explanation: vec![sentence], ..anomaly }
-        },
+    let mut calls: Vec<(OperationId, CallOf<M>)> = Vec::new();
+    for operation in &history.operations {
+        if operation.op.is_local() || operation.op.key() != key {
+            continue;
+        }
+        let Some((input, output)) = translate(operation) else { continue };
+        let call = Call {
+            client: operation.client,
+            input,
+            output,
+            began: operation.invoked.seq,
+            ended: operation.ended(),
+        };
+        calls.push((operation.id, call));
+    }
+
+    search(model, history, budget, calls, |anomaly, counterexample, _| {
+        let culprit = history.operation(anomaly.culprit);
+        let sentence = explain_dead_end(key, culprit, &counterexample.dead_end);
+        Anomaly { explanation: vec![sentence], ..anomaly }
+    })
+}
+
+/// Contrasts the answer of `culprit` with the states that `key` could have had before it.
+fn explain_dead_end(key: &Key, culprit: &Operation, dead_end: &DeadEnd) -> String {
+    let listed: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
+    let states = if dead_end.states > listed.len() {
+        format!("one of {} things", dead_end.states)
+    } else {
+        listed.join(" or ")
+    };
+
+    let culprit = explanation::operation(culprit);
+    format!(
+        "No order explains these operations: {culprit}, but before that {key} can only have \
+         held {states}."
     )
 }

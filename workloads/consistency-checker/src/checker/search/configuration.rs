@@ -76,6 +76,7 @@ impl PathLog {
 pub(super) struct Frontier {
     /// The open read-only calls.
     reads: Slots,
+    /// The configurations, by their state and their completed updates.
     best: FxHashMap<(StateId, Slots), Vec<Variant>>,
     len: usize,
 }
@@ -101,17 +102,18 @@ impl Frontier {
 
     /// Inserts a configuration unless another dominates it. Returns whether it was inserted.
     pub(super) fn insert(&mut self, configuration: &Configuration) -> bool {
-        let variants =
-            self.best.entry((configuration.state, configuration.done & !self.reads)).or_default();
-        let completed_reads = configuration.done & self.reads;
+        let completed_updates = configuration.done & !self.reads;
+        let variants = self.best.entry((configuration.state, completed_updates)).or_default();
+
         let new = Variant {
-            completed_reads,
+            completed_reads: configuration.done & self.reads,
             used: configuration.used.clone(),
             trail: configuration.trail,
         };
         if variants.iter().any(|old| old.dominates(&new)) {
             return false;
         }
+
         let before = variants.len();
         variants.retain(|old| !new.dominates(old));
         variants.push(new);
@@ -121,16 +123,23 @@ impl Frontier {
 
     /// Returns whether a configuration is present, and has not been replaced by a better one.
     pub(super) fn contains(&self, configuration: &Configuration) -> bool {
-        let variants = self.best.get(&(configuration.state, configuration.done & !self.reads));
+        let completed_updates = configuration.done & !self.reads;
+        let Some(variants) = self.best.get(&(configuration.state, completed_updates)) else {
+            return false;
+        };
+
         let completed_reads = configuration.done & self.reads;
-        variants.is_some_and(|all| {
-            all.iter()
-                .any(|one| one.completed_reads == completed_reads && one.used == configuration.used)
+        variants.iter().any(|variant| {
+            variant.completed_reads == completed_reads && variant.used == configuration.used
         })
     }
 
     pub(super) fn len(&self) -> usize {
         self.len
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.len == 0
     }
 
     /// Returns the distinct states, sorted.
@@ -141,6 +150,7 @@ impl Frontier {
         states
     }
 
+    /// Returns the configurations, those that have used the fewest unanswered calls first.
     pub(super) fn into_configurations(self) -> Vec<Configuration> {
         let mut all = Vec::with_capacity(self.len);
         for ((state, done), variants) in self.best {
@@ -151,10 +161,10 @@ impl Frontier {
                 trail: variant.trail,
             }));
         }
+
         // Sort, so that the verdict does not depend on the order of the hash map.
         all.sort_unstable_by(|a, b| {
-            let key = |one: &Configuration| (one.used.len(), one.state, one.done);
-            (key(a), &a.used).cmp(&(key(b), &b.used))
+            (a.used.len(), a.state, a.done, &a.used).cmp(&(b.used.len(), b.state, b.done, &b.used))
         });
         all
     }
@@ -172,15 +182,17 @@ fn is_subset(small: &[ClassId], large: &[ClassId]) -> bool {
 }
 
 /// Returns the intersection of two sorted multisets.
-fn intersection(one: &[ClassId], other: &[ClassId]) -> Vec<ClassId> {
-    let mut rest = other;
-    let is_there = |class: &&ClassId| {
-        let at = rest.partition_point(|other| other < *class);
-        let is_there = rest.get(at) == Some(*class);
-        rest = &rest[at + usize::from(is_there)..];
-        is_there
-    };
-    one.iter().filter(is_there).copied().collect()
+fn intersection(left: &[ClassId], right: &[ClassId]) -> Vec<ClassId> {
+    let mut common = Vec::new();
+    let mut rest = right;
+    for class in left {
+        rest = &rest[rest.partition_point(|other| other < class)..];
+        if rest.first() == Some(class) {
+            common.push(*class);
+            rest = &rest[1..];
+        }
+    }
+    common
 }
 
 /// Returns the unanswered calls that all configurations have used.
@@ -194,6 +206,19 @@ pub(super) fn shared(configurations: &[Configuration]) -> Vec<ClassId> {
         shared = intersection(&shared, &other.used);
     }
     shared
+}
+
+/// Returns how often `class` occurs in the sorted multiset `used`.
+#[inline]
+pub(super) fn occurrences(used: &[ClassId], class: ClassId) -> usize {
+    let end = used.partition_point(|other| *other <= class);
+    end - used[..end].partition_point(|other| *other < class)
+}
+
+/// Adds one occurrence of `class` to the sorted multiset `used`.
+pub(super) fn with_class(used: &[ClassId], class: ClassId) -> UsedCalls {
+    let (before, after) = used.split_at(used.partition_point(|other| *other <= class));
+    before.iter().chain([&class]).chain(after).copied().collect()
 }
 
 /// Removes the multiset `shared` from `used`.

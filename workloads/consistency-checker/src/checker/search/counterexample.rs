@@ -33,8 +33,8 @@ use rustc_hash::FxHashSet;
 
 use super::space::view;
 use super::sweep::{refute, refute_unpruned};
-use super::{Budget, DeadEnd, sort_by_invocation};
-use crate::model::{CallOf, Model};
+use super::{Budget, DeadEnd, completions, sort_by_invocation};
+use crate::model::{Call, CallOf, Model};
 
 /// A small set of calls that has no legal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,31 +80,20 @@ pub fn minimize<M: Model + ?Sized>(
     dead_end: &DeadEnd,
     budget: Budget<'_>,
 ) -> Counterexample {
-    let part = model.partition(&calls[dead_end.refused].input);
-    let mut part: Vec<usize> =
-        (0..calls.len()).filter(|index| model.partition(&calls[*index].input) == part).collect();
+    let partition = model.partition(&calls[dead_end.refused].input);
+    let is_in_partition = |index: &usize| model.partition(&calls[*index].input) == partition;
+    let mut part: Vec<usize> = (0..calls.len()).filter(is_in_partition).collect();
     sort_by_invocation(&mut part, calls);
+
     let until = calls[dead_end.refused].ended.unwrap_or(u64::MAX);
     let effort = Cell::new(0);
     let budget = budget.limited(MINIMIZE_AT_ONCE, MINIMIZE_IN_ALL);
     let context = Context { model, calls, part: &part, effort: &effort, budget };
-    let anchor = anchors(&context, until).into_iter().map(Some).enumerate();
-    let whole = (part.len() <= WHOLE_MAX).then_some((0, None));
-    let mut best: Option<Refutation<'_, M>> = None;
-    for (at, anchor) in anchor.chain(whole) {
-        // A distant anchor would only find the same proof more slowly.
-        if best.is_some() && (at >= NEAREST || context.is_spent()) {
-            continue;
-        }
-        let proof = Refutation::since(context, anchor, until).map(Refutation::with_causes);
-        best = match (best, proof) {
-            (Some(best), Some(proof)) if proof.size() < best.size() => Some(proof),
-            (best, proof) => best.or(proof),
-        };
-    }
-    let best = best.or_else(|| Refutation::since(context, None, until));
-    // A model may rule out more by the answers of open calls.
-    let best = best.or_else(|| Refutation::since(context, None, u64::MAX));
+    let best = smallest_refutation(context, until)
+        .or_else(|| Refutation::since(context, None, until))
+        // A model may rule out more by the answers of open calls.
+        .or_else(|| Refutation::since(context, None, u64::MAX));
+
     match best {
         Some(proof) => proof.into_counterexample(),
         // The main search can prove more than these small searches.
@@ -116,6 +105,30 @@ pub fn minimize<M: Model + ?Sized>(
             is_minimal: false,
         },
     }
+}
+
+/// Tries the anchors, and then the start of a short history. Returns the smallest refutation.
+fn smallest_refutation<M: Model + ?Sized>(
+    context: Context<'_, M>,
+    until: u64,
+) -> Option<Refutation<'_, M>> {
+    let attempt = |anchor: Option<usize>| {
+        Refutation::since(context, anchor, until).map(Refutation::with_causes)
+    };
+
+    let mut best: Option<Refutation<'_, M>> = None;
+    for (tried, anchor) in anchors(&context, until).into_iter().enumerate() {
+        // A distant anchor would only find the same proof more slowly.
+        if best.is_some() && (tried >= NEAREST || context.is_spent()) {
+            continue;
+        }
+        best = Refutation::smaller(best, attempt(Some(anchor)));
+    }
+
+    if context.part.len() <= WHOLE_MAX && (best.is_none() || !context.is_spent()) {
+        best = Refutation::smaller(best, attempt(None));
+    }
+    best
 }
 
 /// The inputs that all attempts share.
@@ -136,6 +149,50 @@ impl<M: Model + ?Sized> Context<'_, M> {
         let effort = self.effort.get();
         effort > EFFORT_MAX || effort > EFFORT_MAX / 200 && self.budget.is_time_over()
     }
+
+    fn is_read_only(&self, index: usize) -> bool {
+        let (input, output) = view::<M>(&self.calls[index]);
+        self.model.is_read_only(input, output)
+    }
+
+    /// Returns the state right after a call, if its answer reveals it.
+    fn revealed_state(&self, index: usize) -> Option<M::State> {
+        let (input, output) = view::<M>(&self.calls[index]);
+        self.model.state_after(input, output)
+    }
+
+    /// Returns whether `cause` is another call than `seen`, and may have influenced its output.
+    fn explains(&self, cause: usize, seen: usize) -> bool {
+        cause != seen
+            && self.model.explains(view::<M>(&self.calls[cause]), view::<M>(&self.calls[seen]))
+    }
+
+    /// Returns the call that best explains the output of `seen`, among those that began in time.
+    fn best_cause(&self, seen: usize) -> Option<usize> {
+        let seen_ended = self.calls[seen].ended.unwrap_or(u64::MAX);
+        let is_cause =
+            |index: &usize| self.calls[*index].began <= seen_ended && self.explains(*index, seen);
+
+        // Prefer an unconditional write, then an answered one, then the latest.
+        self.part.iter().copied().filter(is_cause).max_by_key(|index| {
+            let call = &self.calls[*index];
+            let (input, output) = view::<M>(call);
+            let is_unconditional = self.model.required_state(input, output).is_none();
+            (is_unconditional, call.ended.is_some(), call.began)
+        })
+    }
+
+    /// Adds a cause for each of the `kept` calls that none of them explains, and so on for the
+    /// added calls.
+    fn add_causes(&self, kept: &mut Vec<usize>) {
+        let mut position = 0;
+        while let Some(seen) = kept.get(position).copied() {
+            if !kept.iter().any(|cause| self.explains(*cause, seen)) {
+                kept.extend(self.best_cause(seen));
+            }
+            position += 1;
+        }
+    }
 }
 
 impl<M: Model + ?Sized> Clone for Context<'_, M> {
@@ -148,23 +205,59 @@ impl<M: Model + ?Sized> Copy for Context<'_, M> {}
 
 /// Returns the anchors to try that ended before `until`, nearest first.
 fn anchors<M: Model + ?Sized>(context: &Context<'_, M>, until: u64) -> Vec<usize> {
-    let is_anchor = |index: &usize| {
-        let (input, output) = view::<M>(&context.calls[*index]);
-        output.is_some() && context.model.state_after(input, output).is_some()
+    let is_anchor = |index: usize| {
+        context.calls[index].output.is_some() && context.revealed_state(index).is_some()
     };
-    let ended =
-        context.part.iter().filter_map(|index| Some((context.calls[*index].ended?, *index)));
-    let mut ended: Vec<(u64, usize)> =
-        ended.filter(|(end, index)| *end < until && is_anchor(index)).collect();
-    ended.sort_unstable_by_key(|pair| Reverse(*pair));
-    let is_tried = |at: &usize| *at < NEAREST || at.is_power_of_two();
-    (0..ended.len()).filter(is_tried).map(|at| ended[at].1).collect()
+    let mut candidates = completions(context.calls, context.part);
+    candidates.retain(|completion| completion.time < until && is_anchor(completion.call));
+    candidates.sort_unstable_by_key(|completion| Reverse(*completion));
+
+    let is_tried = |distance: &usize| *distance < NEAREST || distance.is_power_of_two();
+    (0..candidates.len()).filter(is_tried).map(|distance| candidates[distance].call).collect()
 }
 
-/// Returns the state right after a call, if its answer reveals it.
-fn revealed_state<M: Model + ?Sized>(context: Context<'_, M>, index: usize) -> Option<M::State> {
-    let (input, output) = view::<M>(&context.calls[index]);
-    context.model.state_after(input, output)
+/// When a call took effect, relative to an anchor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Placement {
+    Before,
+    BeforeOrAfter,
+    After,
+}
+
+/// The times by which other calls are placed before or after an anchor.
+#[derive(Clone, Copy)]
+struct AnchorTimes {
+    began: u64,
+    ended: u64,
+    /// The last completion among the updates that may have taken effect before the anchor.
+    last_update_end: Option<u64>,
+}
+
+impl AnchorTimes {
+    fn new<M: Model + ?Sized>(context: Context<'_, M>, anchor: usize) -> Self {
+        let Context { calls, part, .. } = context;
+        let ended = calls[anchor].ended.expect("an anchor has ended");
+
+        // Calls that began by the anchor's completion may have taken effect before it.
+        let earlier = part.iter().copied().filter(|index| calls[*index].began <= ended);
+        let updates = earlier.filter(|index| !context.is_read_only(*index));
+        let last_update_end = updates.map(|index| calls[index].ended.unwrap_or(u64::MAX)).max();
+        AnchorTimes { began: calls[anchor].began, ended, last_update_end }
+    }
+
+    fn place<I, O>(self, call: &Call<I, O>, is_read_only: bool) -> Placement {
+        if call.ended.is_some_and(|ended| ended < self.began) {
+            return Placement::Before;
+        }
+
+        // A read can be moved right after the anchor if no update overlapped both.
+        let is_movable = is_read_only && self.last_update_end.is_none_or(|end| end < call.began);
+        if call.began > self.ended || is_movable {
+            Placement::After
+        } else {
+            Placement::BeforeOrAfter
+        }
+    }
 }
 
 /// Returns the calls between an anchor, or the start, and `until`, with their original indices.
@@ -174,36 +267,28 @@ fn between<M: Model + ?Sized>(
     anchor: Option<usize>,
     until: u64,
 ) -> (Vec<CallOf<M>>, Vec<usize>) {
-    let time = anchor.map(|anchor| (context.calls[anchor].began, context.calls[anchor].ended));
-    let is_read_only = |index: usize| {
-        let (input, output) = view::<M>(&context.calls[index]);
-        context.model.is_read_only(input, output)
-    };
-    // Calls that began by the anchor's completion may have taken effect before it.
-    let begins_before = |index: &usize| {
-        time.is_some_and(|(_, end)| end.is_some_and(|end| context.calls[*index].began <= end))
-    };
-    let changes =
-        context.part.iter().copied().filter(begins_before).filter(|index| !is_read_only(*index));
-    let changed = changes.map(|index| context.calls[index].ended.unwrap_or(u64::MAX)).max();
-    let (mut calls, mut indices) = (Vec::new(), Vec::new());
-    for index in context.part.iter().copied().filter(|index| Some(*index) != anchor) {
+    let anchor_times = anchor.map(|anchor| AnchorTimes::new(context, anchor));
+
+    let mut calls = Vec::new();
+    let mut indices = Vec::new();
+    for index in context.part.iter().copied() {
         let call = &context.calls[index];
-        let is_before =
-            time.is_some_and(|(began, _)| call.ended.is_some_and(|ended| ended < began));
-        if is_before || call.began > until {
+        if Some(index) == anchor || call.began > until {
             continue;
         }
+
+        let is_read_only = context.is_read_only(index);
+        let placement =
+            anchor_times.map_or(Placement::After, |times| times.place(call, is_read_only));
         // The answer of a call that ends later may depend on omitted calls.
         let is_open = call.ended.is_none_or(|ended| ended > until);
-        // A read can be moved right after the anchor if no update overlapped both.
-        let reads = is_read_only(index);
-        let is_the_same = reads && changed.is_none_or(|changed| changed < call.began);
-        let may_be_before = begins_before(&index) && !is_the_same;
-        if (is_open || may_be_before) && reads {
+        let is_optional = is_open || placement == Placement::BeforeOrAfter;
+        // A read that need not take effect constrains nothing.
+        if placement == Placement::Before || (is_optional && is_read_only) {
             continue;
         }
-        let ended = call.ended.filter(|_| !is_open && !may_be_before);
+
+        let ended = if is_optional { None } else { call.ended };
         calls.push(CallOf::<M> { ended, ..call.clone() });
         indices.push(index);
     }
@@ -213,7 +298,7 @@ fn between<M: Model + ?Sized>(
 /// Tries to prove a violation from the calls shortly before `refused`, at which a beam search was
 /// stuck. This needs [`Model::describes_states`]; otherwise the effect of a call may be unknown
 /// without its answer.
-pub(super) fn is_impossible_near<M: Model + ?Sized>(
+pub(super) fn refute_near<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
     part: &[usize],
@@ -223,14 +308,20 @@ pub(super) fn is_impossible_near<M: Model + ?Sized>(
     if !model.describes_states() {
         return None;
     }
+
     let until = calls[refused].ended?;
     let budget = budget.limited(NEARBY_AT_ONCE, NEARBY_IN_ALL);
     let context = Context { model, calls, part, effort: &Cell::new(0), budget };
-    anchors(&context, until).into_iter().find_map(|anchor| {
-        let (few, indices) = between(context, Some(anchor), until);
-        let kept: Vec<usize> = (0..few.len()).collect();
-        Some(refute(model, &few, &kept, revealed_state(context, anchor)?, budget)?.of(&indices))
-    })
+
+    for anchor in anchors(&context, until) {
+        let Some(initial) = context.revealed_state(anchor) else { continue };
+        let (nearby, indices) = between(context, Some(anchor), until);
+        let all: Vec<usize> = (0..nearby.len()).collect();
+        if let Some(dead_end) = refute(model, &nearby, &all, initial, budget) {
+            return Some(dead_end.of(&indices));
+        }
+    }
+    None
 }
 
 /// Calls that have no legal order from a given state.
@@ -240,6 +331,7 @@ struct Refutation<'c, M: Model + ?Sized> {
     calls: Vec<CallOf<M>>,
     /// The original index of each call.
     indices: Vec<usize>,
+    /// The anchor and the state that it reveals; `None` for the initial state.
     since: Option<(usize, M::State)>,
     until: u64,
     /// The indices in `calls` of those that have not been removed.
@@ -252,26 +344,34 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
     /// Returns the refutation that starts at an anchor, or from the initial state, if there is one.
     fn since(context: Context<'c, M>, anchor: Option<usize>, until: u64) -> Option<Self> {
         let (calls, indices) = between(context, anchor, until);
-        let since = anchor.and_then(|anchor| Some((anchor, revealed_state(context, anchor)?)));
-        Refutation::of(context, calls, indices, since, until)
+        let since = anchor.and_then(|anchor| Some((anchor, context.revealed_state(anchor)?)));
+        Refutation::minimize(context, calls, indices, since, until)
     }
 
     /// Minimizes these calls, or returns `None` if they have a legal order.
-    fn of(
+    fn minimize(
         context: Context<'c, M>,
         calls: Vec<CallOf<M>>,
         indices: Vec<usize>,
         since: Option<(usize, M::State)>,
         until: u64,
     ) -> Option<Self> {
-        let kept: Vec<usize> = (0..calls.len()).collect();
-        let dead_end = DeadEnd { refused: 0, since: None, last: Vec::new(), states: 0 };
-        let (first, is_minimal) = (kept.clone(), true);
-        let mut proof =
-            Refutation { context, calls, indices, since, until, kept, dead_end, is_minimal };
-        if !proof.is_impossible(&first) {
+        let all: Vec<usize> = (0..calls.len()).collect();
+        let mut proof = Refutation {
+            context,
+            calls,
+            indices,
+            since,
+            until,
+            kept: all.clone(),
+            // A placeholder, which `is_impossible` replaces.
+            dead_end: DeadEnd { refused: 0, since: None, last: Vec::new(), states: 0 },
+            is_minimal: true,
+        };
+        if !proof.is_impossible(&all) {
             return None;
         }
+
         proof.is_minimal = proof.remove_reads() && proof.remove_singly();
         Some(proof)
     }
@@ -280,37 +380,40 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
     /// value. If calls name their states, the last write of each observed value is enough: earlier
     /// writes had been overwritten by the anchor.
     fn with_causes(self) -> Self {
-        let Context { model, calls, part, .. } = self.context;
-        let Some((anchor, _)) = self.since.as_ref().filter(|_| model.describes_states()) else {
+        let Context { model, calls, .. } = self.context;
+        let Some(anchor) = self.anchor() else { return self };
+        if !model.describes_states() {
             return self;
-        };
-        let mut kept: Vec<usize> = self.kept.iter().map(|at| self.indices[*at]).collect();
-        kept.push(*anchor);
-        let mut at = 0;
-        while let Some(seen) = kept.get(at).copied() {
-            at += 1;
-            let explains = |index: &usize| {
-                *index != seen && model.explains(view::<M>(&calls[*index]), view::<M>(&calls[seen]))
-            };
-            if kept.iter().any(explains) {
-                continue;
-            }
-            let before = part.iter().copied().filter(|index| {
-                calls[*index].began <= calls[seen].ended.unwrap_or(u64::MAX) && explains(index)
-            });
-            // Prefer an unconditional write, then an answered one.
-            let cause = before.max_by_key(|index| {
-                let (input, output) = view::<M>(&calls[*index]);
-                let is_plain = model.required_state(input, output).is_none();
-                (is_plain, calls[*index].ended.is_some(), calls[*index].began)
-            });
-            kept.extend(cause);
         }
-        sort_by_invocation(&mut kept, calls);
-        let mut few: Vec<CallOf<M>> = kept.iter().map(|index| calls[*index].clone()).collect();
-        few.iter_mut()
-            .for_each(|call| call.ended = call.ended.filter(|ended| *ended <= self.until));
-        Refutation::of(self.context, few, kept, None, self.until).unwrap_or(self)
+
+        let mut indices = self.kept_indices();
+        indices.push(anchor);
+        self.context.add_causes(&mut indices);
+        sort_by_invocation(&mut indices, calls);
+
+        let mut restated: Vec<CallOf<M>> =
+            indices.iter().map(|index| calls[*index].clone()).collect();
+        for call in &mut restated {
+            call.ended = call.ended.filter(|ended| *ended <= self.until);
+        }
+        Refutation::minimize(self.context, restated, indices, None, self.until).unwrap_or(self)
+    }
+
+    fn anchor(&self) -> Option<usize> {
+        self.since.as_ref().map(|(anchor, _)| *anchor)
+    }
+
+    /// Returns the original indices of the kept calls.
+    fn kept_indices(&self) -> Vec<usize> {
+        self.kept.iter().map(|index| self.indices[*index]).collect()
+    }
+
+    /// Returns the smaller refutation, and in a tie the first.
+    fn smaller(first: Option<Self>, second: Option<Self>) -> Option<Self> {
+        match (first, second) {
+            (Some(first), Some(second)) if second.size() < first.size() => Some(second),
+            (first, second) => first.or(second),
+        }
     }
 
     /// Smaller is better. In a tie, prefer a proof without an anchor.
@@ -325,109 +428,142 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
     /// Returns whether these calls have no legal order, and if so records the dead end.
     fn is_impossible(&mut self, kept: &[usize]) -> bool {
         self.context.effort.update(|effort| effort + kept.len());
-        let dead_end =
-            refute(self.context.model, &self.calls, kept, self.initial(), self.context.budget);
-        let is_impossible = dead_end.is_some();
-        self.dead_end = dead_end.unwrap_or_else(|| self.dead_end.clone());
-        is_impossible
+
+        let Context { model, budget, .. } = self.context;
+        let Some(dead_end) = refute(model, &self.calls, kept, self.initial(), budget) else {
+            return false;
+        };
+        self.dead_end = dead_end;
+        true
     }
 
     /// Removes read-only calls in chunks of decreasing size. Returns false if the effort ran out.
     fn remove_reads(&mut self) -> bool {
-        let mut size = self.kept.len();
-        while size > 0 {
+        let mut chunk_size = self.kept.len();
+        while chunk_size > 0 {
             let reads: Vec<usize> =
                 self.kept.iter().copied().filter(|index| self.is_read(*index)).collect();
-            for chunk in reads.chunks(size) {
+            for chunk in reads.chunks(chunk_size) {
                 if self.context.is_spent() {
                     return false;
                 }
-                let gone: FxHashSet<usize> = chunk.iter().copied().collect();
-                let rest: Vec<usize> =
-                    self.kept.iter().copied().filter(|index| !gone.contains(index)).collect();
-                if self.is_impossible(&rest) {
-                    self.kept = rest;
-                }
+                self.try_remove_chunk(chunk);
             }
-            size /= 2;
+            chunk_size /= 2;
         }
         true
     }
 
-    fn is_read(&self, at: usize) -> bool {
-        let (input, output) = view::<M>(&self.calls[at]);
+    /// Removes the calls in `chunk` if the rest still has no legal order.
+    fn try_remove_chunk(&mut self, chunk: &[usize]) {
+        let removed: FxHashSet<usize> = chunk.iter().copied().collect();
+        let rest: Vec<usize> =
+            self.kept.iter().copied().filter(|index| !removed.contains(index)).collect();
+        if self.is_impossible(&rest) {
+            self.kept = rest;
+        }
+    }
+
+    fn is_read(&self, index: usize) -> bool {
+        let (input, output) = view::<M>(&self.calls[index]);
         self.context.model.is_read_only(input, output)
     }
 
     /// Removes single calls until none can be removed. Returns false if the effort ran out.
     fn remove_singly(&mut self) -> bool {
         loop {
-            let before = self.kept.len();
-            let mut at = 0;
-            while at < self.kept.len() {
+            let count_before = self.kept.len();
+            let mut position = 0;
+            while position < self.kept.len() {
                 if self.context.is_spent() {
                     return false;
                 }
-                self.context.effort.update(|effort| effort + self.kept.len());
-                if self.is_removable(self.kept[at]) {
-                    let mut rest = self.kept.clone();
-                    rest.remove(at);
-                    if self.is_impossible(&rest) {
-                        self.kept = rest;
-                        continue;
-                    }
+                // After a removal, the next call is at the same position.
+                if !self.try_remove_at(position) {
+                    position += 1;
                 }
-                at += 1;
             }
-            if self.kept.len() == before {
+
+            if self.kept.len() == count_before {
                 return true;
             }
         }
+    }
+
+    /// Removes the call at `position` in `kept` if it is removable and the rest still has no legal
+    /// order. Returns whether it was removed.
+    fn try_remove_at(&mut self, position: usize) -> bool {
+        self.context.effort.update(|effort| effort + self.kept.len());
+        if !self.is_removable(self.kept[position]) {
+            return false;
+        }
+
+        let mut rest = self.kept.clone();
+        rest.remove(position);
+        if !self.is_impossible(&rest) {
+            return false;
+        }
+        self.kept = rest;
+        true
     }
 
     /// Returns whether every legal order of the kept calls stays legal without this one.
     fn is_removable(&self, index: usize) -> bool {
-        let call = &self.calls[index];
-        let cause = view::<M>(call);
-        if self.context.model.is_read_only(cause.0, cause.1) {
+        if self.is_read(index) {
             return true;
         }
-        let others = || self.kept.iter().copied().filter(|other| *other != index);
-        let overwritten = call.ended.and_then(|ended| {
-            others()
-                .map(|other| &self.calls[other])
-                .filter(|other| other.began > ended && other.ended.is_some())
-                .filter(|other| self.context.model.overwrites(&other.input, other.output.as_ref()))
-                .filter_map(|other| other.ended)
-                .min()
-        });
-        others().all(|other| {
-            let seen = view::<M>(&self.calls[other]);
-            if !self.context.model.explains(cause, seen) {
-                return true;
+
+        // Each call that it explains must have begun after it was overwritten, and must keep
+        // another cause.
+        let overwritten_at = self.overwritten_at(index);
+        for seen in self.kept_except(index).filter(|seen| self.explains(index, *seen)) {
+            let began_too_late = overwritten_at.is_some_and(|time| time < self.calls[seen].began);
+            if !began_too_late {
+                return false;
             }
-            let is_late = overwritten.is_some_and(|place| place < self.calls[other].began);
-            is_late
-                && others()
-                    .filter(|third| *third != other)
-                    .any(|third| self.context.model.explains(view::<M>(&self.calls[third]), seen))
-        })
+            if !self.kept_except(index).any(|cause| cause != seen && self.explains(cause, seen)) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns the time by which a call had certainly been overwritten: the first completion among
+    /// the kept overwrites that began after it had ended.
+    fn overwritten_at(&self, index: usize) -> Option<u64> {
+        let ended = self.calls[index].ended?;
+        self.kept_except(index)
+            .map(|other| &self.calls[other])
+            .filter(|other| other.began > ended && other.ended.is_some())
+            .filter(|other| self.context.model.overwrites(&other.input, other.output.as_ref()))
+            .filter_map(|other| other.ended)
+            .min()
+    }
+
+    fn kept_except(&self, index: usize) -> impl Iterator<Item = usize> {
+        self.kept.iter().copied().filter(move |other| *other != index)
+    }
+
+    /// Returns whether `cause` may have influenced the output of `seen`. Both are indices in
+    /// `self.calls`.
+    fn explains(&self, cause: usize, seen: usize) -> bool {
+        self.context.model.explains(view::<M>(&self.calls[cause]), view::<M>(&self.calls[seen]))
     }
 
     fn into_counterexample(self) -> Counterexample {
-        let Context { model, calls, .. } = self.context;
-        let unpruned =
-            refute_unpruned(model, &self.calls, &self.kept, self.initial(), self.context.budget);
+        let Context { model, calls, budget, .. } = self.context;
+        let mut indices = self.kept_indices();
+        indices.extend(self.anchor());
+        sort_by_invocation(&mut indices, calls);
+
+        // Search again without pruning, so that the dead end lists every reachable state.
+        let unpruned = refute_unpruned(model, &self.calls, &self.kept, self.initial(), budget);
         let dead_end = unpruned.unwrap_or(self.dead_end).of(&self.indices);
-        let anchor = self.since.as_ref().map(|(anchor, _)| *anchor);
-        let kept = self.kept.iter().map(|index| self.indices[*index]);
-        let mut kept: Vec<usize> = kept.chain(anchor).collect();
-        sort_by_invocation(&mut kept, calls);
-        let since = self.since.map(|(anchor, state)| (anchor, model.show_state(&state)));
+
         Counterexample {
-            calls: kept,
+            calls: indices,
             dead_end,
-            since,
+            since: self.since.map(|(anchor, state)| (anchor, model.show_state(&state))),
             until: self.until,
             is_minimal: self.is_minimal,
         }

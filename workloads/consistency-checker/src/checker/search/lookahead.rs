@@ -1,5 +1,6 @@
 //! Lookahead: the upcoming reads rule out every state that cannot become what they return.
 
+use super::Completion;
 use super::space::view;
 use crate::model::{CallOf, Model};
 
@@ -7,10 +8,17 @@ use crate::model::{CallOf, Model};
 #[derive(Default)]
 pub(super) struct Lookahead {
     /// The read-only calls in order of completion.
-    reads: Vec<(u64, usize)>,
-    /// The overwriting calls in order of invocation: the invocation, the latest completion among
-    /// all so far, and the index.
-    overwrites: Vec<(u64, u64, usize)>,
+    reads: Vec<Completion>,
+    /// The overwriting calls in order of invocation.
+    overwrites: Vec<Overwrite>,
+}
+
+/// A call whose result does not depend on the previous state.
+struct Overwrite {
+    call: usize,
+    began: u64,
+    /// The latest completion among this overwrite and all that began before it.
+    latest_end: u64,
 }
 
 /// The limit on pending overwrites to consider. With more, lookahead stops.
@@ -25,41 +33,46 @@ impl Lookahead {
         calls: &[CallOf<M>],
         part: &[usize],
     ) -> Lookahead {
-        let (mut reads, mut overwrites) = (Vec::new(), Vec::new());
         if !model.looks_ahead() {
             return Lookahead::default();
         }
-        let mut last_end = 0;
+
+        let mut reads = Vec::new();
+        let mut overwrites = Vec::new();
+        let mut latest_end = 0;
         for index in part.iter().copied() {
             let call = &calls[index];
             let (input, output) = view::<M>(call);
-            if let Some(end) = call.ended.filter(|_| model.is_read_only(input, output)) {
-                reads.push((end, index));
+            if let Some(time) = call.ended
+                && model.is_read_only(input, output)
+            {
+                reads.push(Completion { time, call: index });
             } else if model.overwrites(input, output) {
-                last_end = last_end.max(call.ended.unwrap_or(u64::MAX));
-                overwrites.push((call.began, last_end, index));
+                latest_end = latest_end.max(call.ended.unwrap_or(u64::MAX));
+                overwrites.push(Overwrite { call: index, began: call.began, latest_end });
             }
         }
+
         reads.sort_unstable();
         Lookahead { reads, overwrites }
     }
 
-    /// Returns the reads that end at or after `ending`, in order of completion.
-    pub(super) fn from<M: Model + ?Sized>(
+    /// Returns the reads that end at or after `now`, in order of completion.
+    pub(super) fn upcoming_reads<M: Model + ?Sized>(
         &self,
         model: &M,
         calls: &[CallOf<M>],
-        ending: (u64, usize),
+        now: Completion,
     ) -> Vec<UpcomingRead> {
         // Reads with the same completion time and a smaller index have already ended.
-        let next = self.reads.partition_point(|read| *read < ending);
-        let reads = self.reads[next..].iter().take(AHEAD_MAX);
-        reads
-            .map_while(|(end, call)| {
-                let unless = self.resets(model, calls, ending, (*end, *call))?;
-                Some(UpcomingRead { end: *end, call: *call, unless })
-            })
-            .collect()
+        let ended = self.reads.partition_point(|read| *read < now);
+
+        let mut upcoming = Vec::new();
+        for completion in self.reads[ended..].iter().copied().take(AHEAD_MAX) {
+            let Some(resets) = self.resets(model, calls, now.time, completion) else { break };
+            upcoming.push(UpcomingRead { completion, resets });
+        }
+        upcoming
     }
 
     /// Returns the pending overwrites whose result can become what a read returns, or `None` if
@@ -68,23 +81,27 @@ impl Lookahead {
         &self,
         model: &M,
         calls: &[CallOf<M>],
-        ending: (u64, usize),
-        (end, read): (u64, usize),
+        now: u64,
+        read: Completion,
     ) -> Option<Vec<usize>> {
-        let begun = self.overwrites.partition_point(|(began, ..)| *began <= end);
-        let pending = self.overwrites[..begun].iter().rev();
-        let pending = pending.take_while(|(_, last_end, _)| *last_end >= ending.0);
+        // Go back from the last overwrite that begins before the read ends, until all earlier ones
+        // have ended.
+        let begun = self.overwrites.partition_point(|overwrite| overwrite.began <= read.time);
+        let newest_first = self.overwrites[..begun].iter().rev();
+        let candidates = newest_first.take_while(|overwrite| overwrite.latest_end >= now);
+
         let mut resets = Vec::new();
-        for (count, (_, _, index)) in pending.enumerate() {
-            let call = &calls[*index];
-            if call.ended.is_some_and(|ended| ended < ending.0) {
+        for (count, overwrite) in candidates.enumerate() {
+            let call = &calls[overwrite.call];
+            if call.ended.is_some_and(|ended| ended < now) {
                 continue;
             }
+
             // The result of an overwrite does not depend on the previous state.
             let (input, output) = view::<M>(call);
             let after = model.step(&model.initial(), input, output);
-            if after.is_none_or(|after| model.may_become(&after, view::<M>(&calls[read]))) {
-                resets.push(*index);
+            if after.is_none_or(|after| model.may_become(&after, view::<M>(&calls[read.call]))) {
+                resets.push(overwrite.call);
             }
             if count == OVERWRITES_MAX {
                 return None;
@@ -96,9 +113,8 @@ impl Lookahead {
 
 /// An upcoming read.
 pub(super) struct UpcomingRead {
-    pub(super) end: u64,
-    pub(super) call: usize,
+    pub(super) completion: Completion,
     /// Overwrites that can still explain the read from any state, unless they have taken effect
     /// already.
-    pub(super) unless: Vec<usize>,
+    pub(super) resets: Vec<usize>,
 }

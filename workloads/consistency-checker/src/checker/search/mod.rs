@@ -75,8 +75,9 @@ impl DeadEnd {
     /// Translates the indices of a subset of calls back: call `n` becomes `indices[n]`.
     pub(super) fn of(mut self, indices: &[usize]) -> DeadEnd {
         self.refused = indices[self.refused];
-        let refused = self.last.iter_mut().flat_map(|last| &mut last.refuses);
-        refused.for_each(|index| *index = indices[*index]);
+        for index in self.last.iter_mut().flat_map(|last| &mut last.refuses) {
+            *index = indices[*index];
+        }
         self
     }
 }
@@ -101,13 +102,22 @@ pub struct UndecidedReason {
     pub why: String,
 }
 
+/// The end of an answered call. Completions are ordered by time, and at equal times by call.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Completion {
+    time: u64,
+    /// The index of the call.
+    call: usize,
+}
+
 /// Decides whether calls, given in any order, are linearizable. The time is linear in their number
 /// and, up to the budget, exponential in the number of concurrent updates. A call that ends before
 /// it begins makes the result undecided.
 pub fn decide<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], budget: Budget<'_>) -> Decision {
-    if let Some(overrun) = backwards::<M>(calls) {
+    if let Some(overrun) = find_backwards_call::<M>(calls) {
         return Decision::Undecided(overrun);
     }
+
     let mut undecided = None;
     for part in parts(model, calls) {
         match sweep::search(model, calls, &part, budget) {
@@ -128,19 +138,26 @@ pub fn witness<M: Model + ?Sized>(
     calls: &[CallOf<M>],
     budget: Budget<'_>,
 ) -> Result<Vec<Vec<usize>>, Box<Decision>> {
-    if let Some(overrun) = backwards::<M>(calls) {
+    if let Some(overrun) = find_backwards_call::<M>(calls) {
         return Err(Box::new(Decision::Undecided(overrun)));
     }
     parts(model, calls).iter().map(|part| sweep::order(model, calls, part, budget)).collect()
 }
 
 /// Reports the first call that ends before it begins.
-fn backwards<M: Model + ?Sized>(calls: &[CallOf<M>]) -> Option<UndecidedReason> {
+fn find_backwards_call<M: Model + ?Sized>(calls: &[CallOf<M>]) -> Option<UndecidedReason> {
     let is_backwards = |call: &CallOf<M>| call.ended.is_some_and(|ended| ended < call.began);
     let index = calls.iter().position(is_backwards)?;
-    let (from, to) = (calls[index].ended.unwrap_or_default(), calls[index].began);
+
+    let from = calls[index].ended.unwrap_or_default();
+    let to = calls[index].began;
     let why = format!("call {index}, which ended at {from}, before it began at {to}");
     Some(UndecidedReason { from, to, why })
+}
+
+/// Returns the completions of the answered calls in `part`, unsorted.
+fn completions<I, O>(calls: &[Call<I, O>], part: &[usize]) -> Vec<Completion> {
+    part.iter().filter_map(|&call| Some(Completion { time: calls[call].ended?, call })).collect()
 }
 
 /// Sorts indices of calls by invocation. The inner function is compiled only once for all models.
@@ -163,6 +180,7 @@ pub fn parts<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>]) -> Vec<Vec<usize
         });
         parts[position].push(index);
     }
+
     for part in &mut parts {
         sort_by_invocation(part, calls);
     }

@@ -19,28 +19,33 @@ const COMPARISONS_MAX: usize = 20_000_000;
 
 /// Returns a call's input and output. The output of a call that never ended is unknown.
 pub(super) fn view<M: Model + ?Sized>(call: &CallOf<M>) -> CallView<'_, M> {
-    (&call.input, call.output.as_ref().filter(|_| call.ended.is_some()))
+    let output = if call.ended.is_some() { call.output.as_ref() } else { None };
+    (&call.input, output)
 }
 
 /// Returns, for each kind, whether it is unanswered and can affect the output of any call. `kinds`
 /// has one call of each kind.
-fn is_relevant<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], kinds: &[usize]) -> Vec<bool> {
-    let is_class = |kind: &&usize| calls[**kind].ended.is_none();
-    let compared = kinds.iter().filter(is_class).count().saturating_mul(kinds.len());
-    let explains = |kind: usize| {
-        let cause = view::<M>(&calls[kind]);
-        let mut others = kinds.iter();
-        compared > COMPARISONS_MAX
-            || others.any(|other| model.explains(cause, view::<M>(&calls[*other])))
-    };
-    kinds
-        .iter()
-        .map(|kind| {
-            // An unanswered read constrains nothing.
-            let changes = !model.is_read_only(&calls[*kind].input, None);
-            calls[*kind].ended.is_none() && changes && explains(*kind)
-        })
-        .collect()
+fn find_relevant_kinds<M: Model + ?Sized>(
+    model: &M,
+    calls: &[CallOf<M>],
+    kinds: &[usize],
+) -> Vec<bool> {
+    let unanswered = kinds.iter().filter(|index| calls[**index].ended.is_none()).count();
+    let keeps_all = unanswered.saturating_mul(kinds.len()) > COMPARISONS_MAX;
+
+    let mut is_relevant = vec![false; kinds.len()];
+    for (kind, index) in kinds.iter().enumerate() {
+        let call = &calls[*index];
+        // An unanswered read constrains nothing.
+        if call.ended.is_some() || model.is_read_only(&call.input, None) {
+            continue;
+        }
+
+        let cause = view::<M>(call);
+        let explains = |other: &usize| model.explains(cause, view::<M>(&calls[*other]));
+        is_relevant[kind] = keeps_all || kinds.iter().any(explains);
+    }
+    is_relevant
 }
 
 /// The states and transitions that the search has met.
@@ -55,6 +60,7 @@ pub(super) struct StateSpace<'c, M: Model + ?Sized> {
     kind_of: FxHashMap<usize, KindId>,
     /// For each kind, whether an unanswered call of it can matter.
     pub(super) is_relevant: Vec<bool>,
+    /// The cached results of [`StateSpace::step`].
     pub(super) steps: FxHashMap<(StateId, KindId), StateId>,
 }
 
@@ -72,7 +78,8 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
             });
             kind_of.insert(*index, kind);
         }
-        let is_relevant = is_relevant(model, calls, &kinds);
+
+        let is_relevant = find_relevant_kinds(model, calls, &kinds);
         StateSpace {
             model,
             calls,
@@ -89,7 +96,8 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
         self.kind_of[&call]
     }
 
-    pub(super) fn state(&mut self, state: M::State) -> StateId {
+    /// Returns the number of a state, and assigns the next one if the state is new.
+    pub(super) fn intern(&mut self, state: M::State) -> StateId {
         if let Some(id) = self.index.get(&state) {
             return *id;
         }
@@ -104,9 +112,10 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
         if let Some(next) = self.steps.get(&(state, kind)) {
             return *next;
         }
+
         let (input, output) = view::<M>(&self.calls[self.kinds[kind as usize]]);
-        let next = self.model.step(&self.states[state as usize], input, output);
-        let next = next.map_or(NOT_ALLOWED, |next| self.state(next));
+        let after = self.model.step(&self.states[state as usize], input, output);
+        let next = after.map_or(NOT_ALLOWED, |after| self.intern(after));
         self.steps.insert((state, kind), next);
         next
     }

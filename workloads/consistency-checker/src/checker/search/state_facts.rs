@@ -8,6 +8,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::Completion;
 use super::space::view;
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::model::{CallOf, Model};
@@ -18,9 +19,9 @@ const NEARBY_MAX: usize = 64;
 /// The facts about the states of one partition.
 pub(super) struct StateFacts<M: Model + ?Sized> {
     states: FxHashMap<M::State, StateInfo>,
-    /// The hazards in order of completion: each one's completion, and the earliest time at which a
-    /// state that it or a later hazard excludes can occur.
-    avoiding: Vec<(u64, u64)>,
+    /// The times of the hazards, in order of completion.
+    hazard_times: Vec<HazardTimes>,
+    /// The calls that exclude a state, and for which no other call obviously provides another.
     hazards: FxHashSet<usize>,
     /// The states that hazards exclude.
     avoided: FxHashSet<M::State>,
@@ -34,14 +35,38 @@ struct StateInfo {
     /// The earliest time at which it can occur.
     from: u64,
     /// The answered calls that require it, in order of completion.
-    needed_by: Vec<(u64, usize)>,
+    needed_by: Vec<Completion>,
     /// The last invocation among them.
     last_begin: u64,
     /// Whether an update requires it, as a compare-and-set does.
     is_updated_from: bool,
-    /// The first completion and the last invocation among its accesses. If it occurs only once, it
-    /// certainly lasts from the one to the other.
-    zone: Option<(u64, u64)>,
+    /// `None` if no answered call writes or requires it.
+    zone: Option<Zone>,
+}
+
+/// The first completion and the last invocation among the accesses of a state. If the state occurs
+/// only once, it certainly lasts from the one to the other.
+#[derive(Clone, Copy)]
+struct Zone {
+    first_end: u64,
+    last_begin: u64,
+}
+
+/// The period in which a hazard matters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct HazardTimes {
+    /// The hazard's completion.
+    ended: u64,
+    /// The earliest time at which a state that it or a later hazard excludes can occur.
+    excluded_from: u64,
+}
+
+/// The index and the times of an answered call.
+#[derive(Clone, Copy)]
+struct AnsweredCall {
+    index: usize,
+    began: u64,
+    ended: u64,
 }
 
 impl<M: Model + ?Sized> Default for StateFacts<M> {
@@ -49,7 +74,7 @@ impl<M: Model + ?Sized> Default for StateFacts<M> {
     fn default() -> Self {
         StateFacts {
             states: FxHashMap::default(),
-            avoiding: Vec::new(),
+            hazard_times: Vec::new(),
             hazards: FxHashSet::default(),
             avoided: FxHashSet::default(),
         }
@@ -57,11 +82,12 @@ impl<M: Model + ?Sized> Default for StateFacts<M> {
 }
 
 impl<M: Model + ?Sized> StateFacts<M> {
-    pub(super) fn of(model: &M, calls: &[CallOf<M>], part: &[usize], initial: M::State) -> Self {
+    pub(super) fn new(model: &M, calls: &[CallOf<M>], part: &[usize], initial: M::State) -> Self {
         let mut facts = StateFacts::default();
         if !model.describes_states() {
             return facts;
         }
+
         facts.states.insert(initial, StateInfo { times: 1, ..StateInfo::default() });
         for index in part.iter().copied() {
             facts.record(model, calls, index);
@@ -69,113 +95,113 @@ impl<M: Model + ?Sized> StateFacts<M> {
         for info in facts.states.values_mut() {
             info.needed_by.sort_unstable();
         }
+
         facts.find_hazards(model, calls, part);
+        facts.sort_hazard_times();
         facts
     }
 
+    /// Adds a call to the facts about the state that it requires and the state that it writes.
     fn record(&mut self, model: &M, calls: &[CallOf<M>], index: usize) {
         let call = &calls[index];
         let (input, output) = view::<M>(call);
-        let touched = |info: &mut StateInfo| {
-            let Some(end) = call.ended else { return };
-            let (first_end, last_begin) = info.zone.unwrap_or((u64::MAX, 0));
-            info.zone = Some((first_end.min(end), last_begin.max(call.began)));
-        };
-        let made = model.written_state(input, output);
+        let written = model.written_state(input, output);
+
         if let Some(state) = model.required_state(input, output) {
             let info = self.states.entry(state).or_insert_with(StateInfo::unwritten);
-            info.is_updated_from |= made.is_some();
-            if let Some(end) = call.ended {
-                info.needed_by.push((end, index));
+            info.is_updated_from |= written.is_some();
+            if let Some(ended) = call.ended {
+                info.needed_by.push(Completion { time: ended, call: index });
                 info.last_begin = info.last_begin.max(call.began);
+                info.extend_zone(call.began, ended);
             }
-            touched(info);
         }
-        if let Some(state) = made {
+
+        if let Some(state) = written {
             let info = self.states.entry(state).or_insert_with(StateInfo::unwritten);
             info.times += 1;
             info.from = info.from.min(call.began);
-            touched(info);
+            if let Some(ended) = call.ended {
+                info.extend_zone(call.began, ended);
+            }
         }
     }
 
     /// Finds the hazards: calls that exclude a state, and for which no other call obviously
     /// provides a different one. They may depend on an unanswered or unread write.
     fn find_hazards(&mut self, model: &M, calls: &[CallOf<M>], part: &[usize]) {
-        let mut writes: Vec<(u64, u64, usize)> = Vec::new();
-        let mut avoiders = Vec::new();
+        let mut writes: Vec<AnsweredCall> = Vec::new();
+        let mut exclusions: Vec<(AnsweredCall, M::State)> = Vec::new();
         for index in part.iter().copied() {
-            let (Some(end), began) = (calls[index].ended, calls[index].began) else { continue };
+            let Some(ended) = calls[index].ended else { continue };
+            let call = AnsweredCall { index, began: calls[index].began, ended };
             let (input, output) = view::<M>(&calls[index]);
-            if let Some(state) = model.excluded_state(input, output) {
-                avoiders.push((began, end, index, state));
+            if let Some(excluded) = model.excluded_state(input, output) {
+                exclusions.push((call, excluded));
             } else if model.written_state(input, output).is_some() {
-                writes.push((began, end, index));
+                writes.push(call);
             }
         }
-        if avoiders.is_empty() {
+        if exclusions.is_empty() {
             return;
         }
-        let mut zones: Vec<(u64, u64, &M::State)> = Vec::new();
-        for (state, info) in self.states.iter().filter(|(_, info)| info.times == 1) {
-            zones.extend(
-                info.zone.filter(|zone| zone.0 < zone.1).map(|zone| (zone.0, zone.1, state)),
-            );
-        }
-        zones.sort_unstable_by_key(|zone| zone.0);
-        for (began, end, index, state) in avoiders {
-            let from = match self.states.get(&state) {
+
+        let zones = certain_zones(&self.states);
+        for (call, excluded) in exclusions {
+            let excluded_from = match self.states.get(&excluded) {
                 Some(info) if info.times > 0 => info.from,
                 // The excluded state never occurs.
                 _ => continue,
             };
+
             // The call is safe if another state is certainly present, or is written, while it is
             // open.
-            let earlier = zones.partition_point(|zone| zone.0 < end);
-            let mut near = zones[..earlier].iter().rev().take(NEARBY_MAX);
-            let is_safe = near.any(|zone| *zone.2 != state && zone.0.max(began) < zone.1.min(end))
-                || writes[writes.partition_point(|write| write.0 < began)..]
-                    .iter()
-                    .take_while(|write| write.0 <= end)
-                    .take(NEARBY_MAX)
-                    .filter(|write| write.1 <= end)
-                    .any(|write| {
-                        let (input, output) = view::<M>(&calls[write.2]);
-                        model.written_state(input, output).is_some_and(|made| made != state)
-                    });
+            let is_safe = overlaps_other_state(call, &excluded, &zones)
+                || encloses_other_write(model, calls, call, &excluded, &writes);
             if !is_safe {
-                self.hazards.insert(index);
-                self.avoiding.push((end, from));
-                self.avoided.insert(state);
+                self.hazards.insert(call.index);
+                self.hazard_times.push(HazardTimes { ended: call.ended, excluded_from });
+                self.avoided.insert(excluded);
             }
-        }
-        self.avoiding.sort_unstable();
-        let mut first = u64::MAX;
-        for (_, from) in self.avoiding.iter_mut().rev() {
-            first = first.min(*from);
-            *from = first;
         }
     }
 
-    /// If the state occurs only once, returns the completion and the index of the first pending
-    /// call that requires it.
+    /// Sorts the hazards by completion, and lowers each `excluded_from` to the minimum of the later
+    /// ones, so that one lookup covers all pending hazards.
+    fn sort_hazard_times(&mut self) {
+        self.hazard_times.sort_unstable();
+
+        let mut earliest = u64::MAX;
+        for hazard in self.hazard_times.iter_mut().rev() {
+            earliest = earliest.min(hazard.excluded_from);
+            hazard.excluded_from = earliest;
+        }
+    }
+
+    /// If the state occurs only once, returns the completion of the first pending call that
+    /// requires it.
     pub(super) fn pinned_by(
         &self,
         state: &M::State,
         now: u64,
         is_done: impl Fn(usize) -> bool,
-    ) -> Option<(u64, usize)> {
-        let info = self.states.get(state);
-        let info = info.filter(|info| info.times == 1 || is_seeded(Bug::PinsRecurringState))?;
-        let ended = info.needed_by.partition_point(|call| call.0 < now);
-        info.needed_by[ended..].iter().find(|call| !is_done(call.1)).copied()
+    ) -> Option<Completion> {
+        let info = self.states.get(state)?;
+        if info.times != 1 && !is_seeded(Bug::PinsRecurringState) {
+            return None;
+        }
+
+        let ended = info.needed_by.partition_point(|completion| completion.time < now);
+        info.needed_by[ended..].iter().find(|completion| !is_done(completion.call)).copied()
     }
 
     /// Returns whether a write of `state` that ends at `end` can piggyback: all calls that require
     /// the state have begun, none of them is an update, and no hazard is near.
     pub(super) fn may_piggyback(&self, state: &M::State, now: u64, end: u64) -> bool {
-        let later = self.avoiding.partition_point(|avoiding| avoiding.0 < now);
-        let has_hazard = self.avoiding.get(later).is_some_and(|(_, from)| *from <= end);
+        let ended = self.hazard_times.partition_point(|hazard| hazard.ended < now);
+        let next_hazard = self.hazard_times.get(ended);
+        let has_hazard = next_hazard.is_some_and(|hazard| hazard.excluded_from <= end);
+
         self.states.get(state).is_some_and(|info| {
             info.last_begin <= now
                 && !info.is_updated_from
@@ -206,4 +232,56 @@ impl StateInfo {
     fn unwritten() -> StateInfo {
         StateInfo { from: u64::MAX, ..StateInfo::default() }
     }
+
+    /// Adds an answered access to the zone.
+    fn extend_zone(&mut self, began: u64, ended: u64) {
+        let zone = self.zone.get_or_insert(Zone { first_end: ended, last_begin: began });
+        zone.first_end = zone.first_end.min(ended);
+        zone.last_begin = zone.last_begin.max(began);
+    }
+}
+
+/// Returns the periods in which a state is certainly present, each with that state, sorted by
+/// their start.
+fn certain_zones<S>(states: &FxHashMap<S, StateInfo>) -> Vec<(Zone, &S)> {
+    let mut zones = Vec::new();
+    for (state, info) in states {
+        if let Some(zone) = info.zone
+            && info.times == 1
+            && zone.first_end < zone.last_begin
+        {
+            zones.push((zone, state));
+        }
+    }
+
+    zones.sort_unstable_by_key(|(zone, _)| zone.first_end);
+    zones
+}
+
+/// Returns whether `call` overlaps a nearby one of the [`certain_zones`] whose state is not
+/// `excluded`.
+fn overlaps_other_state<S: Eq>(call: AnsweredCall, excluded: &S, zones: &[(Zone, &S)]) -> bool {
+    let begun = zones.partition_point(|(zone, _)| zone.first_end < call.ended);
+    zones[..begun].iter().rev().take(NEARBY_MAX).any(|(zone, state)| {
+        *state != excluded && zone.first_end.max(call.began) < zone.last_begin.min(call.ended)
+    })
+}
+
+/// Returns whether a nearby write of another state than `excluded` begins and ends while `call` is
+/// open. `writes` is in order of invocation.
+fn encloses_other_write<M: Model + ?Sized>(
+    model: &M,
+    calls: &[CallOf<M>],
+    call: AnsweredCall,
+    excluded: &M::State,
+    writes: &[AnsweredCall],
+) -> bool {
+    let earlier = writes.partition_point(|write| write.began < call.began);
+    let begun_inside = writes[earlier..].iter().take_while(|write| write.began <= call.ended);
+    let mut enclosed = begun_inside.take(NEARBY_MAX).filter(|write| write.ended <= call.ended);
+
+    enclosed.any(|write| {
+        let (input, output) = view::<M>(&calls[write.index]);
+        model.written_state(input, output).is_some_and(|written| written != *excluded)
+    })
 }

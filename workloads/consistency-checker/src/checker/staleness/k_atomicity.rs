@@ -20,15 +20,16 @@
 //! Written values must be unique. A successful compare-and-set counts as a write, and a refused one
 //! that reports the value as a read. The check takes O(n log n) time.
 
+use crate::checker::linearizable;
 use crate::checker::search::Budget;
 use crate::checker::support::explanation;
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{LogicalTime, NEVER, begin, end};
 use crate::checker::support::versions::{
     ABSENT, InvalidObservation, VersionId, Versions, beyond_registers, by_key,
 };
-use crate::history::{History, Micros, OperationId};
-use crate::operation::{Reply, Value};
+use crate::history::{History, Micros, Operation, OperationId};
+use crate::operation::Reply;
 use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "k-atomicity";
@@ -41,6 +42,7 @@ pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>
     if let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
+
     let mut keys = Vec::new();
     let mut undecided = None;
     for (key, operations) in by_key(history) {
@@ -51,49 +53,65 @@ pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>
             }
         }
     }
+
     let mut findings = Findings::new();
     let mut statistics = LagStatistics::default();
     for (key, versions) in keys.iter().enumerate() {
         report_invalid_reads(versions, key, &mut findings);
         for read in read_lags(versions) {
-            statistics.reads += 1;
-            statistics.stale += u64::from(read.missed > 0);
-            statistics.writes = statistics.writes.max(read.missed);
-            statistics.longest = statistics.longest.max(read.since);
+            statistics.record(read);
             if read.missed >= u64::from(versions_allowed) {
-                findings.add(AnomalyKind::StaleRead, read.id, (3, read.missed), (key, Some(read)));
+                let rank = Rank { operations: 3, span: read.missed };
+                findings.add(
+                    AnomalyKind::StaleRead,
+                    read.id,
+                    rank,
+                    KeyedLag { key, lag: Some(read) },
+                );
             }
         }
     }
+
     let (verdict, summary) = match undecided {
         Some(why) => (Verdict::Unknown, why),
-        None if statistics.reads == 0 => {
-            (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string())
-        }
-        None if keys.iter().all(|versions| is_within(versions, versions_allowed))
-            || crate::checker::linearizable::check_registers(history, budget).verdict
-                == Verdict::Pass =>
-        {
-            let summary = format!("each read returned one of the last {versions_allowed} writes");
-            (Verdict::Pass, summary)
-        }
-        None => (
-            Verdict::Unknown,
-            format!(
-                "no read is proven to have missed more than {} writes, but no order of the concurrent \
-                 writes was found in which each read returns one of the last {versions_allowed}",
-                statistics.writes
-            ),
-        ),
+        None => decide_pass(history, &keys, &statistics, versions_allowed, budget),
     };
     findings
-        .judge(NAME, verdict, summary, |candidate| explain(&keys[candidate.proof.0], candidate))
+        .judge(NAME, verdict, summary, |candidate| explain(&keys[candidate.proof.key], candidate))
         .with_counts(&[
             ("reads", statistics.reads),
             ("stale-reads", statistics.stale),
             ("writes-behind-max", statistics.writes),
             ("ms-behind-max", statistics.longest.0 / 1000),
         ])
+}
+
+/// Looks for an order that proves a pass. Returns the verdict and the summary for the case that there
+/// is no anomaly.
+fn decide_pass(
+    history: &History,
+    keys: &[Versions<'_>],
+    statistics: &LagStatistics,
+    versions_allowed: u32,
+    budget: Budget<'_>,
+) -> (Verdict, String) {
+    if statistics.reads == 0 {
+        return (Verdict::Unknown, "nothing was read, so nothing can be checked".to_string());
+    }
+
+    let has_order = keys.iter().all(|versions| is_within(versions, versions_allowed))
+        || linearizable::check_registers(history, budget).verdict == Verdict::Pass;
+    if has_order {
+        let summary = format!("each read returned one of the last {versions_allowed} writes");
+        return (Verdict::Pass, summary);
+    }
+
+    let why = format!(
+        "no read is proven to have missed more than {} writes, but no order of the concurrent \
+         writes was found in which each read returns one of the last {versions_allowed}",
+        statistics.writes
+    );
+    (Verdict::Unknown, why)
 }
 
 /// Returns whether every read returns one of the last `k` writes, if each write takes effect when
@@ -103,6 +121,7 @@ fn is_within(versions: &Versions<'_>, k: u32) -> bool {
         (0..versions.versions.len()).map(|version| visible_by(versions, version)).collect();
     times.sort_unstable();
     let before = |time: LogicalTime| times.partition_point(|other| *other < time);
+
     read_lags(versions).iter().all(|read| {
         let written = visible_by(versions, read.version);
         let is_sent = read.version == ABSENT || versions.versions[read.version].begin < written;
@@ -126,8 +145,19 @@ pub fn ages(history: &History) -> Vec<(OperationId, Micros)> {
 struct LagStatistics {
     reads: u64,
     stale: u64,
+    /// The greatest number of writes that a read missed.
     writes: u64,
+    /// The greatest time by which a read lagged behind.
     longest: Micros,
+}
+
+impl LagStatistics {
+    fn record(&mut self, read: ReadLag) {
+        self.reads += 1;
+        self.stale += u64::from(read.missed > 0);
+        self.writes = self.writes.max(read.missed);
+        self.longest = self.longest.max(read.since);
+    }
 }
 
 /// A read and how far it lags behind.
@@ -140,8 +170,14 @@ struct ReadLag {
     since: Micros,
 }
 
-/// The index of the key, and the lag of a stale read; `None` if the value itself is invalid.
-type KeyedLag = (usize, Option<ReadLag>);
+/// The proof of an anomaly.
+#[derive(Clone, Copy, Debug)]
+struct KeyedLag {
+    /// The index of the key.
+    key: usize,
+    /// The lag of a stale read; `None` if the value itself is invalid.
+    lag: Option<ReadLag>,
+}
 
 /// Returns the time by which a version was certainly visible.
 fn visible_by(versions: &Versions<'_>, version: VersionId) -> LogicalTime {
@@ -163,10 +199,12 @@ fn visible_by_clock(versions: &Versions<'_>, version: VersionId) -> Micros {
     stamp.map_or(Micros(0), |stamp| stamp.at)
 }
 
-/// Returns the value that a read or a refused compare-and-set observed.
-fn observed_value(reply: Option<&Reply>) -> Option<Option<Value>> {
-    match reply {
-        Some(Reply::Read(seen) | Reply::Compared { swapped: false, observed: seen }) => Some(*seen),
+/// Returns the version that a read or a refused compare-and-set observed, if it was written.
+fn observed_version(versions: &Versions<'_>, operation: &Operation) -> Option<VersionId> {
+    match operation.reply()? {
+        Reply::Read(seen) | Reply::Compared { swapped: false, observed: seen } => {
+            versions.version_of(*seen)
+        }
         _ => None,
     }
 }
@@ -178,44 +216,58 @@ fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
         .filter(|version| visible_by(versions, *version) != NEVER)
         .collect();
     written.sort_unstable_by_key(|version| versions.versions[*version].begin);
-    let begins: Vec<LogicalTime> =
-        written.iter().map(|version| versions.versions[*version].begin).collect();
-    // For each suffix, the version that became visible first.
-    let mut earliest: Vec<VersionId> = written.clone();
-    for index in (0..earliest.len().saturating_sub(1)).rev() {
-        if visible_by(versions, earliest[index + 1]) < visible_by(versions, earliest[index]) {
-            earliest[index] = earliest[index + 1];
-        }
-    }
+    let first_visible = first_visible_by_suffix(versions, &written);
+
+    // The indices into `written`, in the order in which their versions become visible.
     let mut by_time: Vec<(LogicalTime, usize)> = written
         .iter()
         .enumerate()
         .map(|(index, version)| (visible_by(versions, *version), index))
         .collect();
     by_time.sort_unstable();
-    let mut reads: Vec<ReadLag> = Vec::new();
-    for id in &versions.operations {
-        let Some(seen) = observed_value(versions.operation(*id).reply()) else { continue };
-        let Some(version) = versions.version_of(seen) else { continue };
-        reads.push(ReadLag { id: *id, version, missed: 0, since: Micros(0) });
-    }
-    reads.sort_by_key(|read| begin(versions.operation(read.id)));
+
+    let mut reads = reads_by_invocation(versions);
     let mut visible = FenwickTree(vec![0; written.len() + 1]);
-    let mut next = by_time.iter().peekable();
+    let mut upcoming = by_time.iter().peekable();
     for read in &mut reads {
         let operation = versions.operation(read.id);
-        let began = begin(operation);
-        while let Some((_, index)) = next.next_if(|(time, _)| *time < began) {
+        while let Some((_, index)) = upcoming.next_if(|(time, _)| *time < begin(operation)) {
             visible.add(*index);
         }
+
+        // The read missed each visible write that was sent after its own version was visible.
         let since = visible_by(versions, read.version);
-        let later = begins.partition_point(|begin| *begin <= since);
+        let later = written.partition_point(|version| versions.versions[*version].begin <= since);
         read.missed = visible.count_from(later);
         if read.missed > 0 {
-            let first = visible_by_clock(versions, earliest[later]);
+            let first = visible_by_clock(versions, first_visible[later]);
             read.since = Micros(operation.invoked.at.0.saturating_sub(first.0));
         }
     }
+    reads
+}
+
+/// Returns, for each suffix of `written`, the version that became visible first.
+fn first_visible_by_suffix(versions: &Versions<'_>, written: &[VersionId]) -> Vec<VersionId> {
+    let mut earliest = written.to_vec();
+    for index in (0..earliest.len().saturating_sub(1)).rev() {
+        if visible_by(versions, earliest[index + 1]) < visible_by(versions, earliest[index]) {
+            earliest[index] = earliest[index + 1];
+        }
+    }
+    earliest
+}
+
+/// Returns the reads of written values in order of invocation, each with a lag of zero.
+fn reads_by_invocation(versions: &Versions<'_>) -> Vec<ReadLag> {
+    let mut reads: Vec<ReadLag> = Vec::new();
+    for id in &versions.operations {
+        if let Some(version) = observed_version(versions, versions.operation(*id)) {
+            reads.push(ReadLag { id: *id, version, missed: 0, since: Micros(0) });
+        }
+    }
+
+    reads.sort_by_key(|read| begin(versions.operation(read.id)));
     reads
 }
 
@@ -245,61 +297,64 @@ impl FenwickTree {
 
 /// Reports reads of values that were never written, or not yet. No k allows them.
 fn report_invalid_reads(versions: &Versions<'_>, key: usize, findings: &mut Findings<KeyedLag>) {
-    let mut push = |kind, culprit| findings.add(kind, culprit, (1, 0), (key, None));
+    let proof = KeyedLag { key, lag: None };
+    let mut report = |kind, culprit| findings.add(kind, culprit, Rank::operations(1), proof);
+
     for invalid in &versions.invalid_observations {
         match *invalid {
             InvalidObservation::Unwritten { seen_by, failed: None } => {
-                push(AnomalyKind::Phantom, seen_by)
+                report(AnomalyKind::Phantom, seen_by)
             }
             InvalidObservation::Unwritten { seen_by, failed: Some(_) } => {
-                push(AnomalyKind::AbortedRead, seen_by);
+                report(AnomalyKind::AbortedRead, seen_by);
             }
             // Inconsistent replies to compare-and-sets are not a question of staleness.
             _ => {}
         }
     }
+
     for id in &versions.operations {
         let operation = versions.operation(*id);
-        let seen = observed_value(operation.reply()).and_then(|seen| versions.version_of(seen));
+        let seen = observed_version(versions, operation);
         if seen.is_some_and(|seen| end(operation) < versions.versions[seen].begin) {
-            push(AnomalyKind::FutureRead, *id);
+            report(AnomalyKind::FutureRead, *id);
         }
     }
 }
 
 fn explain(versions: &Versions<'_>, candidate: &Candidate<KeyedLag>) -> Anomaly {
-    let culprit = versions.operation(candidate.culprit);
-    let (operations, explanation) = match candidate.proof.1 {
-        None => {
-            let seen = observed_value(culprit.reply()).and_then(|seen| versions.version_of(seen));
-            let writer = seen.and_then(|seen| versions.versions[seen].writer);
-            let failed = versions.invalid_observations.iter().find_map(|invalid| match *invalid {
-                InvalidObservation::Unwritten { seen_by, failed } if seen_by == culprit.id => {
-                    failed
-                }
-                _ => None,
-            });
-            let saw = explanation::saw(culprit);
-            let sentence = match (writer, failed) {
-                (Some(by), _) => {
-                    format!("{saw}; only then {}.", explanation::later(versions.operation(by)))
-                }
-                (None, Some(by)) => {
-                    format!(
-                        "{}; {saw}, which no other client sent.",
-                        explanation::changed(versions.operation(by))
-                    )
-                }
-                (None, None) => format!("{saw}, which no client sent."),
-            };
-            ([writer, failed].into_iter().flatten().chain([culprit.id]).collect(), vec![sentence])
-        }
+    let (operations, sentence) = match candidate.proof.lag {
+        None => explain_invalid(versions, versions.operation(candidate.culprit)),
         Some(read) => explain_stale(versions, read),
     };
-    candidate.anomaly(&versions.key, operations, explanation)
+    candidate.anomaly(&versions.key, operations, vec![sentence])
 }
 
-fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, Vec<String>) {
+/// Returns the operations and the sentence that explain a read of a value that was never written, or
+/// not yet.
+fn explain_invalid(versions: &Versions<'_>, read: &Operation) -> (Vec<OperationId>, String) {
+    let saw = explanation::saw(read);
+    let writer = observed_version(versions, read).and_then(|seen| versions.versions[seen].writer);
+    if let Some(writer) = writer {
+        let write = explanation::later(versions.operation(writer));
+        return (vec![writer], format!("{saw}; only then {write}."));
+    }
+
+    let failed = versions.invalid_observations.iter().find_map(|invalid| match *invalid {
+        InvalidObservation::Unwritten { seen_by, failed } if seen_by == read.id => failed,
+        _ => None,
+    });
+    match failed {
+        Some(failed) => {
+            let write = explanation::changed(versions.operation(failed));
+            (vec![failed], format!("{write}; {saw}, which no other client sent."))
+        }
+        None => (Vec::new(), format!("{saw}, which no client sent.")),
+    }
+}
+
+/// Returns the operations and the sentence that explain a stale read.
+fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, String) {
     let operation = versions.operation(read.id);
     let since = visible_by(versions, read.version);
     let began = begin(operation);
@@ -309,6 +364,7 @@ fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, V
     let mut missed: Vec<VersionId> = (1..versions.versions.len()).filter(is_missed).collect();
     missed.sort_unstable_by_key(|version| visible_by(versions, *version));
     missed.truncate(SHOWN_MAX);
+
     let mut operations = vec![read.id];
     operations.extend(versions.versions[read.version].writer);
     let mut named = Vec::new();
@@ -321,6 +377,7 @@ fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, V
     if unnamed > 0 {
         named.push(format!("and {unnamed} more"));
     }
+
     let count = read.missed;
     let sentence = format!(
         "{}, and missed at least {count} writes, the first of them made {:.3} s before: {}.",
@@ -328,7 +385,7 @@ fn explain_stale(versions: &Versions<'_>, read: ReadLag) -> (Vec<OperationId>, V
         read.since.as_secs_f64(),
         named.join("; ")
     );
-    (operations, vec![sentence])
+    (operations, sentence)
 }
 
 #[cfg(test)]
@@ -336,7 +393,7 @@ mod tests {
     use super::*;
     use crate::checker::consistency;
     use crate::checker::testing::{self, Model, file};
-    use crate::operation::{Op, Outcome};
+    use crate::operation::{Op, Outcome, Value};
     use crate::seed::Seed;
 
     #[test]

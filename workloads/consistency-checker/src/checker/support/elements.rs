@@ -6,8 +6,8 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::history::{History, Kind};
-use crate::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value};
+use crate::history::{History, Kind, Operation};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 
 /// The limit on reads of single elements, which take some hundred megabytes.
 const READS_MAX: usize = 1 << 22;
@@ -46,8 +46,14 @@ impl<'h> Prefixes<'h> {
         if let [only] = *self.all {
             return element.starts_with(only.as_str()).then_some(0);
         }
-        let ends = (0..=element.len()).rev().filter(|end| element.is_char_boundary(*end));
-        ends.into_iter().find_map(|end| self.indices.get(&element[..end]).copied())
+
+        let mut ends = (0..=element.len()).rev().filter(|end| element.is_char_boundary(*end));
+        ends.find_map(|end| self.indices.get(&element[..end]).copied())
+    }
+
+    /// Returns the key whose reads show `key`: the prefix of its set, or else `key` itself.
+    pub(crate) fn read_key(&self, key: &'h Key) -> &'h Key {
+        self.set_of(key).map_or(key, |set| self.all[set])
     }
 }
 
@@ -58,6 +64,31 @@ pub(crate) fn as_registers(
     is_selected: impl Fn(&Key) -> bool,
 ) -> Result<History, String> {
     let prefixes = Prefixes::of(history);
+    let mut sets = collect_elements(history, &prefixes);
+    for set in &mut sets {
+        set.keys.retain(|_, key| is_selected(key));
+        set.sort();
+    }
+
+    let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
+    if reads > READS_MAX {
+        return Err(format!(
+            "the reads of all elements show {reads} single ones, which are too many for this level; help: \
+             linearizable has no such limit"
+        ));
+    }
+
+    let mut operations = history.operations.to_vec();
+    for operation in &mut operations {
+        let Op::List { prefix, .. } = &operation.op else { continue };
+        let set = &sets[prefixes.index(prefix)];
+        set.translate_read(operation);
+    }
+    Ok(history.translated(Kind::RwRegister, operations))
+}
+
+/// Returns the elements that were added to or read from each set, in the order of `prefixes`.
+fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Vec<Elements> {
     let mut sets: Vec<Elements> = prefixes.all().iter().map(|_| Elements::default()).collect();
     for operation in &history.operations {
         if let Op::Write { key, value } = &operation.op
@@ -66,65 +97,36 @@ pub(crate) fn as_registers(
             sets[set].keys.insert(*value, key.clone());
         }
     }
+
     for operation in &history.operations {
         let Op::List { prefix, .. } = &operation.op else { continue };
         let set = &mut sets[prefixes.index(prefix)];
         set.reads += 1;
+
         // A phantom element needs a register too.
         let Some(Reply::Listed(seen)) = operation.reply() else { continue };
         for value in seen {
             set.keys.entry(*value).or_insert_with(|| Key::new(format!("{prefix}{value}")));
         }
     }
-    for set in &mut sets {
-        set.keys.retain(|_, key| is_selected(key));
-        set.sort();
-    }
-    let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
-    if reads > READS_MAX {
-        return Err(format!(
-            "the reads of all elements show {reads} single ones, which are too many for this level; help: \
-             linearizable has no such limit"
-        ));
-    }
-    let mut operations = history.operations.iter().cloned().collect::<Vec<_>>();
-    for operation in &mut operations {
-        let Op::List { prefix, .. } = &operation.op else { continue };
-        let set = &sets[prefixes.index(prefix)];
-        if operation.op.is_local() {
-            operation.outcome = Outcome::Info(Reason::new("local"));
-        }
-        if let Outcome::Ok(Reply::Listed(seen)) = &operation.outcome {
-            let mut results = vec![StepReply::Read(None); set.steps.len()];
-            for (value, index) in
-                seen.iter().filter_map(|value| Some((value, set.indices.get(value)?)))
-            {
-                results[*index] = StepReply::Read(Some(*value));
-            }
-            operation.outcome = Outcome::Ok(Reply::Transacted { succeeded: true, results });
-        }
-        let transaction = Transaction { then: set.steps.clone(), ..Transaction::default() };
-        operation.op = Op::Transaction(Box::new(transaction));
-    }
-    Ok(history.translated(Kind::RwRegister, operations))
+    sets
 }
 
-/// Returns the elements of `one`, in order, without one occurrence for each in `other`.
-pub(crate) fn multiset_difference(one: &[Value], other: &[Value]) -> Vec<Value> {
+/// Returns the `elements`, in order, without one occurrence for each in `removed`.
+pub(crate) fn multiset_difference(elements: &[Value], removed: &[Value]) -> Vec<Value> {
     let mut counts: FxHashMap<Value, u32> = FxHashMap::default();
-    for value in other {
+    for value in removed {
         *counts.entry(*value).or_default() += 1;
     }
-    one.iter()
-        .copied()
-        .filter(|value| match counts.get_mut(value) {
-            Some(count) if *count > 0 => {
-                *count -= 1;
-                false
-            }
-            _ => true,
-        })
-        .collect()
+
+    let mut difference = Vec::new();
+    for value in elements {
+        match counts.get_mut(value) {
+            Some(count) if *count > 0 => *count -= 1,
+            _ => difference.push(*value),
+        }
+    }
+    difference
 }
 
 /// The elements of one set.
@@ -144,5 +146,23 @@ impl Elements {
         sorted.sort_unstable_by_key(|(_, key)| *key);
         self.steps = sorted.iter().map(|(_, key)| Step::Read((*key).clone())).collect();
         self.indices = sorted.iter().zip(0..).map(|((value, _), index)| (**value, index)).collect();
+    }
+
+    /// Turns a read of this set into a transaction that reads the register of each element.
+    fn translate_read(&self, read: &mut Operation) {
+        if read.op.is_local() {
+            read.outcome = Outcome::Info(Reason::new("local"));
+        }
+
+        if let Outcome::Ok(Reply::Listed(seen)) = &read.outcome {
+            let mut results = vec![StepReply::Read(None); self.steps.len()];
+            for value in seen {
+                if let Some(index) = self.indices.get(value) {
+                    results[*index] = StepReply::Read(Some(*value));
+                }
+            }
+            read.outcome = Outcome::Ok(Reply::Transacted { succeeded: true, results });
+        }
+        read.op = Op::transaction(self.steps.clone());
     }
 }

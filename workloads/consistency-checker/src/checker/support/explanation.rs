@@ -4,7 +4,7 @@
 
 use crate::history::{Micros, Operation};
 use crate::names::counted;
-use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value};
+use crate::operation::{Key, Op, Outcome, Reply, Siblings, Step, StepReply, Transaction, Value};
 
 /// Formats a time since the start of the run.
 pub(crate) fn at(time: Micros) -> String {
@@ -31,6 +31,7 @@ pub(crate) fn saw(operation: &Operation) -> String {
     let node_suffix = node_suffix(operation);
     let when = interval(operation);
     let key = operation.op.key();
+
     match (&operation.op, operation.reply()) {
         (Op::Read { .. } | Op::ReadGuarded { .. }, Some(Reply::Read(None))) => {
             format!("{client} found {key} absent{node_suffix} {when}")
@@ -68,10 +69,7 @@ pub(crate) fn saw(operation: &Operation) -> String {
 
 /// Describes an operation together with its invocation time, to show that it followed another one.
 pub(crate) fn later(operation: &Operation) -> String {
-    match operation.op.is_read() {
-        true => saw(operation),
-        false => describe_update(operation, Times::Both),
-    }
+    if operation.op.is_read() { saw(operation) } else { describe_update(operation, Times::Both) }
 }
 
 /// Describes an update and its outcome.
@@ -87,12 +85,20 @@ pub(crate) fn set(prefix: &Key) -> &str {
     }
 }
 
+/// Returns the name of the register, set or list that a read is about.
+pub(crate) fn object_name(read: &Operation) -> Key {
+    match &read.op {
+        Op::List { prefix, .. } => Key::new(set(prefix)),
+        other => other.key().clone(),
+    }
+}
+
 /// Describes a write as an add to the set with this prefix.
 pub(crate) fn added(operation: &Operation, prefix: &Key, times: Times) -> String {
     let Op::Write { value, .. } = &operation.op else { return describe_update(operation, times) };
     let set = set(prefix);
-    let (happened, sent) =
-        (format!("added {value} to {set}"), format!("sent an add of {value} to {set}"));
+    let happened = format!("added {value} to {set}");
+    let sent = format!("sent an add of {value} to {set}");
     with_outcome(operation, &happened, &sent, times)
 }
 
@@ -106,93 +112,40 @@ pub(crate) enum Times {
 }
 
 fn describe_update(operation: &Operation, times: Times) -> String {
-    let (happened, sent) = match &operation.op {
-        Op::Write { key, value } => (format!("wrote {key}={value}"), format!("sent {key}={value}")),
+    if let Op::Once { request, op } = &operation.op {
+        let inner = describe_update(&Operation { op: (**op).clone(), ..operation.clone() }, times);
+        return format!("{inner} (request {request})");
+    }
+
+    match describe_request(&operation.op) {
+        Some(sent) => with_outcome(operation, &describe_effect(operation), &sent, times),
+        None => saw(operation),
+    }
+}
+
+/// Says what an update asked for: "sent r1=17". Returns `None` for a read.
+fn describe_request(op: &Op) -> Option<String> {
+    Some(match op {
+        Op::Write { key, value } => format!("sent {key}={value}"),
         Op::CompareAndSet { key, expect, value } => {
             let from = self::value(*expect);
-            (
-                format!("swapped {key} from {from} to {value}"),
-                format!("sent a compare-and-set of {key} from {from} to {value}"),
-            )
+            format!("sent a compare-and-set of {key} from {from} to {value}")
         }
-        Op::Delete { key } => (format!("deleted {key}"), format!("sent a delete of {key}")),
-        Op::Increment { key, by } => {
-            let sum = match operation.reply() {
-                Some(Reply::Incremented(sum)) => format!(" to {sum}"),
-                _ => String::new(),
-            };
-            (format!("raised {key} by {by}{sum}"), format!("sent an increment of {key} by {by}"))
-        }
-        Op::Add { key, by } => {
-            (format!("added {by} to {key}"), format!("sent an add of {by} to {key}"))
-        }
-        Op::WriteSiblings { key, value, seen } => {
-            let over = if seen.values.is_empty() { String::new() } else { format!(" over {seen}") };
-            (format!("wrote {key}={value}{over}"), format!("sent {key}={value}{over}"))
-        }
-        Op::Append { key, value } => {
-            (format!("appended {value} to {key}"), format!("sent an append of {value} to {key}"))
-        }
-        Op::Send { log, value } => {
-            (format!("sent {value} to {log}"), format!("sent {value} to {log}"))
-        }
-        Op::Enqueue { queue, value, .. } => (
-            format!("enqueued {value} to {queue}"),
-            format!("sent an enqueue of {value} to {queue}"),
-        ),
-        Op::Dequeue { queue, .. } => {
-            let happened = match operation.reply() {
-                Some(Reply::Dequeued(Some(value))) => format!("dequeued {value} from {queue}"),
-                _ => format!("found {queue} empty"),
-            };
-            (happened, format!("sent a dequeue of {queue}"))
-        }
-        Op::Transaction(transaction) => {
-            let did = match operation.reply() {
-                Some(Reply::Transacted { succeeded, results }) => {
-                    describe_steps(transaction, *succeeded, results)
-                }
-                _ => String::new(),
-            };
-            (did, format!("sent \"{transaction}\""))
-        }
-        Op::Once { request, op } => {
-            let inner =
-                describe_update(&Operation { op: (**op).clone(), ..operation.clone() }, times);
-            return format!("{inner} (request {request})");
-        }
-        Op::Acquire { lock, ttl_ms, .. } => {
-            let happened = match operation.reply() {
-                Some(Reply::Granted { token }) => format!("acquired {lock} under token {token}"),
-                Some(Reply::Denied { holder, token }) => {
-                    format!("was denied {lock}, which {holder} held under token {token},")
-                }
-                _ => String::new(),
-            };
-            (happened, format!("asked for {lock} for {ttl_ms} ms"))
-        }
-        Op::Renew { lock, token, .. } => {
-            let happened = match operation.reply() {
-                Some(Reply::WasHeld(true)) => format!("renewed {lock} under token {token}"),
-                _ => format!("found {lock} no longer held under token {token}"),
-            };
-            (happened, format!("asked to renew {lock} under token {token}"))
-        }
-        Op::Release { lock, token, .. } => {
-            let happened = match operation.reply() {
-                Some(Reply::WasHeld(true)) => format!("released {lock} under token {token}"),
-                _ => format!("found {lock} no longer held under token {token}"),
-            };
-            (happened, format!("sent a release of {lock} under token {token}"))
-        }
+        Op::Delete { key } => format!("sent a delete of {key}"),
+        Op::Increment { key, by } => format!("sent an increment of {key} by {by}"),
+        Op::Add { key, by } => format!("sent an add of {by} to {key}"),
+        Op::WriteSiblings { key, value, seen } => format!("sent {key}={value}{}", over(seen)),
+        Op::Append { key, value } => format!("sent an append of {value} to {key}"),
+        Op::Send { log, value } => format!("sent {value} to {log}"),
+        Op::Enqueue { queue, value, .. } => format!("sent an enqueue of {value} to {queue}"),
+        Op::Dequeue { queue, .. } => format!("sent a dequeue of {queue}"),
+        Op::Transaction(transaction) => format!("sent \"{transaction}\""),
+        Op::Once { op, .. } => return describe_request(op),
+        Op::Acquire { lock, ttl_ms, .. } => format!("asked for {lock} for {ttl_ms} ms"),
+        Op::Renew { lock, token, .. } => format!("asked to renew {lock} under token {token}"),
+        Op::Release { lock, token, .. } => format!("sent a release of {lock} under token {token}"),
         Op::WriteGuarded { resource, value, token } => {
-            let happened = match operation.reply() {
-                Some(Reply::StaleToken) => {
-                    format!("was refused to write {resource}={value} under token {token}")
-                }
-                _ => format!("wrote {resource}={value} under token {token}"),
-            };
-            (happened, format!("sent {resource}={value} under token {token}"))
+            format!("sent {resource}={value} under token {token}")
         }
         Op::Read { .. }
         | Op::List { .. }
@@ -201,34 +154,91 @@ fn describe_update(operation: &Operation, times: Times) -> String {
         | Op::ReadQueue { .. }
         | Op::Watch { .. }
         | Op::Poll { .. }
-        | Op::ReadGuarded { .. } => return saw(operation),
-    };
-    with_outcome(operation, &happened, &sent, times)
+        | Op::ReadGuarded { .. } => return None,
+    })
+}
+
+/// Says what an update did, provided that it was answered: "wrote r1=17".
+fn describe_effect(operation: &Operation) -> String {
+    match (&operation.op, operation.reply()) {
+        // Registers and counters.
+        (Op::Write { key, value }, _) => format!("wrote {key}={value}"),
+        (Op::CompareAndSet { key, expect, value }, _) => {
+            let from = self::value(*expect);
+            format!("swapped {key} from {from} to {value}")
+        }
+        (Op::Delete { key }, _) => format!("deleted {key}"),
+        (Op::WriteSiblings { key, value, seen }, _) => format!("wrote {key}={value}{}", over(seen)),
+        (Op::Increment { key, by }, Some(Reply::Incremented(sum))) => {
+            format!("raised {key} by {by} to {sum}")
+        }
+        (Op::Increment { key, by }, _) => format!("raised {key} by {by}"),
+        (Op::Add { key, by }, _) => format!("added {by} to {key}"),
+
+        // Lists, logs and queues.
+        (Op::Append { key, value }, _) => format!("appended {value} to {key}"),
+        (Op::Send { log, value }, _) => format!("sent {value} to {log}"),
+        (Op::Enqueue { queue, value, .. }, _) => format!("enqueued {value} to {queue}"),
+        (Op::Dequeue { queue, .. }, Some(Reply::Dequeued(Some(value)))) => {
+            format!("dequeued {value} from {queue}")
+        }
+        (Op::Dequeue { queue, .. }, _) => format!("found {queue} empty"),
+
+        // Locks and the resources that they guard.
+        (Op::Acquire { lock, .. }, Some(Reply::Granted { token })) => {
+            format!("acquired {lock} under token {token}")
+        }
+        (Op::Acquire { lock, .. }, Some(Reply::Denied { holder, token })) => {
+            format!("was denied {lock}, which {holder} held under token {token},")
+        }
+        (Op::Renew { lock, token, .. }, Some(Reply::WasHeld(true))) => {
+            format!("renewed {lock} under token {token}")
+        }
+        (Op::Release { lock, token, .. }, Some(Reply::WasHeld(true))) => {
+            format!("released {lock} under token {token}")
+        }
+        (Op::Renew { lock, token, .. } | Op::Release { lock, token, .. }, _) => {
+            format!("found {lock} no longer held under token {token}")
+        }
+        (Op::WriteGuarded { resource, value, token }, Some(Reply::StaleToken)) => {
+            format!("was refused to write {resource}={value} under token {token}")
+        }
+        (Op::WriteGuarded { resource, value, token }, _) => {
+            format!("wrote {resource}={value} under token {token}")
+        }
+
+        (Op::Transaction(transaction), Some(Reply::Transacted { succeeded, results })) => {
+            describe_steps(transaction, *succeeded, results)
+        }
+        _ => String::new(),
+    }
+}
+
+/// Names the siblings that a write replaces, if there are any.
+fn over(seen: &Siblings) -> String {
+    if seen.values.is_empty() { String::new() } else { format!(" over {seen}") }
 }
 
 /// Chooses `happened` or `sent` by the outcome, and adds the client, node and times.
 fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times) -> String {
-    let (client, node_suffix) = (operation.client, node_suffix(operation));
+    let client = operation.client;
+    let node_suffix = node_suffix(operation);
     let invoked = at(operation.invoked.at);
+
     match (&operation.outcome, operation.completed) {
         (Outcome::Ok(Reply::Compared { swapped: false, .. } | Reply::Missed { .. }), _) => {
             format!("{client} {sent}{node_suffix} at {invoked}, which was refused")
         }
+        (Outcome::Ok(reply), Some(_)) if is_observation(reply) => {
+            format!("{client} {happened}{node_suffix} {}", interval(operation))
+        }
         (Outcome::Ok(_), Some(completed)) => {
             let at = at(completed.at);
-            match operation.reply() {
-                Some(
-                    Reply::Denied { .. }
-                    | Reply::WasHeld(false)
-                    | Reply::StaleToken
-                    | Reply::Dequeued(_),
-                ) => format!("{client} {happened}{node_suffix} {}", interval(operation)),
-                _ if times == Times::Both => {
-                    format!(
-                        "{client} {happened}{node_suffix}, sent at {invoked} and acknowledged at {at}"
-                    )
-                }
-                _ => format!("{client} {happened}{node_suffix}, acknowledged at {at}"),
+            match times {
+                Times::Both => format!(
+                    "{client} {happened}{node_suffix}, sent at {invoked} and acknowledged at {at}"
+                ),
+                Times::End => format!("{client} {happened}{node_suffix}, acknowledged at {at}"),
             }
         }
         (Outcome::Fail(reason), _) => {
@@ -238,6 +248,15 @@ fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times)
         }
         _ => format!("{client} {sent}{node_suffix} at {invoked} and got no answer"),
     }
+}
+
+/// Returns whether the reply to an update tells what state it found. Like a read, such an update
+/// is described with its whole interval.
+fn is_observation(reply: &Reply) -> bool {
+    matches!(
+        reply,
+        Reply::Denied { .. } | Reply::WasHeld(false) | Reply::StaleToken | Reply::Dequeued(_)
+    )
 }
 
 /// Formats a list, or the end of a long one: `[1 2 3]`, `[.. 98 99]`.
@@ -250,7 +269,15 @@ pub(crate) fn list(values: &[Value]) -> String {
 
 /// Describes a transaction step by step.
 fn describe_steps(transaction: &Transaction, succeeded: bool, results: &[StepReply]) -> String {
-    let step = |(step, result): (&Step, &StepReply)| match (step, result) {
+    let executed = transaction.side(succeeded).iter().zip(results);
+    let steps: Vec<String> = executed.map(|(step, result)| describe_step(step, result)).collect();
+
+    let did = if steps.is_empty() { "did nothing".to_string() } else { steps.join(", ") };
+    if succeeded { did } else { format!("found its condition false and {did}") }
+}
+
+fn describe_step(step: &Step, result: &StepReply) -> String {
+    match (step, result) {
         (Step::Read(key), StepReply::Read(seen)) => format!("read {key}={}", value(*seen)),
         (Step::ReadList(key), StepReply::Listed(seen)) => format!("read {key}={}", list(seen)),
         (Step::Write(key, value), _) => format!("wrote {key}={value}"),
@@ -260,10 +287,7 @@ fn describe_steps(transaction: &Transaction, succeeded: bool, results: &[StepRep
         }
         (Step::Delete(key), _) => format!("deleted {key}"),
         (other, _) => other.to_string(),
-    };
-    let steps = transaction.side(succeeded).iter().zip(results).map(step).collect::<Vec<_>>();
-    let did = if steps.is_empty() { "did nothing".to_string() } else { steps.join(", ") };
-    if succeeded { did } else { format!("found its condition false and {did}") }
+    }
 }
 
 /// Returns " at n1", or nothing if the node is unknown.

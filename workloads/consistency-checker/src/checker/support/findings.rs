@@ -56,6 +56,19 @@ pub(crate) struct Rank {
     pub(crate) span: u64,
 }
 
+impl Rank {
+    /// Returns the rank of a counterexample with this many operations, whatever it spans.
+    pub(crate) fn operations(operations: u64) -> Rank {
+        Rank { operations, span: 0 }
+    }
+}
+
+impl From<(u64, u64)> for Rank {
+    fn from((operations, span): (u64, u64)) -> Rank {
+        Rank { operations, span }
+    }
+}
+
 /// The anomalies that one checker has found so far.
 #[derive(Clone, Debug)]
 pub(crate) struct Findings<P> {
@@ -79,15 +92,15 @@ impl<P: Copy> Findings<P> {
             .or_insert(candidate);
     }
 
-    /// Records an anomaly whose [`Rank`] is `(operations, span)`.
+    /// Like [`Findings::push`], from the parts of a candidate.
     pub(crate) fn add(
         &mut self,
         kind: AnomalyKind,
         culprit: OperationId,
-        (operations, span): (u64, u64),
+        rank: impl Into<Rank>,
         proof: P,
     ) {
-        self.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
+        self.push(Candidate { kind, culprit, rank: rank.into(), proof });
     }
 
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&Candidate<P>) -> bool) {
@@ -144,29 +157,19 @@ fn judge(
     for candidate in &candidates {
         judgement.count(candidate.kind, candidate.culprit);
     }
-    // Culprit and kind make the order independent of the hash map. Lost writes are listed in order
-    // of invocation: all their proofs end with the same final read, and the reader wants to see
-    // where the loss began.
-    let span = |candidate: &Candidate<usize>| match candidate.kind {
-        AnomalyKind::LostWrite => 0,
-        _ => candidate.rank.span,
-    };
-    candidates.sort_by_key(|candidate| {
-        (candidate.rank.operations, span(candidate), candidate.culprit, candidate.kind)
-    });
+
+    candidates.sort_by_key(listing_order);
     limit(&mut candidates, |candidate| candidate.kind);
     let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
-    let size = |anomaly: &Anomaly| anomaly.operations.len() + anomaly.swaps.len();
+
     // Sort again by the real size: the rank only estimated the number of swaps. The sort is stable,
     // so the rank still breaks ties.
-    anomalies.sort_by_key(size);
-    let (mut swaps, mut kinds) = (0, BTreeSet::new());
-    anomalies.retain(|anomaly| {
-        swaps += anomaly.swaps.len();
-        kinds.insert(anomaly.kind) || swaps <= SWAPS_MAX
-    });
-    judgement.verdict = clean_verdict;
-    if !anomalies.is_empty() {
+    anomalies.sort_by_key(|anomaly| anomaly.operations.len() + anomaly.swaps.len());
+    limit_swaps(&mut anomalies);
+
+    if anomalies.is_empty() {
+        judgement.verdict = clean_verdict;
+    } else {
         judgement.verdict = Verdict::Fail;
         judgement.summary = summarize(&judgement.found);
     }
@@ -174,13 +177,35 @@ fn judge(
     judgement
 }
 
+/// Returns the sort key of a candidate. Culprit and kind make the order independent of the hash map.
+fn listing_order(candidate: &Candidate<usize>) -> (Rank, OperationId, AnomalyKind) {
+    // Lost writes are listed in order of invocation: all their proofs end with the same final read,
+    // and the reader wants to see where the loss began.
+    let rank = match candidate.kind {
+        AnomalyKind::LostWrite => Rank::operations(candidate.rank.operations),
+        _ => candidate.rank,
+    };
+    (rank, candidate.culprit, candidate.kind)
+}
+
+/// Keeps the first anomaly of each kind, and the others until the swaps exceed [`SWAPS_MAX`].
+fn limit_swaps(anomalies: &mut Vec<Anomaly>) {
+    let mut swaps = 0;
+    let mut kinds = BTreeSet::new();
+    anomalies.retain(|anomaly| {
+        swaps += anomaly.swaps.len();
+        let is_first = kinds.insert(anomaly.kind);
+        is_first || swaps <= SWAPS_MAX
+    });
+}
+
 /// Keeps the first anomaly of each kind, and then the first others up to
 /// [`Judgement::ANOMALIES_MAX`].
 fn limit<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
     let mut kinds: BTreeSet<AnomalyKind> = found.iter().map(&kind).collect();
     let mut room = Judgement::ANOMALIES_MAX - kinds.len();
-    found.retain(|one| {
-        let is_first = kinds.remove(&kind(one));
+    found.retain(|anomaly| {
+        let is_first = kinds.remove(&kind(anomaly));
         let is_listed = is_first || room > 0;
         room -= usize::from(is_listed && !is_first);
         is_listed

@@ -21,11 +21,15 @@ impl<T: Copy> Rows<T> {
 
     /// Like [`Rows::of`], but iterates over the pairs twice instead of storing them.
     pub(crate) fn collect(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Rows<T> {
+        // Count each row two places to the right. After summing up, `starts[row + 1]` is the start
+        // of `row`.
         let mut starts = vec![0_u32; rows + 2];
         pairs.clone().for_each(|(row, _)| starts[row as usize + 2] += 1);
         for row in 2..starts.len() {
             starts[row] = starts[row].checked_add(starts[row - 1]).expect("fewer than 2^32 items");
         }
+
+        // Filling a row advances `starts[row + 1]` to its end, which is the start of the next row.
         let count = starts[rows + 1] as usize;
         let mut items = pairs.clone().next().map_or_else(Vec::new, |(_, first)| vec![first; count]);
         pairs.for_each(|(row, item)| {
@@ -33,6 +37,7 @@ impl<T: Copy> Rows<T> {
             items[*next as usize] = item;
             *next += 1;
         });
+
         starts.pop();
         Rows { starts, items }
     }

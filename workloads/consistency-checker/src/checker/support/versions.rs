@@ -91,7 +91,12 @@ pub(crate) enum UnsupportedKey {
 
 /// Returns a reason for `unknown` if the history has an operation that registers do not have.
 pub(crate) fn beyond_registers(history: &History) -> Option<String> {
-    let is_beyond = |op: &Op| match op {
+    let beyond = history.operations.iter().find(|operation| is_beyond_registers(&operation.op))?;
+    Some(format!("registers with \"{}\" are undecided", beyond.op))
+}
+
+fn is_beyond_registers(op: &Op) -> bool {
+    match op {
         Op::Increment { .. }
         | Op::Add { .. }
         | Op::ReadSiblings { .. }
@@ -116,9 +121,7 @@ pub(crate) fn beyond_registers(history: &History) -> Option<String> {
         | Op::CompareAndSet { .. }
         | Op::Delete { .. }
         | Op::List { .. } => false,
-    };
-    let beyond = history.operations.iter().find(|operation| is_beyond(&operation.op))?;
-    Some(format!("registers with \"{}\" are undecided", beyond.op))
+    }
 }
 
 /// Groups operations by key, in order of first use. Omits local reads, and reads of a prefix, which
@@ -158,6 +161,7 @@ impl<'h> Versions<'h> {
             first_read_end: (NEVER, None),
             last_read_begin: (0, None),
         };
+
         let mut versions = Versions {
             history,
             key,
@@ -168,10 +172,12 @@ impl<'h> Versions<'h> {
             by_value: FxHashMap::default(),
             failed: FxHashMap::default(),
         };
+
         for id in operations {
             versions.record_write(history.operation(*id))?;
         }
         versions.link();
+
         for id in operations {
             versions.record_observation(history.operation(*id));
         }
@@ -214,47 +220,24 @@ impl<'h> Versions<'h> {
         path
     }
 
+    /// Adds the version that an operation may have written.
     fn record_write(&mut self, operation: &Operation) -> Result<(), UnsupportedKey> {
+        if is_beyond_registers(&operation.op) {
+            return Err(UnsupportedKey::BeyondRegisters);
+        }
+        let has_failed = matches!(operation.outcome, Outcome::Fail(_));
         let value = match &operation.op {
             Op::Write { value, .. } | Op::CompareAndSet { value, .. } => *value,
-            Op::Delete { .. } if matches!(operation.outcome, Outcome::Fail(_)) => return Ok(()),
-            Op::Delete { .. } => return Err(UnsupportedKey::Deletes),
-            Op::Read { .. } | Op::List { .. } => return Ok(()),
-            Op::Increment { .. }
-            | Op::Add { .. }
-            | Op::ReadSiblings { .. }
-            | Op::WriteSiblings { .. }
-            | Op::Append { .. }
-            | Op::ReadList { .. }
-            | Op::Enqueue { .. }
-            | Op::Dequeue { .. }
-            | Op::ReadQueue { .. }
-            | Op::Acquire { .. }
-            | Op::Renew { .. }
-            | Op::Release { .. }
-            | Op::WriteGuarded { .. }
-            | Op::ReadGuarded { .. }
-            | Op::Watch { .. }
-            | Op::Send { .. }
-            | Op::Poll { .. }
-            | Op::Transaction(_)
-            | Op::Once { .. } => return Err(UnsupportedKey::BeyondRegisters),
+            Op::Delete { .. } if !has_failed => return Err(UnsupportedKey::Deletes),
+            _ => return Ok(()),
         };
-        let is_swap = matches!(operation.op, Op::CompareAndSet { .. });
-        match &operation.outcome {
-            Outcome::Fail(reason) => {
-                if is_swap && &*reason.0 == Reason::MISMATCH {
-                    self.silent_mismatches += 1;
-                }
-                self.failed.insert(value, operation.id);
-                return Ok(());
-            }
-            Outcome::Ok(Reply::Compared { swapped: false, .. }) => {
-                self.failed.insert(value, operation.id);
-                return Ok(());
-            }
-            Outcome::Ok(_) | Outcome::Info(_) => {}
+
+        let was_refused = matches!(operation.reply(), Some(Reply::Compared { swapped: false, .. }));
+        if has_failed || was_refused {
+            self.record_failed_write(operation, value);
+            return Ok(());
         }
+
         if self.by_value.insert(value, self.versions.len()).is_some() {
             return Err(UnsupportedKey::RepeatedValues);
         }
@@ -271,6 +254,17 @@ impl<'h> Versions<'h> {
             last_read_begin: (0, None),
         });
         Ok(())
+    }
+
+    /// Records a write of `value` that certainly had no effect.
+    fn record_failed_write(&mut self, operation: &Operation, value: Value) {
+        if let (Op::CompareAndSet { .. }, Outcome::Fail(reason)) =
+            (&operation.op, &operation.outcome)
+            && &*reason.0 == Reason::MISMATCH
+        {
+            self.silent_mismatches += 1;
+        }
+        self.failed.insert(value, operation.id);
     }
 
     /// Looks up what each compare-and-set expected, now that all values are known.
@@ -290,56 +284,56 @@ impl<'h> Versions<'h> {
         }
     }
 
+    /// Records the value that a read or a compare-and-set saw.
     fn record_observation(&mut self, operation: &Operation) {
-        let id = operation.id;
-        match (&operation.op, &operation.outcome) {
-            (Op::Read { .. }, Outcome::Ok(Reply::Read(value))) => self.read(operation, *value),
-            (
-                Op::CompareAndSet { expect, .. },
-                Outcome::Ok(Reply::Compared { swapped: false, observed }),
-            ) => {
-                if expect == observed {
-                    self.invalid_observations
-                        .push(InvalidObservation::RefusedMatch { operation: id });
+        match (&operation.op, operation.reply()) {
+            (Op::Read { .. }, Some(Reply::Read(value))) => self.record_read(operation, *value),
+            (Op::CompareAndSet { expect, .. }, Some(Reply::Compared { swapped, observed })) => {
+                if *swapped {
+                    self.record_swap(operation.id, *expect, *observed);
+                } else if expect == observed {
+                    let invalid = InvalidObservation::RefusedMatch { operation: operation.id };
+                    self.invalid_observations.push(invalid);
                 } else {
-                    self.read(operation, *observed);
-                }
-            }
-            (
-                Op::CompareAndSet { expect, .. },
-                Outcome::Ok(Reply::Compared { swapped: true, observed }),
-            ) => {
-                if expect != observed {
-                    self.invalid_observations
-                        .push(InvalidObservation::SwappedMismatch { operation: id });
-                    return;
-                }
-                match self.version_of(*expect) {
-                    Some(parent) => self.see(parent, id),
-                    None => self.unwritten(id, *expect),
+                    self.record_read(operation, *observed);
                 }
             }
             _ => {}
         }
     }
 
-    fn read(&mut self, operation: &Operation, value: Option<Value>) {
-        let Some(version) = self.version_of(value) else {
-            return self.unwritten(operation.id, value);
-        };
-        let at = &mut self.versions[version];
-        at.first_read_end = at.first_read_end.min((end(operation), Some(operation.id)));
-        at.last_read_begin = at.last_read_begin.max((begin(operation), Some(operation.id)));
-        self.see(version, operation.id);
+    /// Records the value that a successful compare-and-set replaced.
+    fn record_swap(&mut self, swap: OperationId, expected: Option<Value>, observed: Option<Value>) {
+        if expected != observed {
+            self.invalid_observations.push(InvalidObservation::SwappedMismatch { operation: swap });
+            return;
+        }
+
+        match self.version_of(expected) {
+            Some(parent) => self.mark_effective(parent, swap),
+            None => self.record_unwritten(swap, expected),
+        }
     }
 
-    /// Marks a version and its ancestors as effective, because `by` observed it.
-    fn see(&mut self, version: VersionId, by: OperationId) {
-        let (mut version, seen_by, mut by) = (version, by, by);
+    fn record_read(&mut self, operation: &Operation, value: Option<Value>) {
+        let Some(version) = self.version_of(value) else {
+            return self.record_unwritten(operation.id, value);
+        };
+
+        let seen = &mut self.versions[version];
+        seen.first_read_end = seen.first_read_end.min((end(operation), Some(operation.id)));
+        seen.last_read_begin = seen.last_read_begin.max((begin(operation), Some(operation.id)));
+        self.mark_effective(version, operation.id);
+    }
+
+    /// Marks a version and its ancestors as effective, because `seen_by` observed it.
+    fn mark_effective(&mut self, mut version: VersionId, seen_by: OperationId) {
+        let mut witness = seen_by;
         // An acknowledged compare-and-set marks its own ancestors.
         while !self.versions[version].effective {
             self.versions[version].effective = true;
-            self.versions[version].witness = Some(by);
+            self.versions[version].witness = Some(witness);
+
             let Some(writer) = self.versions[version].writer else { return };
             match self.versions[version].parent {
                 Parent::None => return,
@@ -348,12 +342,15 @@ impl<'h> Versions<'h> {
                         .push(InvalidObservation::FromUnwritten { seen_by, swap: writer });
                     return;
                 }
-                Parent::From(parent) => (version, by) = (parent, writer),
+                Parent::From(parent) => {
+                    version = parent;
+                    witness = writer;
+                }
             }
         }
     }
 
-    fn unwritten(&mut self, seen_by: OperationId, value: Option<Value>) {
+    fn record_unwritten(&mut self, seen_by: OperationId, value: Option<Value>) {
         let failed = value.and_then(|value| self.failed.get(&value)).copied();
         self.invalid_observations.push(InvalidObservation::Unwritten { seen_by, failed });
     }

@@ -38,11 +38,11 @@ pub(super) fn within(forbidden: Cycles) -> impl Iterator<Item = Cycles> {
 /// Returns the most severe class to which a cycle belongs.
 pub(super) fn of_steps(steps: &[Step]) -> Cycles {
     let has = |how: fn(&Dependency) -> bool| steps.iter().any(|step| how(&step.how));
-    let is_rw = |step: &Step| matches!(step.how, Dependency::Rw(_));
     let successors = steps.iter().cycle().skip(1);
-    let are_adjacent = steps.iter().zip(successors).any(|(step, next)| is_rw(step) && is_rw(next));
+    let are_adjacent =
+        steps.iter().zip(successors).any(|(step, next)| step.is_rw() && next.is_rw());
 
-    let rw_edges = match steps.iter().filter(|step| is_rw(step)).count() {
+    let rw_edges = match steps.iter().filter(|step| step.is_rw()).count() {
         // Whichever of the two writes came first, a reader missed one.
         0 if has(|how| matches!(how, Dependency::Superseded { .. })) => RwEdges::One,
         0 => RwEdges::None,

@@ -18,8 +18,8 @@ use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
 use super::graph::{Dependency, Step};
-use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
-use super::paths::{Paths, Sessions};
+use super::objects::{NO_TRANSACTION, Node, Overwrite, Transactions, Version};
+use super::paths::{Paths, SessionPosition, Sessions};
 use super::{Cycle, Holds};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
@@ -30,29 +30,17 @@ const CLOCKS_MAX: usize = 1 << 24;
 
 /// Checks that transactions overwrite each other in one order (no G0).
 pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
-    let mut order = CommitOrder::of(transactions);
-    for (from, to, object) in &transactions.overwritten {
-        let version = order.written(*to, *object).filter(|_| !is_seeded(Bug::AllowsDirtyWrites));
-        let how = version.map(Dependency::Overwritten);
-        order.steps.extend(how.map(|how| Step { from: *from, to: *to, how }));
+    let mut order = CommitOrder::new(transactions);
+    if !is_seeded(Bug::AllowsDirtyWrites) {
+        order.add_overwrites();
     }
-    if let Some(steps) = cycle(transactions, &order.steps, None) {
+    if let Some(steps) = find_cycle(transactions, &order.steps, None) {
         return order.refuted(steps, Vec::new());
     }
+
     // A store that installs writes at the commit may order a write before the uncommitted value that its
     // transaction had read. One that writes in place may not, so such a cycle decides nothing.
-    for reader in &order.sessions.nodes {
-        for read in transactions.reads.get(*reader) {
-            let object = transactions.versions[*read as usize].object;
-            let overwritten = (*reader, transactions.writer(*read), object);
-            if !transactions.object_of(*read).is_list
-                && order.written(*reader, object).is_some()
-                && transactions.overwritten.binary_search(&overwritten).is_err()
-            {
-                order.steps.extend(transactions.read_step(*read, *reader));
-            }
-        }
-    }
+    order.add_reads_before_writes();
     if order.has_cycle(&[]) { Holds::Unknown } else { Holds::Yes }
 }
 
@@ -63,67 +51,40 @@ pub(super) fn check(
     visible: VisibleWriters,
     sessions: bool,
 ) -> Holds {
-    let mut order = CommitOrder::of(transactions);
-    let written = order.steps.len();
-    order.add_reads();
-    let read = order.steps.len();
-    if sessions {
-        order.steps.extend(order.sessions.steps());
-    }
+    let mut order = CommitOrder::new(transactions);
+    let stages = order.add_direct_dependencies(sessions);
 
-    // One kind of dependency is added at a time, so that a cycle is named after the fewest kinds it needs.
-    let stages = [(written, None), (read, None), (order.steps.len(), Some(&order.sessions))];
-    let refute_directly = || {
-        let cycle =
-            |(end, sessions): &(usize, _)| cycle(transactions, &order.steps[..*end], *sessions);
-        let steps = stages[..2 + usize::from(sessions)].iter().find_map(cycle)?;
-        Some(order.refuted(steps, Vec::new()))
-    };
-
-    // The causal past exists only without such cycles. The other levels look for them only after a failure.
+    // The causal past exists only without cycles of direct dependencies. The other levels that infer
+    // dependencies look for such cycles only after a failure.
     let is_causal = visible == VisibleWriters::CausalPast;
     if (is_causal || visible == VisibleWriters::None) && order.has_cycle(&[]) {
-        return refute_directly().expect("the last stage has all dependencies");
+        return order.refute_directly(&stages).expect("the last stage has all dependencies");
+    }
+    if visible == VisibleWriters::None {
+        return Holds::Yes;
     }
 
     let past = is_causal.then(|| order.causal_steps());
-    let inferred = match (visible, &past) {
-        (VisibleWriters::None, _) => return Holds::Yes,
-        (_, Some(past)) => order.infer_from_past(past),
-        _ => order.infer_from_reads(visible, sessions),
+    let inferred = match &past {
+        Some(past) => order.infer_from_past(past),
+        None => order.infer_from_reads(visible, sessions),
     };
     if inferred.as_ref().is_ok_and(|inferred| !order.has_cycle(inferred)) {
         return Holds::Yes;
     }
-    if let Some(refuted) = refute_directly() {
+
+    // A cycle without inferred dependencies is the simpler proof.
+    if let Some(refuted) = order.refute_directly(&stages) {
         return refuted;
     }
-
-    let path = |from: Node, reader: Node| match &past {
-        Some(past) => {
-            let steps_from = &|node, steps: &mut Vec<Step>| steps.extend(past.get(node));
-            let paths = Paths { sessions: Some(&order.sessions), steps_from };
-            paths.shortest(from, reader).expect("the writer is in the causal past of the reader")
-        }
-        None => vec![order.direct_step(from, reader)],
-    };
-    let mut inferred = match inferred {
-        Ok(inferred) => inferred,
-        Err(Stop::TimeOver) => return Holds::Unknown,
+    match inferred {
+        Ok(inferred) => order.refute_with_inferred(inferred, past.as_ref(), sessions),
         Err(Stop::Missed(missed)) => {
-            return order
-                .refuted([vec![missed], path(missed.to, missed.from)].concat(), Vec::new());
+            let path = order.visibility_path(past.as_ref(), missed.to, missed.from);
+            order.refuted([vec![missed], path].concat(), Vec::new())
         }
-    };
-    inferred.splice(0..0, order.steps.iter().copied());
-    let steps = cycle(transactions, &inferred, sessions.then_some(&order.sessions));
-    let steps = steps.expect("the dependencies have a cycle");
-    let reasons = steps.iter().filter_map(|step| match step.how {
-        Dependency::Superseded { reader, .. } => Some(path(step.from, reader)),
-        _ => None,
-    });
-    let reasons = reasons.collect();
-    order.refuted(steps, reasons)
+        Err(Stop::TimeOver) => Holds::Unknown,
+    }
 }
 
 /// The reason why the inference of dependencies ended early.
@@ -133,50 +94,113 @@ enum Stop {
     TimeOver,
 }
 
+/// A prefix of [`CommitOrder::steps`] that ends with the last dependency of some kind.
+struct Stage {
+    end: usize,
+    has_sessions: bool,
+}
+
+/// A version that a transaction wrote. Sorts by object.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ObjectWrite {
+    object: u32,
+    version: Version,
+}
+
+/// A version, and the position of its writer.
+#[derive(Clone, Copy)]
+struct SessionWrite {
+    position: SessionPosition,
+    version: Version,
+}
+
+/// The constraints on the order of commits.
 struct CommitOrder<'t, 'h> {
     transactions: &'t Transactions<'h>,
     sessions: Sessions,
     /// The index of each version in its object's version order.
     positions: Vec<usize>,
     /// For each transaction, the objects that it wrote and their versions, sorted.
-    writes: Rows<(u32, Version)>,
+    writes: Rows<ObjectWrite>,
     /// The dependencies that need no inference.
     steps: Vec<Step>,
 }
 
 impl<'t, 'h> CommitOrder<'t, 'h> {
     /// Starts with the ww dependencies that the order of list elements gives.
-    fn of(transactions: &'t Transactions<'h>) -> Self {
-        let sessions = Sessions::of(transactions);
-        let mut writes: Vec<(Node, (u32, Version))> = Vec::new();
+    fn new(transactions: &'t Transactions<'h>) -> Self {
+        let sessions = Sessions::new(transactions);
+
+        let mut writes: Vec<(Node, ObjectWrite)> = Vec::new();
         for node in &sessions.nodes {
             let first = writes.len();
-            let own = transactions.writes.get(*node).iter();
-            writes.extend(
-                own.map(|own| (*node, (transactions.versions[*own as usize].object, *own))),
-            );
+            for version in transactions.writes.get(*node).iter().copied() {
+                let object = transactions.object_index(version);
+                writes.push((*node, ObjectWrite { object, version }));
+            }
             writes[first..].sort_unstable();
         }
-        let mut steps = Vec::new();
-        let lists =
-            transactions.objects.iter().filter(|object| object.is_list && !object.is_incompatible);
-        for list in lists.filter(|_| !is_seeded(Bug::IgnoresListOrder)) {
-            // Elements that no read saw come after the last one that some read saw.
-            for (position, later) in list.order.iter().enumerate().skip(1) {
-                steps.extend(
-                    transactions.write_step(list.order[position.min(list.known) - 1], *later),
-                );
-            }
+
+        CommitOrder {
+            transactions,
+            sessions,
+            positions: transactions.positions(),
+            writes: Rows::of(transactions.is_included.len(), &writes),
+            steps: list_order_steps(transactions),
         }
-        let writes = Rows::of(transactions.is_included.len(), &writes);
-        CommitOrder { transactions, sessions, positions: transactions.positions(), writes, steps }
     }
 
     /// Returns the last version of `object` that `node` wrote.
-    fn written(&self, node: Node, object: u32) -> Option<Version> {
+    fn last_write(&self, node: Node, object: u32) -> Option<Version> {
         let writes = self.writes.get(node);
-        let last = writes[..writes.partition_point(|(other, _)| *other <= object)].last()?;
-        (last.0 == object).then_some(last.1)
+        let end = writes.partition_point(|write| write.object <= object);
+        writes[..end].last().filter(|write| write.object == object).map(|write| write.version)
+    }
+
+    /// Adds a dependency for each write that its own transaction saw overwritten.
+    fn add_overwrites(&mut self) {
+        let transactions = self.transactions;
+        for Overwrite { reader, writer, object } in transactions.overwritten.iter().copied() {
+            if let Some(version) = self.last_write(writer, object) {
+                self.steps.push(Step {
+                    from: reader,
+                    to: writer,
+                    how: Dependency::Overwritten(version),
+                });
+            }
+        }
+    }
+
+    /// Adds the wr dependencies of the reads of a register that precede a write of it in their transaction.
+    fn add_reads_before_writes(&mut self) {
+        let transactions = self.transactions;
+        for reader in self.sessions.nodes.iter().copied() {
+            for read in transactions.reads.get(reader).iter().copied() {
+                let object = transactions.object_index(read);
+                let overwrite = Overwrite { reader, writer: transactions.writer(read), object };
+                if !transactions.is_list(read)
+                    && self.last_write(reader, object).is_some()
+                    && transactions.overwritten.binary_search(&overwrite).is_err()
+                {
+                    self.steps.extend(transactions.read_step(read, reader));
+                }
+            }
+        }
+    }
+
+    /// Adds the wr dependencies, and with `sessions` those of session order. Returns where each kind ends,
+    /// beginning with the ww dependencies.
+    fn add_direct_dependencies(&mut self, sessions: bool) -> Vec<Stage> {
+        let mut stages = vec![Stage { end: self.steps.len(), has_sessions: false }];
+
+        self.add_reads();
+        stages.push(Stage { end: self.steps.len(), has_sessions: false });
+
+        if sessions {
+            self.steps.extend(self.sessions.steps());
+            stages.push(Stage { end: self.steps.len(), has_sessions: true });
+        }
+        stages
     }
 
     /// Adds the wr dependencies.
@@ -195,101 +219,105 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         !strongly_connected(&Rows::collect(self.transactions.is_included.len(), edges)).is_empty()
     }
 
+    /// Looks for a cycle of direct dependencies. One kind of dependency is added at a time, so that a
+    /// cycle is named after the fewest kinds it needs.
+    fn refute_directly(&self, stages: &[Stage]) -> Option<Holds> {
+        for stage in stages {
+            let sessions = stage.has_sessions.then_some(&self.sessions);
+            if let Some(steps) = find_cycle(self.transactions, &self.steps[..stage.end], sessions) {
+                return Some(self.refuted(steps, Vec::new()));
+            }
+        }
+        None
+    }
+
+    /// Finds the cycle that the `inferred` dependencies close, and the reason for each of them in it.
+    fn refute_with_inferred(
+        &self,
+        mut inferred: Vec<Step>,
+        past: Option<&Rows<Step>>,
+        sessions: bool,
+    ) -> Holds {
+        inferred.splice(0..0, self.steps.iter().copied());
+        let cycle = find_cycle(self.transactions, &inferred, sessions.then_some(&self.sessions));
+        let steps = cycle.expect("the dependencies have a cycle");
+
+        let mut reasons = Vec::new();
+        for step in &steps {
+            if let Dependency::Superseded { reader, .. } = step.how {
+                reasons.push(self.visibility_path(past, step.from, reader));
+            }
+        }
+        self.refuted(steps, reasons)
+    }
+
+    /// Returns the dependencies that make `writer` visible to `reader`: a path through the causal
+    /// `past`, or a single step for the levels without one.
+    fn visibility_path(&self, past: Option<&Rows<Step>>, writer: Node, reader: Node) -> Vec<Step> {
+        let Some(past) = past else { return vec![self.direct_step(writer, reader)] };
+
+        let steps_from = &|node, steps: &mut Vec<Step>| steps.extend(past.get(node));
+        let paths = Paths { sessions: Some(&self.sessions), steps_from };
+        paths.shortest(writer, reader).expect("the writer is in the causal past of the reader")
+    }
+
     fn refuted(&self, steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Holds {
         let witnesses = self.transactions.readers_of_lists(&steps);
-        Holds::No(Cycle { witnesses, ..Cycle::of_reads(steps, reasons) })
+        Holds::No(Cycle { witnesses, ..Cycle::from_reads(steps, reasons) })
     }
 
     /// Infers the dependency that follows if version `visible` is visible to a reader of version
     /// `read`.
     fn infer(&self, visible: Version, reader: Node, read: Version) -> Result<Option<Step>, Stop> {
         let object = self.transactions.object_of(read);
-        let (from, to) = (self.transactions.writer(visible), self.transactions.writer(read));
+        let from = self.transactions.writer(visible);
+        let to = self.transactions.writer(read);
         if from == to || from == reader || from == NO_TRANSACTION || object.is_incompatible {
             return Ok(None);
         }
-        let [place_visible, place_read] =
-            [visible, read].map(|version| self.positions[version as usize]);
-        if place_visible.min(place_read) >= object.known {
+
+        // If the order of the two versions is open, the read decides it.
+        let visible_position = self.positions[visible as usize];
+        let read_position = self.positions[read as usize];
+        if visible_position.min(read_position) >= object.known {
             return Ok(Some(Step { from, to, how: Dependency::Superseded { reader, read } }));
         }
-        match place_visible < place_read {
-            true => Ok(None),
-            false => {
-                Err(Stop::Missed(Step { from: reader, to: from, how: Dependency::Rw(visible) }))
-            }
+
+        if visible_position < read_position {
+            Ok(None)
+        } else {
+            Err(Stop::Missed(Step { from: reader, to: from, how: Dependency::Rw(visible) }))
         }
     }
 
     /// Infers dependencies from the transactions that each reader read from, and from its session.
     fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
-        let transactions = self.transactions;
-        let is_atomic = visible == VisibleWriters::ReadFrom || is_seeded(Bug::SeesLaterReads);
         let sees_session =
             sessions && visible == VisibleWriters::ReadFrom && !is_seeded(Bug::ForgetsOwnSession);
-        let mut steps = Vec::new();
-        // For each transaction, the last reader that was compared with it.
-        let mut compared = vec![NO_TRANSACTION; transactions.is_included.len()];
-        let mut last_of_session: FxHashMap<(u32, u32), Version> = FxHashMap::default();
-        // (object, index among the transaction's reads, version)
-        let mut reads: Vec<(u32, usize, Version)> = Vec::new();
+        let mut inference = ReadInference {
+            order: self,
+            is_atomic: visible == VisibleWriters::ReadFrom || is_seeded(Bug::SeesLaterReads),
+            last_compared: vec![NO_TRANSACTION; self.transactions.is_included.len()],
+            last_of_session: FxHashMap::default(),
+            reads: Vec::new(),
+            steps: Vec::new(),
+        };
+
         for reader in self.sessions.nodes.iter().copied() {
             if reader % 256 == 255 && self.transactions.budget.is_time_over() {
                 return Err(Stop::TimeOver);
             }
-            let own = transactions.reads.get(reader).iter().copied().enumerate();
-            reads.clear();
-            let object = |read: Version| transactions.versions[read as usize].object;
-            reads.extend(own.clone().map(|(at, read)| (object(read), at, read)));
-            reads.sort_unstable();
+
+            inference.load_reads(reader);
             if sees_session {
-                let session = self.sessions.positions[reader as usize].0;
-                for (object, _, read) in &reads {
-                    if let Some(last) = last_of_session.get(&(session, *object)) {
-                        steps.extend(self.infer(*last, reader, *read)?);
-                    }
-                }
-                let writes = self.writes.get(reader).iter();
-                last_of_session.extend(writes.map(|(object, own)| ((session, *object), *own)));
+                inference.compare_with_session(reader)?;
             }
-            if reads.len() < 2 {
-                continue;
-            }
-            // With these, a writer needs to be compared only with the next read of each object.
-            for pair in reads.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-                steps.extend(self.infer(pair[0].2, reader, pair[1].2)?);
-            }
-            for (at, read) in own {
-                let since = if is_atomic { 0 } else { at + 1 };
-                for shown in transactions.shown_by(read, &self.positions) {
-                    let writer = transactions.writer(*shown);
-                    if writer == NO_TRANSACTION
-                        || transactions.object_of(read).is_incompatible
-                        || std::mem::replace(&mut compared[writer as usize], reader) == reader
-                    {
-                        continue;
-                    }
-                    let mut compare = |object: u32, version: Option<Version>| {
-                        let next = reads.partition_point(|read| (read.0, read.1) < (object, since));
-                        let next = reads.get(next).filter(|read| read.0 == object);
-                        if let Some((version, (_, _, read))) = version.zip(next) {
-                            steps.extend(self.infer(version, reader, *read)?);
-                        }
-                        Ok(())
-                    };
-                    // Iterating over the shorter list gives the bound of n^1.5.
-                    let writes = self.writes.get(writer);
-                    if writes.len() <= reads.len() {
-                        writes.iter().try_for_each(|write| compare(write.0, Some(write.1)))?;
-                    } else {
-                        let mut objects = reads.iter().map(|read| read.0);
-                        objects
-                            .try_for_each(|object| compare(object, self.written(writer, object)))?;
-                    }
-                }
+            if inference.reads.len() >= 2 {
+                inference.compare_repeated_reads(reader)?;
+                inference.compare_with_writers(reader)?;
             }
         }
-        Ok(steps)
+        Ok(inference.steps)
     }
 
     /// Returns the wr or session dependency that makes `from` directly visible to `reader`.
@@ -297,12 +325,12 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         let transactions = self.transactions;
         let reads = transactions.reads.get(reader).iter();
         let mut shown = reads.flat_map(|read| transactions.shown_by(*read, &self.positions));
-        let read = shown.find(|version| transactions.writer(**version) == from);
-        Step {
-            from,
-            to: reader,
-            how: read.map_or(Dependency::Session, |read| Dependency::Wr(*read)),
-        }
+
+        let how = match shown.find(|version| transactions.writer(**version) == from) {
+            Some(version) => Dependency::Wr(*version),
+            None => Dependency::Session,
+        };
+        Step { from, to: reader, how }
     }
 
     /// Returns the wr and session dependencies, indexed by their source.
@@ -312,103 +340,293 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             let members = self.sessions.members.get(session);
             steps.extend(self.transactions.reads_of_session(members, &self.positions));
         }
-        steps.retain(|step| {
-            !matches!(step.how, Dependency::Wr(read) if self.transactions.object_of(read).is_incompatible)
+        steps.retain(|step| match step.how {
+            Dependency::Wr(read) => !self.transactions.object_of(read).is_incompatible,
+            _ => true,
         });
+
         steps.extend(self.sessions.steps());
-        by_start(self.transactions, &steps)
+        by_source(self.transactions, &steps)
     }
 
     /// Infers dependencies from the causal past of each reader. In each session only the last
     /// visible write of the object matters, and only if it does not already precede the write that
     /// was read.
     fn infer_from_past(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
-        let (transactions, sessions) = (self.transactions, &self.sessions);
         let order = topological_order(past);
-        // For each object: (session, index in the session, version) of each write, sorted.
-        let members = (0..sessions.count()).flat_map(|session| sessions.members.get(session));
-        let writes = members.flat_map(|node| {
-            let (session, position) = sessions.positions[*node as usize];
-            self.writes
-                .get(*node)
-                .iter()
-                .map(move |(object, own)| (*object, (session, position, *own)))
-        });
-        let writes = Rows::collect(transactions.objects.len(), writes);
-        let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(sessions.count().max(1) as usize);
-        let (mut steps, mut clocks) = (Vec::new(), Vec::new());
-        for first in (0..sessions.count()).step_by(width) {
-            self.fill_clocks(&mut clocks, past, &order, first, width);
-            let clock = |node: Node, session: u32| match node {
-                NO_TRANSACTION => 0,
-                _ => clocks[node as usize * width + (session - first) as usize],
-            };
-            for (index, object) in (0..).zip(&transactions.objects) {
-                let writes = writes.get(index);
-                let bound = |session: u32| writes.partition_point(|write| write.0 < session);
-                let writes = &writes[bound(first)..bound(first + width as u32)];
-                let by_session: Vec<_> = writes.chunk_by(|one, two| one.0 == two.0).collect();
+        let writes = self.writes_by_object();
+
+        // Each pass covers as many sessions as fit into memory.
+        let session_count = self.sessions.count();
+        let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(session_count.max(1) as usize);
+        let mut clocks = VectorClocks { first_session: 0, width, entries: Vec::new() };
+        let mut steps = Vec::new();
+
+        for first_session in (0..session_count).step_by(width) {
+            clocks.first_session = first_session;
+            clocks.compute(&self.sessions, past, &order);
+
+            for (index, object) in (0..).zip(&self.transactions.objects) {
+                let by_session = clocks.group_by_session(writes.get(index));
                 for read in &object.order {
                     if read % 1024 == 0 && self.transactions.budget.is_time_over() {
                         return Err(Stop::TimeOver);
                     }
-                    let (writer, readers) =
-                        (transactions.writer(*read), transactions.readers.get(*read));
-                    if readers.is_empty() {
-                        continue;
-                    }
-                    for writes in &by_session {
-                        let session = writes[0].0;
-                        let seen = readers.iter().map(|reader| (clock(*reader, session), *reader));
-                        let (seen, reader) = seen.max().expect("the version has a reader");
-                        let known = clock(writer, session);
-                        if seen <= known {
-                            continue;
-                        }
-                        let visible = &writes[..writes.partition_point(|write| write.1 < seen)];
-                        if let Some(last) = visible.last().filter(|write| write.1 >= known) {
-                            steps.extend(self.infer(last.2, reader, *read)?);
-                        }
-                    }
+                    self.infer_for_version(*read, &by_session, &clocks, &mut steps)?;
                 }
             }
         }
         Ok(steps)
     }
 
-    /// Vector clocks: for each transaction and each of `width` sessions from `first` on, how many
-    /// transactions of the session are in its causal past.
-    fn fill_clocks(
+    /// Returns the writes of each object, sorted by session and by index in the session.
+    fn writes_by_object(&self) -> Rows<SessionWrite> {
+        let sessions = &self.sessions;
+        let members = (0..sessions.count()).flat_map(|session| sessions.members.get(session));
+        let writes = members.flat_map(|node| {
+            let position = sessions.position(*node);
+            let writes = self.writes.get(*node).iter();
+            writes
+                .map(move |write| (write.object, SessionWrite { position, version: write.version }))
+        });
+        Rows::collect(self.transactions.objects.len(), writes)
+    }
+
+    /// Compares the version `read` with the last write of each session that one of its readers had in
+    /// its causal past. `by_session` has the writes of its object.
+    fn infer_for_version(
         &self,
-        clocks: &mut Vec<u32>,
-        past: &Rows<Step>,
-        order: &[Node],
-        first: u32,
-        width: usize,
-    ) {
-        clocks.clear();
-        clocks.resize(past.len() * width, 0);
+        read: Version,
+        by_session: &[&[SessionWrite]],
+        clocks: &VectorClocks,
+        steps: &mut Vec<Step>,
+    ) -> Result<(), Stop> {
+        let writer = self.transactions.writer(read);
+        let readers = self.transactions.readers.get(read);
+        if readers.is_empty() {
+            return Ok(());
+        }
+
+        for writes in by_session {
+            // Only the reader that saw the most of this session matters.
+            let session = writes[0].position.session;
+            let seen = readers.iter().map(|reader| (clocks.get(*reader, session), *reader));
+            let (seen_by_reader, reader) = seen.max().expect("the version has a reader");
+            let seen_by_writer = clocks.get(writer, session);
+            if seen_by_reader <= seen_by_writer {
+                continue;
+            }
+
+            let visible = writes.partition_point(|write| write.position.index < seen_by_reader);
+            if let Some(last) = writes[..visible].last()
+                && last.position.index >= seen_by_writer
+            {
+                steps.extend(self.infer(last.version, reader, read)?);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A read of one transaction. Sorts by object, and then in step order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ObjectRead {
+    object: u32,
+    /// The index among the transaction's reads.
+    index: usize,
+    version: Version,
+}
+
+/// The state of [`CommitOrder::infer_from_reads`], which takes one reader after the other.
+struct ReadInference<'o, 't, 'h> {
+    order: &'o CommitOrder<'t, 'h>,
+    /// Whether a writer is also visible to the reads before the first one that saw it.
+    is_atomic: bool,
+    /// For each transaction, the last reader that was compared with it.
+    last_compared: Vec<Node>,
+    /// For each session and object, the last version that the session wrote.
+    last_of_session: FxHashMap<(u32, u32), Version>,
+    /// The reads of the current reader, sorted.
+    reads: Vec<ObjectRead>,
+    /// The dependencies inferred so far.
+    steps: Vec<Step>,
+}
+
+impl ReadInference<'_, '_, '_> {
+    fn load_reads(&mut self, reader: Node) {
+        let transactions = self.order.transactions;
+        self.reads.clear();
+        for (index, version) in transactions.reads.get(reader).iter().copied().enumerate() {
+            self.reads.push(ObjectRead {
+                object: transactions.object_index(version),
+                index,
+                version,
+            });
+        }
+        self.reads.sort_unstable();
+    }
+
+    /// Compares each read with the session's last write of its object, and then records the reader's writes.
+    fn compare_with_session(&mut self, reader: Node) -> Result<(), Stop> {
+        let order = self.order;
+        let session = order.sessions.position(reader).session;
+        for read in &self.reads {
+            if let Some(last) = self.last_of_session.get(&(session, read.object)) {
+                self.steps.extend(order.infer(*last, reader, read.version)?);
+            }
+        }
+
+        for write in order.writes.get(reader) {
+            self.last_of_session.insert((session, write.object), write.version);
+        }
+        Ok(())
+    }
+
+    /// Orders the versions of successive reads of one object. With these dependencies, a writer needs
+    /// to be compared only with the next read of each object.
+    fn compare_repeated_reads(&mut self, reader: Node) -> Result<(), Stop> {
+        for pair in self.reads.windows(2).filter(|pair| pair[0].object == pair[1].object) {
+            self.steps.extend(self.order.infer(pair[0].version, reader, pair[1].version)?);
+        }
+        Ok(())
+    }
+
+    /// Compares the reads with the writes of each transaction that the reader read from.
+    fn compare_with_writers(&mut self, reader: Node) -> Result<(), Stop> {
+        let order = self.order;
+        let transactions = order.transactions;
+
+        for (index, read) in transactions.reads.get(reader).iter().copied().enumerate() {
+            if transactions.object_of(read).is_incompatible {
+                continue;
+            }
+
+            let since = if self.is_atomic { 0 } else { index + 1 };
+            for shown in transactions.shown_by(read, &order.positions) {
+                let writer = transactions.writer(*shown);
+                if writer != NO_TRANSACTION && self.last_compared[writer as usize] != reader {
+                    self.last_compared[writer as usize] = reader;
+                    self.compare_with_writer(writer, reader, since)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the writes of `writer` with the reads from the index `since` on.
+    fn compare_with_writer(
+        &mut self,
+        writer: Node,
+        reader: Node,
+        since: usize,
+    ) -> Result<(), Stop> {
+        let order = self.order;
+        let writes = order.writes.get(writer);
+
+        // Iterating over the shorter list gives the bound of n^1.5.
+        if writes.len() <= self.reads.len() {
+            for write in writes {
+                if let Some(read) = self.next_read(write.object, since) {
+                    self.steps.extend(order.infer(write.version, reader, read)?);
+                }
+            }
+        } else {
+            for object in self.reads.iter().map(|read| read.object) {
+                if let Some(written) = order.last_write(writer, object)
+                    && let Some(read) = self.next_read(object, since)
+                {
+                    self.steps.extend(order.infer(written, reader, read)?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the version of the first read of `object` from the index `since` on.
+    fn next_read(&self, object: u32, since: usize) -> Option<Version> {
+        let next = self.reads.partition_point(|read| (read.object, read.index) < (object, since));
+        self.reads.get(next).filter(|read| read.object == object).map(|read| read.version)
+    }
+}
+
+/// For each transaction and each of `width` sessions from `first_session` on: how many transactions of
+/// the session are in its causal past.
+struct VectorClocks {
+    first_session: u32,
+    width: usize,
+    /// `width` entries for each transaction.
+    entries: Vec<u32>,
+}
+
+impl VectorClocks {
+    #[inline]
+    fn get(&self, node: Node, session: u32) -> u32 {
+        if node == NO_TRANSACTION {
+            return 0;
+        }
+        self.entries[node as usize * self.width + (session - self.first_session) as usize]
+    }
+
+    /// Passes the clock of each transaction on to its successors in `past`, in topological `order`.
+    fn compute(&mut self, sessions: &Sessions, past: &Rows<Step>, order: &[Node]) {
+        let width = self.width;
+        self.entries.clear();
+        self.entries.resize(past.len() * width, 0);
+
         let mut passed_on = vec![0; width];
         for node in order.iter().filter(|node| !past.get(**node).is_empty()) {
-            passed_on.copy_from_slice(&clocks[*node as usize * width..][..width]);
+            passed_on.copy_from_slice(&self.entries[*node as usize * width..][..width]);
             if is_seeded(Bug::ForgetsIndirectPast) {
                 passed_on.fill(0);
             }
-            let (session, position) = self.sessions.positions[*node as usize];
-            if let Some(own) =
-                session.checked_sub(first).and_then(|at| passed_on.get_mut(at as usize))
+
+            // The past of the successors also has the transaction itself.
+            let SessionPosition { session, index } = sessions.position(*node);
+            if let Some(column) = session.checked_sub(self.first_session)
+                && let Some(entry) = passed_on.get_mut(column as usize)
             {
-                *own = position + 1;
+                *entry = index + 1;
             }
+
             for step in past.get(*node) {
-                let clock = &mut clocks[step.to as usize * width..][..width];
+                let clock = &mut self.entries[step.to as usize * width..][..width];
                 clock.iter_mut().zip(&passed_on).for_each(|(to, from)| *to = (*to).max(*from));
             }
         }
     }
+
+    /// Returns the writes of each session that these clocks cover. `writes` must be sorted by session.
+    fn group_by_session<'w>(&self, writes: &'w [SessionWrite]) -> Vec<&'w [SessionWrite]> {
+        let start_of =
+            |session: u32| writes.partition_point(|write| write.position.session < session);
+        let start = start_of(self.first_session);
+        let end = start_of(self.first_session + self.width as u32);
+
+        let covered = &writes[start..end];
+        covered.chunk_by(|write, next| write.position.session == next.position.session).collect()
+    }
 }
 
-fn by_start(transactions: &Transactions<'_>, steps: &[Step]) -> Rows<Step> {
+/// Returns the ww dependencies that the order of list elements gives.
+fn list_order_steps(transactions: &Transactions<'_>) -> Vec<Step> {
+    if is_seeded(Bug::IgnoresListOrder) {
+        return Vec::new();
+    }
+
+    let mut steps = Vec::new();
+    for list in
+        transactions.objects.iter().filter(|object| object.is_list && !object.is_incompatible)
+    {
+        for (position, later) in list.order.iter().enumerate().skip(1) {
+            // Elements that no read saw come after the last one that some read saw.
+            let earlier = list.order[position.min(list.known) - 1];
+            steps.extend(transactions.write_step(earlier, *later));
+        }
+    }
+    steps
+}
+
+fn by_source(transactions: &Transactions<'_>, steps: &[Step]) -> Rows<Step> {
     Rows::collect(transactions.is_included.len(), steps.iter().map(|step| (step.from, *step)))
 }
 
@@ -421,13 +639,14 @@ fn smallest_component(transactions: &Transactions<'_>, steps: &[Step]) -> Option
     Some(smallest)
 }
 
-fn cycle(
+/// Finds a short cycle in the smallest component. With `sessions`, it may skip ahead in a session.
+fn find_cycle(
     transactions: &Transactions<'_>,
     steps: &[Step],
     sessions: Option<&Sessions>,
 ) -> Option<Vec<Step>> {
     let component = smallest_component(transactions, steps)?;
-    let rows = by_start(transactions, steps);
+    let rows = by_source(transactions, steps);
     let steps_from = &|node, steps: &mut Vec<Step>| {
         if component.binary_search(&node).is_ok() {
             steps.extend(rows.get(node));
@@ -439,19 +658,25 @@ fn cycle(
 /// Sorts an acyclic graph topologically (A. Kahn, 1962).
 fn topological_order(steps: &Rows<Step>) -> Vec<Node> {
     let nodes = 0..steps.len() as Node;
-    let mut waits = vec![0_u32; steps.len()];
-    nodes.clone().flat_map(|node| steps.get(node)).for_each(|step| waits[step.to as usize] += 1);
-    let mut order: Vec<Node> = nodes.filter(|node| waits[*node as usize] == 0).collect();
+    let mut predecessors_left = vec![0_u32; steps.len()];
+    for step in nodes.clone().flat_map(|node| steps.get(node)) {
+        predecessors_left[step.to as usize] += 1;
+    }
+
+    // The part of `order` from `done` on is the queue.
+    let mut order: Vec<Node> =
+        nodes.filter(|node| predecessors_left[*node as usize] == 0).collect();
     let mut done = 0;
     while let Some(node) = order.get(done).copied() {
         done += 1;
         for step in steps.get(node) {
-            waits[step.to as usize] -= 1;
-            if waits[step.to as usize] == 0 {
+            predecessors_left[step.to as usize] -= 1;
+            if predecessors_left[step.to as usize] == 0 {
                 order.push(step.to);
             }
         }
     }
+
     assert_eq!(order.len(), steps.len(), "cycles of reads and sessions were found before");
     order
 }

@@ -12,16 +12,22 @@ pub(super) struct DancingLinks {
 
 impl DancingLinks {
     /// Builds the lists by appending each (list, item) pair in order.
-    pub(super) fn of(rings: usize, items: usize, pairs: &[(u32, u32)]) -> DancingLinks {
+    pub(super) fn new(rings: usize, items: usize, pairs: &[(u32, u32)]) -> DancingLinks {
         let alone: Vec<u32> = (0..(items + rings) as u32).collect();
         let mut links = DancingLinks { next: alone.clone(), previous: alone, items: items as u32 };
+
         for (ring, item) in pairs {
             let head = links.items + ring;
-            let last = std::mem::replace(&mut links.previous[head as usize], *item);
-            links.next[last as usize] = *item;
-            (links.previous[*item as usize], links.next[*item as usize]) = (last, head);
+            let last = links.previous[head as usize];
+            links.link(last, *item);
+            links.link(*item, head);
         }
         links
+    }
+
+    fn link(&mut self, first: u32, second: u32) {
+        self.next[first as usize] = second;
+        self.previous[second as usize] = first;
     }
 
     pub(super) fn first(&self, ring: u32) -> Option<u32> {
@@ -32,15 +38,17 @@ impl DancingLinks {
         Some(self.next[item as usize]).filter(|next| *next < self.items)
     }
 
+    /// Removes an item. It keeps its own links, so that it can be restored.
     pub(super) fn take(&mut self, item: u32) {
-        let [previous, next] = [self.previous[item as usize], self.next[item as usize]];
-        (self.next[previous as usize], self.previous[next as usize]) = (next, previous);
+        self.link(self.previous[item as usize], self.next[item as usize]);
     }
 
     /// Restores the most recently removed item.
     pub(super) fn put_back(&mut self, item: u32) {
-        let [previous, next] = [self.previous[item as usize], self.next[item as usize]];
-        (self.next[previous as usize], self.previous[next as usize]) = (item, item);
+        let previous = self.previous[item as usize];
+        let next = self.next[item as usize];
+        self.next[previous as usize] = item;
+        self.previous[next as usize] = item;
     }
 }
 
@@ -50,7 +58,7 @@ mod tests {
 
     #[test]
     fn removed_items_are_restored_in_place() {
-        let mut links = DancingLinks::of(2, 5, &[(0, 3), (1, 0), (0, 1), (0, 4), (1, 2)]);
+        let mut links = DancingLinks::new(2, 5, &[(0, 3), (1, 0), (0, 1), (0, 4), (1, 2)]);
         let all = |links: &DancingLinks, ring| {
             let items = std::iter::successors(links.first(ring), |item| links.after(*item));
             items.collect::<Vec<u32>>()

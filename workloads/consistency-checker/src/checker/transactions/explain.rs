@@ -7,7 +7,7 @@ use super::objects::{NO_TRANSACTION, Node, Transactions, TxnEvidence, Version};
 use super::orders::ForcedOrder;
 use crate::checker::support::explanation;
 use crate::checker::support::findings::Candidate;
-use crate::history::OperationId;
+use crate::history::{Operation, OperationId};
 use crate::operation::{Key, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
@@ -49,15 +49,16 @@ impl Cycle {
     }
 
     /// Creates a cycle that follows from reads alone, without an assumed version order.
-    pub(super) fn of_reads(steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Cycle {
+    pub(super) fn from_reads(steps: Vec<Step>, reasons: Vec<Vec<Step>>) -> Cycle {
         let all: Vec<Step> = steps.iter().chain(reasons.iter().flatten()).copied().collect();
-        let reader = steps.iter().filter_map(|step| match step.how {
+        let kind = classes::anomaly(classes::of_steps(&all));
+
+        let readers = steps.iter().filter_map(|step| match step.how {
             Dependency::Superseded { reader, .. } => Some(reader),
             Dependency::Rw(_) => Some(step.from),
             _ => None,
         });
-        let reader = reader.max();
-        let kind = classes::anomaly(classes::of_steps(&all));
+        let reader = readers.max();
         Cycle { steps, reasons, reader, ..Cycle::named(kind) }
     }
 
@@ -83,6 +84,52 @@ impl Cycle {
         let hows: Vec<Dependency> = path.iter().map(|step| step.how).collect();
         matches!(*hows, [Dependency::Wr(_), Dependency::Session, Dependency::Wr(_)])
     }
+
+    /// Returns the version whose key the anomaly is filed under: one that was read although it was
+    /// superseded, or else the first in the cycle.
+    fn main_version(&self) -> Option<Version> {
+        let superseded = self.steps.iter().find_map(|step| match step.how {
+            Dependency::Superseded { read, .. } => Some(read),
+            _ => None,
+        });
+        let first = self.steps.iter().find_map(|step| match step.how {
+            Dependency::Ww(version)
+            | Dependency::Wr(version)
+            | Dependency::Rw(version)
+            | Dependency::Overwritten(version) => Some(version),
+            _ => None,
+        });
+        superseded.or(first)
+    }
+
+    /// Summarizes a cycle in which no read missed a write.
+    fn brief_without_missed_write(&self) -> String {
+        let has = |how: fn(&Dependency) -> bool| self.steps.iter().any(|step| how(&step.how));
+
+        let kind = if self.steps.is_empty() {
+            self.kind
+        } else if has(|how| matches!(how, Dependency::Wr(_))) {
+            AnomalyKind::G1c
+        } else {
+            AnomalyKind::G0
+        };
+
+        let order = if has(|how| *how == Dependency::RealTime) {
+            ", with the order of time"
+        } else if has(|how| *how == Dependency::Session) {
+            ", with the order of a session"
+        } else {
+            ""
+        };
+        format!("{}{order}", kind.meaning())
+    }
+}
+
+/// A version that a read did not reflect.
+struct MissedVersion {
+    reader: Node,
+    writer: Node,
+    version: Version,
 }
 
 impl Transactions<'_> {
@@ -91,133 +138,160 @@ impl Transactions<'_> {
     }
 
     fn key_of(&self, version: Version) -> &Key {
-        self.key(self.versions[version as usize].object)
+        self.object_of(version).key
     }
 
+    fn describe(&self, id: OperationId) -> String {
+        explanation::operation(self.history.operation(id))
+    }
+
+    fn describe_value(&self, version: Version) -> String {
+        explanation::value(self.versions[version as usize].value)
+    }
+
+    /// Explains a candidate. `cycles` are those that its evidence may refer to.
     pub(super) fn to_anomaly(
         &self,
         cycles: &[Cycle],
         candidate: &Candidate<TxnEvidence>,
     ) -> Anomaly {
-        let whole = |id: OperationId| explanation::operation(self.history.operation(id));
-        let reader = candidate.culprit;
-        let (object, mut operations, explanation) = match candidate.proof {
-            TxnEvidence::Cycle(index) => {
-                let cycle = &cycles[index];
-                let superseded = cycle.steps.iter().find_map(|step| match step.how {
-                    Dependency::Superseded { read, .. } => Some(read),
-                    _ => None,
-                });
-                let version = superseded.or(cycle.steps.iter().find_map(|step| match step.how {
-                    Dependency::Ww(version)
-                    | Dependency::Wr(version)
-                    | Dependency::Rw(version)
-                    | Dependency::Overwritten(version) => Some(version),
-                    _ => None,
-                }));
-                let key = self.history.operation(reader).op.key();
-                let object = match version {
-                    Some(version) => self.versions[version as usize].object,
-                    None => {
-                        self.objects.iter().position(|object| object.key == key).unwrap_or(0) as u32
-                    }
-                };
-                (object, cycle.operations(), self.explain_cycle(cycle))
-            }
-            TxnEvidence::Phantom { object, value } => {
-                let key = self.key(object);
-                let text = format!("{}, but no client ever wrote {value} to {key}.", whole(reader));
-                (object, vec![reader], vec![text])
-            }
-            TxnEvidence::Twice { object, value, by } => {
-                let text = format!(
-                    "{}; {}, which includes {value} twice, although it was appended once.",
-                    whole(by),
-                    whole(reader)
-                );
-                (object, vec![by, reader], vec![text])
-            }
-            TxnEvidence::Forked { object, other, values: [one, two] } => {
-                let text = format!(
-                    "{}; {}: both begin alike, but then one continues with {one} and the other with \
-                     {two}. A list never loses or moves an element.",
-                    whole(other),
-                    whole(reader)
-                );
-                let writers = self.versions.iter().filter(|written| {
-                    written.object == object && [Some(one), Some(two)].contains(&written.value)
-                });
-                let writers = writers
-                    .filter(|version| version.by != NO_TRANSACTION)
-                    .map(|version| OperationId(version.by));
-                (object, writers.chain([other, reader]).collect(), vec![text])
-            }
-            TxnEvidence::Aborted { object, value, by } => {
-                let text = format!("{}; {}, which includes {value}.", whole(by), whole(reader));
-                (object, vec![by, reader], vec![text])
-            }
-            TxnEvidence::Intermediate { object, value, then, by } => {
-                let is_list = self.objects[object as usize].is_list;
-                let text = format!(
-                    "{}; {}, with {value} but without {then}, which the same transaction {}.",
-                    whole(by),
-                    whole(reader),
-                    if is_list { "appended" } else { "wrote" }
-                );
-                (object, vec![by, reader], vec![text])
-            }
-            TxnEvidence::Swapped { object, values: [first, second], by, read } => {
-                let text = format!(
-                    "{}; {}, with {second} and without {first} before it, which the same transaction \
-                     appended first.",
-                    whole(by),
-                    whole(read)
-                );
-                (object, vec![by, read], vec![text])
-            }
-            TxnEvidence::Ahead { object, value } => {
-                let key = self.key(object);
-                let wrote = self.wrote(object);
-                let text = format!(
-                    "{}: it saw {value} in {key} before its own step had {wrote} {value}.",
-                    whole(reader)
-                );
-                (object, vec![reader], vec![text])
-            }
-            TxnEvidence::Internal { object, between, .. } => {
-                let text = format!(
-                    "{}: what it read of {} contradicts its own earlier steps.",
-                    whole(reader),
-                    self.key(object)
-                );
-                (object, between.into_iter().flatten().chain([reader]).collect(), vec![text])
-            }
-        };
+        let Candidate { kind, culprit, proof, .. } = *candidate;
+        let key = self.key(self.object_of_evidence(cycles, culprit, proof)).clone();
+        let explanation = self.explain_evidence(cycles, culprit, proof);
+
+        let mut operations = self.operations_of_evidence(cycles, culprit, proof);
         operations.sort_unstable();
         operations.dedup();
-        let (kind, key) = (candidate.kind, self.key(object).clone());
-        Anomaly { kind, key, culprit: reader, operations, swaps: Vec::new(), explanation }
+
+        Anomaly { kind, key, culprit, operations, swaps: Vec::new(), explanation }
     }
 
-    fn wrote(&self, object: u32) -> &'static str {
-        if self.objects[object as usize].is_list { "appended" } else { "written" }
+    fn object_of_evidence(
+        &self,
+        cycles: &[Cycle],
+        culprit: OperationId,
+        proof: TxnEvidence,
+    ) -> u32 {
+        match proof {
+            TxnEvidence::Cycle(index) => {
+                if let Some(version) = cycles[index].main_version() {
+                    return self.object_index(version);
+                }
+                let key = self.history.operation(culprit).op.key();
+                self.objects.iter().position(|object| object.key == key).unwrap_or(0) as u32
+            }
+            TxnEvidence::Phantom { object, .. }
+            | TxnEvidence::Twice { object, .. }
+            | TxnEvidence::Forked { object, .. }
+            | TxnEvidence::Aborted { object, .. }
+            | TxnEvidence::Intermediate { object, .. }
+            | TxnEvidence::Swapped { object, .. }
+            | TxnEvidence::Ahead { object, .. }
+            | TxnEvidence::Internal { object, .. } => object,
+        }
+    }
+
+    /// Returns the operations that prove an anomaly, possibly with duplicates.
+    fn operations_of_evidence(
+        &self,
+        cycles: &[Cycle],
+        reader: OperationId,
+        proof: TxnEvidence,
+    ) -> Vec<OperationId> {
+        match proof {
+            TxnEvidence::Cycle(index) => cycles[index].operations(),
+            TxnEvidence::Phantom { .. } | TxnEvidence::Ahead { .. } => vec![reader],
+            TxnEvidence::Twice { by, .. }
+            | TxnEvidence::Aborted { by, .. }
+            | TxnEvidence::Intermediate { by, .. } => vec![by, reader],
+            TxnEvidence::Swapped { by, read, .. } => vec![by, read],
+            TxnEvidence::Internal { between, .. } => {
+                between.into_iter().flatten().chain([reader]).collect()
+            }
+            TxnEvidence::Forked { object, other, values } => {
+                let writers = self
+                    .versions
+                    .iter()
+                    .filter(|written| written.object == object && written.by != NO_TRANSACTION)
+                    .filter(|written| written.value.is_some_and(|value| values.contains(&value)))
+                    .map(|written| OperationId(written.by));
+                writers.chain([other, reader]).collect()
+            }
+        }
+    }
+
+    fn explain_evidence(
+        &self,
+        cycles: &[Cycle],
+        culprit: OperationId,
+        proof: TxnEvidence,
+    ) -> Vec<String> {
+        let reader = self.describe(culprit);
+        let is_list = |object: u32| self.objects[object as usize].is_list;
+
+        let sentence = match proof {
+            TxnEvidence::Cycle(index) => return self.explain_cycle(&cycles[index]),
+            TxnEvidence::Phantom { object, value } => {
+                format!("{reader}, but no client ever wrote {value} to {}.", self.key(object))
+            }
+            TxnEvidence::Twice { value, by, .. } => format!(
+                "{}; {reader}, which includes {value} twice, although it was appended once.",
+                self.describe(by)
+            ),
+            TxnEvidence::Forked { other, values: [left, right], .. } => format!(
+                "{}; {reader}: both begin alike, but then one continues with {left} and the other \
+                 with {right}. A list never loses or moves an element.",
+                self.describe(other)
+            ),
+            TxnEvidence::Aborted { value, by, .. } => {
+                format!("{}; {reader}, which includes {value}.", self.describe(by))
+            }
+            TxnEvidence::Intermediate { object, value, then, by } => format!(
+                "{}; {reader}, with {value} but without {then}, which the same transaction {}.",
+                self.describe(by),
+                if is_list(object) { "appended" } else { "wrote" }
+            ),
+            TxnEvidence::Swapped { values: [first, second], by, read, .. } => format!(
+                "{}; {}, with {second} and without {first} before it, which the same transaction \
+                 appended first.",
+                self.describe(by),
+                self.describe(read)
+            ),
+            TxnEvidence::Ahead { object, value } => format!(
+                "{reader}: it saw {value} in {} before its own step had {} {value}.",
+                self.key(object),
+                if is_list(object) { "appended" } else { "written" }
+            ),
+            TxnEvidence::Internal { object, .. } => format!(
+                "{reader}: what it read of {} contradicts its own earlier steps.",
+                self.key(object)
+            ),
+        };
+        vec![sentence]
     }
 
     fn explain_cycle(&self, cycle: &Cycle) -> Vec<String> {
-        let mut explain_cycle =
-            if cycle.steps.is_empty() { self.without_order(cycle) } else { self.sentences(cycle) };
-        explain_cycle.extend(cycle.conclusion.clone());
-        explain_cycle.extend(cycle.also.iter().flat_map(|also| self.explain_cycle(also)));
-        explain_cycle
+        let mut sentences = if cycle.steps.is_empty() {
+            self.explain_without_steps(cycle)
+        } else {
+            CycleExplainer::new(self, cycle).sentences()
+        };
+
+        sentences.extend(cycle.conclusion.clone());
+        if let Some(also) = &cycle.also {
+            sentences.extend(self.explain_cycle(also));
+        }
+        sentences
     }
 
     /// Lists the operations of a counterexample that a search found, client by client.
-    fn without_order(&self, cycle: &Cycle) -> Vec<String> {
-        let mut operations: Vec<_> =
+    fn explain_without_steps(&self, cycle: &Cycle) -> Vec<String> {
+        let mut operations: Vec<&Operation> =
             cycle.witnesses.iter().map(|id| self.history.operation(*id)).collect();
         operations.sort_by_key(|operation| (operation.client, operation.id));
         let lines =
             operations.iter().map(|operation| format!("{}.", explanation::operation(operation)));
+
         let end = if cycle.is_by_cases {
             "No answer shows in which order these values were written, but in each order the \
              transactions depend on each other in a cycle."
@@ -228,255 +302,311 @@ impl Transactions<'_> {
         lines.chain([end.to_string()]).collect()
     }
 
-    /// Produces "T1: c3 appended ... T1 must come before T2, because ...", ending at T1 again.
-    fn sentences(&self, cycle: &Cycle) -> Vec<String> {
-        let Cycle { steps, orders, reasons, .. } = cycle;
-        let both_updated =
-            self.both_updated(steps).filter(|_| cycle.kind == AnomalyKind::LostUpdate);
-        let mut nodes: Vec<Node> = Vec::new();
-        for node in cycle.all_steps().flat_map(|step| [step.from, step.to]) {
-            if !nodes.contains(&node) {
-                nodes.push(node);
-            }
-        }
-        if both_updated.is_some() {
-            nodes.retain(|node| steps.iter().any(|step| step.from == *node));
-            nodes.sort_unstable();
-        }
-        // Transactions outside the cycle are named by their clients.
-        let name = |node: Node| match nodes.iter().position(|other| *other == node) {
-            Some(position) => format!("T{}", position + 1),
-            None => self.history.operation(OperationId(node)).client.to_string(),
-        };
-        let mut explanation: Vec<String> = Vec::new();
-        for node in &nodes {
-            let what = explanation::operation(self.history.operation(OperationId(*node)));
-            explanation.push(format!("{}: {what}.", name(*node)));
-        }
-        if let Some(read) = both_updated {
-            let value = explanation::value(self.versions[read as usize].value);
-            let key = self.key_of(read);
-            explanation.push(match self.is_list(read) {
-                true => format!("Both appended to {key}, and neither saw what the other appended."),
-                false => format!(
-                    "Both read {key}={value} and then wrote {key}, so one of the two updates is lost."
-                ),
-            });
-            return explanation;
-        }
-        for path in reasons {
-            let (Some(first), Some(last)) = (path.first(), path.last()) else { continue };
-            let why: Vec<String> = path.iter().map(|step| self.why(step, orders, &name)).collect();
-            let (writer, reader, why) = (name(first.from), name(last.to), why.join(", and "));
-            explanation.push(format!("{reader} must see the writes of {writer}, because {why}."));
-        }
-        explanation.extend(orders.iter().map(|order| self.why_forced(order, orders, &name)));
-
-        for (position, step) in steps.iter().enumerate() {
-            let (one, two) = (name(step.from), name(step.to));
-            let why = self.why(step, orders, &name);
-            let end = if position + 1 == steps.len() { ": a contradiction" } else { "" };
-            explanation.push(format!("{one} must come before {two}, because {why}{end}."));
-        }
-        explanation
-    }
-
-    /// Produces "x=1 is older than x=2, because T1, which wrote x=1, comes before T2, which read x=2: ...".
-    fn why_forced(
-        &self,
-        order: &ForcedOrder,
-        orders: &[ForcedOrder],
-        name: &dyn Fn(Node) -> String,
-    ) -> String {
-        let [earlier, later] = [order.earlier, order.later].map(|version| {
-            let value = explanation::value(self.versions[version as usize].value);
-            format!("{}={value}", self.key_of(version))
-        });
-        let last = order.path.last().expect("a path has a step").to;
-        let verb = if last == self.writer(order.later) { "wrote" } else { "read" };
-        let steps: Vec<String> =
-            order.path.iter().map(|step| self.why(step, orders, name)).collect();
-
-        format!(
-            "{earlier} is older than {later}, because {}, which wrote {earlier}, comes before {}, which \
-             {verb} {later}: {}.",
-            name(self.writer(order.earlier)),
-            name(last),
-            steps.join(", and ")
-        )
-    }
-
     /// Returns the version that both transactions of a lost update read before writing its object.
     /// For a list this applies only if no later read shows which append came first.
     pub(super) fn both_updated(&self, steps: &[Step]) -> Option<Version> {
-        let [
-            Step { from: one, how: Dependency::Rw(written), .. },
-            Step { from: two, how: back, .. },
-        ] = steps
-        else {
+        let [first, second] = steps else { return None };
+        let Dependency::Rw(missed) = first.how else { return None };
+        if self.is_list(missed) && !second.is_rw() {
             return None;
-        };
-        let is_open = !self.is_list(*written) || matches!(back, Dependency::Rw(_));
-        let object = self.versions[*written as usize].object;
-        let is_same_object =
-            |version: &&Version| self.versions[**version as usize].object == object;
-        let both = self.reads.get(*one).iter().filter(is_same_object);
-        let both = both.filter(|version| is_open && self.reads.get(*two).contains(version));
-        let has_written =
-            |node: u32| self.writes.get(node).iter().any(|version| is_same_object(&version));
-        both.filter(|_| has_written(*one) && has_written(*two)).copied().next()
-    }
-
-    fn why(&self, step: &Step, orders: &[ForcedOrder], name: &dyn Fn(Node) -> String) -> String {
-        let (one, two) = (name(step.from), name(step.to));
-        let value = |version: Version| explanation::value(self.versions[version as usize].value);
-        match step.how {
-            Dependency::Session => {
-                let client = self.history.operation(OperationId(step.from)).client;
-                format!("{client} made {one} before {two}")
-            }
-            Dependency::RealTime => {
-                let ended = self.history.operation(OperationId(step.from)).completed;
-                let ended = ended.map(|stamp| format!(" at {}", explanation::at(stamp.at)));
-                format!("it ended{}, before {two} began", ended.unwrap_or_default())
-            }
-            Dependency::Wr(version) => {
-                let (key, last) = (self.key_of(version), value(version));
-                let is_last = self.reads.get(step.to).contains(&version);
-                match self.is_list(version) {
-                    true if is_last => {
-                        format!("{two} read {key}, whose last element was {last} of {one}")
-                    }
-                    true => format!("{two} read {key}, which had {last} of {one}"),
-                    false => format!("{two} read {key}={last}, which {one} wrote"),
-                }
-            }
-            Dependency::Superseded { reader, read } => {
-                let (key, seen) = (self.key_of(read), value(read));
-                let other = value(self.version_by(step.from, read));
-                format!(
-                    "{} read {key}={seen} of {two} and not {key}={other} of {one}",
-                    name(reader)
-                )
-            }
-            Dependency::Overwritten(version) => {
-                let (key, own) = (self.key_of(version), value(self.version_by(step.from, version)));
-                let seen = match self.reads.get(step.from).contains(&version) {
-                    true => format!("{key}={}", value(version)),
-                    false => format!("a value of {key}"),
-                };
-                format!("{one} wrote {key}={own} and then read {seen}, which {two} wrote")
-            }
-            Dependency::Rw(version) => {
-                let (key, next) = (self.key_of(version), value(version));
-                if self.is_list(version) {
-                    return format!("{one} read {key} without {next}, which {two} appended");
-                }
-                let earlier = self
-                    .earlier(step, version, orders)
-                    .and_then(|earlier| self.versions[earlier as usize].value);
-                match earlier {
-                    None => format!("{one} found {key} absent, and {two} wrote {key}={next}"),
-                    Some(seen) => {
-                        format!("{one} read {key}={seen}, which is older than {next} of {two}")
-                    }
-                }
-            }
-            Dependency::Ww(version) => {
-                let (key, next) = (self.key_of(version), value(version));
-                let earlier = self.earlier(step, version, orders);
-                let earlier = earlier.map_or_else(|| "a value".to_string(), value);
-                if !self.is_list(version) {
-                    return format!("{key}={earlier} of {one} is older than {next} of {two}");
-                }
-                let object = &self.objects[self.versions[version as usize].object as usize];
-                if !object.order[..object.known].contains(&version) {
-                    return format!(
-                        "{two} appended {next} to {key}, which no read contains, and the longest read \
-                         ends with {earlier} of {one}"
-                    );
-                }
-                // The order of the appends comes from the longest read.
-                let by = object.read_by().expect("a read has the order");
-                let saw = name(by.0);
-                format!("{saw} read {key} with {earlier} of {one} directly before {next} of {two}")
-            }
         }
+
+        let object = self.object_index(missed);
+        let has_written = |node: Node| self.first_write(node, object).is_some();
+        if !has_written(first.from) || !has_written(second.from) {
+            return None;
+        }
+
+        let reads_of_second = self.reads.get(second.from);
+        let mut reads_of_first = self.reads.get(first.from).iter().copied();
+        reads_of_first
+            .find(|read| self.object_index(*read) == object && reads_of_second.contains(read))
     }
 
-    /// Returns the version that `node` wrote to the object of `version`.
+    /// Returns the last version that `node` wrote to the object of `version`.
     fn version_by(&self, node: Node, version: Version) -> Version {
-        let object = |version: Version| self.versions[version as usize].object;
-        let own = self.writes.get(node).iter().rfind(|own| object(**own) == object(version));
+        let object = self.object_index(version);
+        let own = self.writes.get(node).iter().rfind(|own| self.object_index(**own) == object);
         *own.expect("both transactions of the dependency wrote the object")
-    }
-
-    fn is_list(&self, version: Version) -> bool {
-        self.objects[self.versions[version as usize].object as usize].is_list
-    }
-
-    /// Returns the version before `later` that the source of the dependency wrote or read.
-    fn earlier(&self, step: &Step, later: Version, orders: &[ForcedOrder]) -> Option<Version> {
-        let theirs = match step.how {
-            Dependency::Rw(_) => self.reads.get(step.from),
-            _ => self.writes.get(step.from),
-        };
-
-        let is_used =
-            |order: &&ForcedOrder| order.later == later && theirs.contains(&order.earlier);
-        if let Some(forced) = orders.iter().find(is_used) {
-            return Some(forced.earlier);
-        }
-
-        let before = self.object_of(later).order.iter().take_while(|version| **version != later);
-        before.filter(|version| theirs.contains(version)).last().copied()
     }
 
     /// Summarizes a cycle in one clause: "c4 missed x=2 of c1, which had ended before".
     pub(super) fn brief(&self, cycle: &Cycle) -> String {
-        let client = |node: u32| self.history.operation(OperationId(node)).client;
-        let is_rw = |step: &Step| matches!(step.how, Dependency::Rw(_));
-        if cycle.is_by_cases || !cycle.orders.is_empty() && !cycle.steps.iter().any(is_rw) {
+        if cycle.is_by_cases || !cycle.orders.is_empty() && !cycle.steps.iter().any(Step::is_rw) {
             return "the answers fit no order in which the values were written".to_string();
         }
-        let missed = cycle.steps.iter().find_map(|step| match step.how {
-            Dependency::Rw(version) => Some((*step, version)),
+
+        match cycle.steps.iter().find_map(|step| self.missed_version(step)) {
+            Some(missed) => self.brief_missed_version(cycle, missed),
+            None => cycle.brief_without_missed_write(),
+        }
+    }
+
+    fn missed_version(&self, step: &Step) -> Option<MissedVersion> {
+        match step.how {
+            Dependency::Rw(version) => {
+                Some(MissedVersion { reader: step.from, writer: step.to, version })
+            }
             Dependency::Superseded { reader, read } => {
-                let step = Step { from: reader, to: step.from, ..*step };
-                Some((step, self.version_by(step.to, read)))
+                let version = self.version_by(step.from, read);
+                Some(MissedVersion { reader, writer: step.from, version })
             }
             _ => None,
-        });
-        let Some((step, version)) = missed else {
-            let has = |how: fn(&Dependency) -> bool| cycle.steps.iter().any(|step| how(&step.how));
-            let kind = match has(|how| matches!(how, Dependency::Wr(_))) {
-                _ if cycle.steps.is_empty() => cycle.kind,
-                true => AnomalyKind::G1c,
-                false => AnomalyKind::G0,
-            };
-            let order = match () {
-                () if has(|how| *how == Dependency::RealTime) => ", with the order of time",
-                () if has(|how| *how == Dependency::Session) => ", with the order of a session",
-                () => "",
-            };
-            return format!("{}{order}", kind.meaning());
-        };
-        let value = self.versions[version as usize].value.unwrap_or(Value(0));
-        let key = self.key_of(version);
-        let [one, two] = [client(step.from), client(step.to)];
-        let (missed, wrote) = match self.is_list(version) {
-            true => (format!("{one} missed {value} in {key}"), "appended"),
-            false => (format!("{one} missed {key}={value}"), "written"),
-        };
-        let is_pair = cycle.steps.len() == 2 && cycle.reasons.is_empty();
-        let back = cycle.steps.iter().find(|back| back.from == step.to).map(|back| back.how);
-        match back.filter(|_| is_pair) {
-            Some(Dependency::RealTime) => {
-                format!("{missed}, which {two} had {wrote} before {one} began")
-            }
-            Some(Dependency::Session) => format!("{missed}, which it had {wrote} itself before"),
-            _ if one == two => format!("{missed}, which it had {wrote} itself"),
-            _ => format!("{missed}, which {two} had {wrote}"),
         }
+    }
+
+    fn brief_missed_version(&self, cycle: &Cycle, missed: MissedVersion) -> String {
+        let value = self.versions[missed.version as usize].value.unwrap_or(Value(0));
+        let key = self.key_of(missed.version);
+        let reader = self.client(missed.reader);
+        let writer = self.client(missed.writer);
+
+        let is_list = self.is_list(missed.version);
+        let wrote = if is_list { "appended" } else { "written" };
+        let clause = if is_list {
+            format!("{reader} missed {value} in {key}")
+        } else {
+            format!("{reader} missed {key}={value}")
+        };
+
+        // In a cycle of two steps, the other step says why the reader had to see the version.
+        let is_pair = cycle.steps.len() == 2 && cycle.reasons.is_empty();
+        let from_writer = cycle.steps.iter().find(|step| step.from == missed.writer);
+        match from_writer.map(|step| step.how) {
+            Some(Dependency::RealTime) if is_pair => {
+                format!("{clause}, which {writer} had {wrote} before {reader} began")
+            }
+            Some(Dependency::Session) if is_pair => {
+                format!("{clause}, which it had {wrote} itself before")
+            }
+            _ if reader == writer => format!("{clause}, which it had {wrote} itself"),
+            _ => format!("{clause}, which {writer} had {wrote}"),
+        }
+    }
+}
+
+/// Writes the sentences for a cycle that has steps.
+struct CycleExplainer<'a, 'h> {
+    txns: &'a Transactions<'h>,
+    cycle: &'a Cycle,
+    /// The transactions that are called T1, T2 and so on.
+    numbered: Vec<Node>,
+    /// For a lost update, the version that both transactions read.
+    both_updated: Option<Version>,
+}
+
+impl<'a, 'h> CycleExplainer<'a, 'h> {
+    fn new(txns: &'a Transactions<'h>, cycle: &'a Cycle) -> Self {
+        let mut numbered: Vec<Node> = Vec::new();
+        for node in cycle.all_steps().flat_map(|step| [step.from, step.to]) {
+            if !numbered.contains(&node) {
+                numbered.push(node);
+            }
+        }
+
+        // A lost update is explained by its two transactions alone.
+        let is_lost_update = cycle.kind == AnomalyKind::LostUpdate;
+        let both_updated = if is_lost_update { txns.both_updated(&cycle.steps) } else { None };
+        if both_updated.is_some() {
+            numbered.retain(|node| cycle.steps.iter().any(|step| step.from == *node));
+            numbered.sort_unstable();
+        }
+
+        CycleExplainer { txns, cycle, numbered, both_updated }
+    }
+
+    /// Returns "T1" and so on. Transactions outside the cycle are named by their clients.
+    fn name(&self, node: Node) -> String {
+        match self.numbered.iter().position(|other| *other == node) {
+            Some(position) => format!("T{}", position + 1),
+            None => self.txns.client(node).to_string(),
+        }
+    }
+
+    /// Produces "T1: c3 appended ... T1 must come before T2, because ...", ending at T1 again.
+    fn sentences(&self) -> Vec<String> {
+        let Cycle { steps, orders, reasons, .. } = self.cycle;
+        let mut sentences: Vec<String> = Vec::new();
+        for node in &self.numbered {
+            let what = self.txns.describe(OperationId(*node));
+            sentences.push(format!("{}: {what}.", self.name(*node)));
+        }
+
+        if let Some(read) = self.both_updated {
+            sentences.push(self.explain_lost_update(read));
+            return sentences;
+        }
+
+        sentences.extend(reasons.iter().filter_map(|path| self.why_visible(path)));
+        sentences.extend(orders.iter().map(|order| self.why_forced(order)));
+
+        for (position, step) in steps.iter().enumerate() {
+            let source = self.name(step.from);
+            let target = self.name(step.to);
+            let why = self.why(step);
+            let end = if position + 1 == steps.len() { ": a contradiction" } else { "" };
+            sentences.push(format!("{source} must come before {target}, because {why}{end}."));
+        }
+        sentences
+    }
+
+    fn explain_lost_update(&self, read: Version) -> String {
+        let key = self.txns.key_of(read);
+        if self.txns.is_list(read) {
+            return format!("Both appended to {key}, and neither saw what the other appended.");
+        }
+
+        let value = self.txns.describe_value(read);
+        format!("Both read {key}={value} and then wrote {key}, so one of the two updates is lost.")
+    }
+
+    /// Explains why the last transaction of a path must see the first; `None` for an empty path.
+    fn why_visible(&self, path: &[Step]) -> Option<String> {
+        let writer = self.name(path.first()?.from);
+        let reader = self.name(path.last()?.to);
+        let why = self.why_path(path);
+        Some(format!("{reader} must see the writes of {writer}, because {why}."))
+    }
+
+    /// Produces "x=1 is older than x=2, because T1, which wrote x=1, comes before T2, which read x=2: ...".
+    fn why_forced(&self, order: &ForcedOrder) -> String {
+        let txns = self.txns;
+        let [earlier, later] = [order.earlier, order.later]
+            .map(|version| format!("{}={}", txns.key_of(version), txns.describe_value(version)));
+        let last = order.path.last().expect("a path has a step").to;
+        let verb = if last == txns.writer(order.later) { "wrote" } else { "read" };
+
+        format!(
+            "{earlier} is older than {later}, because {}, which wrote {earlier}, comes before {}, which \
+             {verb} {later}: {}.",
+            self.name(txns.writer(order.earlier)),
+            self.name(last),
+            self.why_path(&order.path)
+        )
+    }
+
+    fn why_path(&self, path: &[Step]) -> String {
+        let clauses: Vec<String> = path.iter().map(|step| self.why(step)).collect();
+        clauses.join(", and ")
+    }
+
+    /// Explains in one clause why the source of a step precedes its target.
+    fn why(&self, step: &Step) -> String {
+        let txns = self.txns;
+        let source = self.name(step.from);
+        let target = self.name(step.to);
+
+        match step.how {
+            Dependency::Session => {
+                let client = txns.client(step.from);
+                format!("{client} made {source} before {target}")
+            }
+            Dependency::RealTime => {
+                let completed = txns.history.operation(OperationId(step.from)).completed;
+                let when = completed.map(|stamp| format!(" at {}", explanation::at(stamp.at)));
+                format!("it ended{}, before {target} began", when.unwrap_or_default())
+            }
+            Dependency::Superseded { reader, read } => {
+                let key = txns.key_of(read);
+                let seen = txns.describe_value(read);
+                let other = txns.describe_value(txns.version_by(step.from, read));
+                let reader = self.name(reader);
+                format!("{reader} read {key}={seen} of {target} and not {key}={other} of {source}")
+            }
+            Dependency::Overwritten(version) => self.why_overwritten(step, version),
+            Dependency::Wr(version) => self.why_wr(step, version),
+            Dependency::Rw(version) => self.why_rw(step, version),
+            Dependency::Ww(version) => self.why_ww(step, version),
+        }
+    }
+
+    fn why_overwritten(&self, step: &Step, version: Version) -> String {
+        let txns = self.txns;
+        let source = self.name(step.from);
+        let target = self.name(step.to);
+        let key = txns.key_of(version);
+        let own = txns.describe_value(txns.version_by(step.from, version));
+
+        let seen = if txns.reads.get(step.from).contains(&version) {
+            format!("{key}={}", txns.describe_value(version))
+        } else {
+            format!("a value of {key}")
+        };
+        format!("{source} wrote {key}={own} and then read {seen}, which {target} wrote")
+    }
+
+    fn why_wr(&self, step: &Step, version: Version) -> String {
+        let writer = self.name(step.from);
+        let reader = self.name(step.to);
+        let key = self.txns.key_of(version);
+        let value = self.txns.describe_value(version);
+
+        if !self.txns.is_list(version) {
+            format!("{reader} read {key}={value}, which {writer} wrote")
+        } else if self.txns.reads.get(step.to).contains(&version) {
+            format!("{reader} read {key}, whose last element was {value} of {writer}")
+        } else {
+            format!("{reader} read {key}, which had {value} of {writer}")
+        }
+    }
+
+    fn why_rw(&self, step: &Step, missed: Version) -> String {
+        let reader = self.name(step.from);
+        let writer = self.name(step.to);
+        let key = self.txns.key_of(missed);
+        let next = self.txns.describe_value(missed);
+        if self.txns.is_list(missed) {
+            return format!("{reader} read {key} without {next}, which {writer} appended");
+        }
+
+        let read = self.earlier_version(step, missed);
+        match read.and_then(|read| self.txns.versions[read as usize].value) {
+            None => format!("{reader} found {key} absent, and {writer} wrote {key}={next}"),
+            Some(seen) => {
+                format!("{reader} read {key}={seen}, which is older than {next} of {writer}")
+            }
+        }
+    }
+
+    fn why_ww(&self, step: &Step, later: Version) -> String {
+        let source = self.name(step.from);
+        let target = self.name(step.to);
+        let object = self.txns.object_of(later);
+        let key = object.key;
+        let next = self.txns.describe_value(later);
+        let earlier = match self.earlier_version(step, later) {
+            Some(earlier) => self.txns.describe_value(earlier),
+            None => "a value".to_string(),
+        };
+
+        if !object.is_list {
+            return format!("{key}={earlier} of {source} is older than {next} of {target}");
+        }
+        if !object.order[..object.known].contains(&later) {
+            return format!(
+                "{target} appended {next} to {key}, which no read contains, and the longest read \
+                 ends with {earlier} of {source}"
+            );
+        }
+
+        // The order of the appends comes from the longest read.
+        let reader = self.name(object.read_by().expect("a read has the order").0);
+        format!("{reader} read {key} with {earlier} of {source} directly before {next} of {target}")
+    }
+
+    /// Returns the version before `later` that the source of the dependency wrote or read.
+    fn earlier_version(&self, step: &Step, later: Version) -> Option<Version> {
+        let txns = self.txns;
+        let of_source =
+            if step.is_rw() { txns.reads.get(step.from) } else { txns.writes.get(step.from) };
+
+        let is_used =
+            |order: &&ForcedOrder| order.later == later && of_source.contains(&order.earlier);
+        if let Some(forced) = self.cycle.orders.iter().find(is_used) {
+            return Some(forced.earlier);
+        }
+
+        let before = txns.object_of(later).order.iter().take_while(|version| **version != later);
+        before.filter(|version| of_source.contains(version)).last().copied()
     }
 }

@@ -13,13 +13,15 @@
 //! Versions whose order is unknown ([`super::orders`]) follow all versions whose order is known. So
 //! the writer and the readers of the last known version precede each of their writers.
 
+use std::collections::VecDeque;
+
 use rustc_hash::FxHashMap;
 
 use super::components::strongly_connected;
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::checker::support::rows::Rows;
-use crate::checker::support::time::{LogicalTime, NEVER};
+use crate::checker::support::time::NEVER;
 use crate::history::level::{Cycles, Order, RwEdges};
 use crate::operation::ClientId;
 
@@ -51,6 +53,13 @@ pub(in crate::checker) struct Step {
     pub(super) how: Dependency,
 }
 
+impl Step {
+    /// Whether this is an anti-dependency.
+    pub(super) fn is_rw(&self) -> bool {
+        matches!(self.how, Dependency::Rw(_))
+    }
+}
+
 /// A stored edge, packed because there are millions.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
@@ -62,6 +71,23 @@ struct Edge {
 const WW: u32 = 0;
 const WR: u32 = 1;
 const RW: u32 = 2;
+
+impl Edge {
+    /// Returns [`WW`], [`WR`] or [`RW`].
+    #[inline]
+    fn kind(self) -> u32 {
+        self.label & 3
+    }
+
+    fn dependency(self) -> Dependency {
+        let version = self.label >> 2;
+        match self.kind() {
+            WR => Dependency::Wr(version),
+            RW => Dependency::Rw(version),
+            _ => Dependency::Ww(version),
+        }
+    }
+}
 
 /// How many versions of unknown order get an edge from the last known version. The rest follows
 /// from the assumed order, and more edges would grow quadratically.
@@ -99,21 +125,32 @@ pub(super) struct Dependencies {
 
 /// The scratch memory and remaining budget of a cycle search. All start nodes share it, because
 /// clearing it for each would be quadratic.
-pub(super) struct Search {
+pub(super) struct SearchMemory {
     /// The number of edges that may still be visited.
-    left: u64,
+    edges_left: u64,
     /// By node index: the number of the last component that contained the node.
-    inside: Vec<u32>,
-    sets: u32,
-    /// By node index and state: the edge by which the latest search reached the node.
+    component_of: Vec<u32>,
+    /// The number of the current component.
+    component: u32,
+    /// By [`Graph::visit_index`]: the edge by which the latest search reached the node.
     reached: Vec<Predecessor>,
-    starts: u32,
+    /// The number of the current breadth-first search.
+    round: u32,
 }
 
+/// A transaction that a breadth-first search has reached.
+#[derive(Clone, Copy, PartialEq)]
+struct Visit {
+    node: Node,
+    /// Whether no anti-dependency may follow: directly ([`RwEdges::Apart`]) or at all ([`RwEdges::One`]).
+    is_rw_barred: bool,
+}
+
+/// The edge by which a search reached a transaction.
 #[derive(Clone, Copy)]
 struct Predecessor {
     round: u32,
-    from: (Node, u8),
+    from: Visit,
     how: Dependency,
 }
 
@@ -127,40 +164,34 @@ pub(super) enum CycleSearch {
 }
 
 impl Dependencies {
-    fn of(transactions: &Transactions<'_>) -> Dependencies {
+    fn new(transactions: &Transactions<'_>) -> Dependencies {
         let nodes = candidates(transactions);
         let mut sessions: FxHashMap<ClientId, Vec<Node>> = FxHashMap::default();
         let mut positions = vec![0; transactions.is_included.len()];
         for (position, node) in (0..).zip(&nodes) {
-            let client = transactions.history.operations[*node as usize].client;
-            sessions.entry(client).or_default().push(*node);
+            sessions.entry(transactions.client(*node)).or_default().push(*node);
             positions[*node as usize] = position;
         }
+
         let is_candidate = |node: Node| nodes.get(positions[node as usize] as usize) == Some(&node);
-        let of_node = |node: &Node| {
-            let both = [transactions.reads.get(*node), transactions.writes.get(*node)].concat();
-            both.into_iter().map(|version| transactions.versions[version as usize].object)
-        };
-        let mut objects: Vec<u32> = nodes.iter().flat_map(of_node).collect();
-        objects.sort_unstable();
-        objects.dedup();
         let mut edges: Vec<(u32, Edge)> = Vec::new();
-        for object in objects {
+        for object in transactions.objects_used_by(&nodes) {
             transactions.each_dependency(object, |from, edge| {
                 if is_candidate(from) && is_candidate(edge.to) {
                     edges.push((positions[from as usize], edge));
                 }
             });
         }
+
         let edges = Rows::of(nodes.len(), &edges);
         Dependencies { nodes, sessions, positions, edges }
     }
 }
 
 impl<'t, 'h> Graph<'t, 'h> {
-    pub(super) fn of(transactions: &'t Transactions<'h>) -> Graph<'t, 'h> {
+    pub(super) fn new(transactions: &'t Transactions<'h>) -> Graph<'t, 'h> {
         let Dependencies { nodes, sessions, positions, edges } =
-            transactions.dependencies.get_or_init(|| Dependencies::of(transactions));
+            transactions.dependencies.get_or_init(|| Dependencies::new(transactions));
         Graph { transactions, nodes, sessions, positions, edges }
     }
 
@@ -169,23 +200,34 @@ impl<'t, 'h> Graph<'t, 'h> {
         self.nodes
     }
 
+    /// Returns the index of a transaction in [`Graph::nodes`].
+    #[inline]
+    fn position(&self, node: Node) -> u32 {
+        self.positions[node as usize]
+    }
+
     fn edges(&self, from: Node) -> &[Edge] {
-        self.edges.get(self.positions[from as usize])
+        self.edges.get(self.position(from))
     }
 
     /// Creates the scratch memory for a cycle search.
-    pub(super) fn search(&self) -> Search {
-        let nowhere = Predecessor { round: 0, from: (NO_TRANSACTION, 0), how: Dependency::Session };
-        let reached = vec![nowhere; 2 * self.nodes.len()];
-        let inside = vec![0; self.nodes.len()];
-        Search { left: EDGES_MAX, inside, sets: 0, reached, starts: 0 }
+    pub(super) fn new_search(&self) -> SearchMemory {
+        let nowhere = Visit { node: NO_TRANSACTION, is_rw_barred: false };
+        let unreached = Predecessor { round: 0, from: nowhere, how: Dependency::Session };
+        SearchMemory {
+            edges_left: EDGES_MAX,
+            component_of: vec![0; self.nodes.len()],
+            component: 0,
+            reached: vec![unreached; 2 * self.nodes.len()],
+            round: 0,
+        }
     }
 
     /// Searches each strongly connected component for a forbidden cycle.
     pub(super) fn find(&self, cycles: Cycles) -> impl Iterator<Item = CycleSearch> {
         let mut search = None;
         let found = self.candidate_components(cycles).into_iter().map(move |component| {
-            self.shortest(cycles, &component, search.get_or_insert_with(|| self.search()))
+            self.shortest(cycles, &component, search.get_or_insert_with(|| self.new_search()))
         });
         found.filter(|found| *found != CycleSearch::Acyclic)
     }
@@ -201,88 +243,17 @@ impl<'t, 'h> Graph<'t, 'h> {
 
     /// Returns the strongly connected components of the edges that `cycles` may use.
     pub(super) fn components(&self, cycles: Cycles) -> Vec<Vec<Node>> {
-        // To forbid adjacent anti-dependencies, each node has a second state that an rw edge enters
-        // and no rw edge leaves.
-        let states = if cycles.rw_edges == RwEdges::Apart { 2 } else { 1 };
-        let nodes = self.nodes.len() as u32;
-        let position = |node: &Node| self.positions[*node as usize];
-        let mut edges: Vec<(u32, u32)> = Vec::new();
-        for from in 0..nodes {
-            for edge in self.edges.get(from) {
-                for state in 0..states {
-                    let next = match (edge.label & 3, cycles.rw_edges) {
-                        (WW, _) => 0,
-                        (WR, _) if cycles.reads => 0,
-                        (RW, RwEdges::Any) => 0,
-                        (RW, RwEdges::Apart) if state == 0 && !is_seeded(Bug::AllowsLongFork) => 1,
-                        _ => continue,
-                    };
-                    edges.push((states * from + state, states * position(&edge.to) + next));
-                }
-            }
-        }
-        let mut count = states * nodes;
-        let mut order = |from: u32, to: u32| {
-            edges.extend((0..states).map(|state| (states * from + state, states * to)));
-        };
+        let mut expanded = ExpandedGraph::new(self, cycles);
+        expanded.add_dependencies(cycles);
         match cycles.order {
             Order::Dependencies => {}
-            Order::Sessions => {
-                for session in self.sessions.values() {
-                    session
-                        .windows(2)
-                        .for_each(|pair| order(position(&pair[0]), position(&pair[1])));
-                }
-            }
-            Order::RealTime => {
-                // Encode real time in linear space: each completion is a node that follows its
-                // transaction and precedes the next completion and all transactions invoked before
-                // that one.
-                let ends = &self.transactions.ends;
-                let mut ended: Vec<Node> = self.nodes.to_vec();
-                ended.retain(|node| ends[*node as usize] != NEVER);
-                ended.sort_unstable_by_key(|node| ends[*node as usize]);
-                let mut begun = self.nodes.iter().peekable();
-                let begins = |node: &Node| self.transactions.begins[*node as usize];
-                while begun
-                    .next_if(|node| {
-                        ended.first().is_none_or(|end| begins(node) < ends[*end as usize])
-                    })
-                    .is_some()
-                {}
-                for (at, node) in ended.iter().enumerate() {
-                    let end = count + at as u32;
-                    edges.extend((0..states).map(|state| (states * position(node) + state, end)));
-                    if let Some(next) = ended.get(at + 1) {
-                        edges.push((end, end + 1));
-                        while let Some(later) =
-                            begun.next_if(|node| begins(node) < ends[*next as usize])
-                        {
-                            edges.push((end, states * position(later)));
-                        }
-                    }
-                }
-                if let Some(last) = ended.len().checked_sub(1) {
-                    edges
-                        .extend(begun.map(|later| (count + last as u32, states * position(later))));
-                }
-                count += ended.len() as u32;
-            }
+            Order::Sessions => expanded.add_sessions(),
+            Order::RealTime => expanded.add_real_time(),
         }
-        let components = strongly_connected(&Rows::of(count as usize, &edges));
-        // Drop the completion nodes, and merge the two states of a transaction.
-        let members = components.into_iter().map(|component| {
-            let positions = component
-                .into_iter()
-                .map(|index| index / states)
-                .filter(|position| *position < nodes);
-            let mut nodes: Vec<Node> =
-                positions.map(|position| self.nodes[position as usize]).collect();
-            nodes.sort_unstable();
-            nodes.dedup();
-            nodes
-        });
-        members.collect()
+
+        let edges = Rows::of(expanded.vertex_count as usize, &expanded.edges);
+        let components = strongly_connected(&edges);
+        components.iter().map(|component| expanded.transactions_of(component)).collect()
     }
 
     /// Finds a short cycle within one component.
@@ -290,38 +261,42 @@ impl<'t, 'h> Graph<'t, 'h> {
         &self,
         cycles: Cycles,
         component: &[Node],
-        search: &mut Search,
+        search: &mut SearchMemory,
     ) -> CycleSearch {
         if let Some(pair) = component.iter().find_map(|node| self.back_in_time(cycles, *node)) {
             return CycleSearch::Cycle(pair);
         }
-        search.sets += 1;
+
+        search.component += 1;
         for node in component {
-            search.inside[self.positions[*node as usize] as usize] = search.sets;
+            search.component_of[self.position(*node) as usize] = search.component;
         }
+
+        let is_single_rw = cycles.rw_edges == RwEdges::One;
+        let edges_at_first = search.edges_left;
         let mut best: Option<Vec<Step>> = None;
-        let left = search.left;
-        for (tried, node) in component.iter().enumerate() {
-            if search.left == 0 || tried > 0 && self.transactions.budget.is_time_over() {
+        for (tried, start) in component.iter().enumerate() {
+            if search.edges_left == 0 || tried > 0 && self.transactions.budget.is_time_over() {
                 return best.map_or(CycleSearch::OverBudget, CycleSearch::Cycle);
             }
-            let is_enough = tried >= STARTS_MAX || left - search.left > SHORTER_MAX;
+            let is_enough = tried >= STARTS_MAX || edges_at_first - search.edges_left > SHORTER_MAX;
             if is_enough && best.is_some() {
                 break;
             }
-            let Some(steps) = self.from(cycles, *node, search) else { continue };
+
+            let Some(steps) = self.cycle_through(cycles, *start, search) else { continue };
             if best.as_ref().is_none_or(|best| steps.len() < best.len()) {
                 best = Some(steps);
             }
-            if best.as_ref().is_some_and(|best| best.len() == 2 || cycles.rw_edges == RwEdges::One)
-            {
+            if best.as_ref().is_some_and(|best| best.len() == 2 || is_single_rw) {
                 break;
             }
         }
+
         match best {
             Some(steps) => CycleSearch::Cycle(steps),
             // Only after trying every start node is it certain that no G-single cycle exists.
-            None if cycles.rw_edges == RwEdges::One && search.left > 0 => CycleSearch::Acyclic,
+            None if is_single_rw && search.edges_left > 0 => CycleSearch::Acyclic,
             None => CycleSearch::OverBudget,
         }
     }
@@ -332,147 +307,303 @@ impl<'t, 'h> Graph<'t, 'h> {
         if cycles.order != Order::RealTime {
             return None;
         }
+
         let txns = self.transactions;
-        let back = |edge: &&Edge| {
+        let edge = self.edges(node).iter().find(|edge| {
             txns.ends[edge.to as usize] < txns.begins[node as usize]
-                && (edge.label & 3 != RW || cycles.rw_edges != RwEdges::None)
-                && (edge.label & 3 != WR || cycles.reads)
-        };
-        let edge = self.edges(node).iter().find(back)?;
-        let (to, how) = (edge.to, dependency(edge.label));
-        let back = Step { from: to, to: node, how: Dependency::RealTime };
-        Some(rotated(vec![Step { from: node, to, how }, back]))
+                && (edge.kind() != RW || cycles.rw_edges != RwEdges::None)
+                && (edge.kind() != WR || cycles.reads)
+        })?;
+
+        Some(rotated(vec![
+            Step { from: node, to: edge.to, how: edge.dependency() },
+            Step { from: edge.to, to: node, how: Dependency::RealTime },
+        ]))
     }
 
     /// Finds a shortest cycle through `start` by breadth-first search.
-    fn from(&self, cycles: Cycles, start: Node, search: &mut Search) -> Option<Vec<Step>> {
-        // State 1 means that no anti-dependency may follow: directly (`Apart`) or at all (`One`).
-        // The search starts in that state for `Apart`, so the cycle cannot both begin and end with
-        // one.
-        let first = u8::from(cycles.rw_edges == RwEdges::Apart);
-        search.starts += 1;
-        let round = search.starts;
-        let mut queue = std::collections::VecDeque::from([(start, first)]);
-        let mut later = Successors::new(self, cycles.order);
-        while let Some((node, state)) = queue.pop_front() {
-            let mut successors: Vec<(Node, u8, Dependency)> = Vec::new();
-            for edge in self.edges(node) {
-                search.left = search.left.saturating_sub(1);
-                let next = match (edge.label & 3, cycles.rw_edges, state) {
-                    (WW, RwEdges::One, _) => state,
-                    (WR, RwEdges::One, _) if cycles.reads => state,
-                    (WW, ..) => 0,
-                    (WR, ..) if cycles.reads => 0,
-                    (RW, RwEdges::Any, _) => 0,
-                    (RW, RwEdges::One | RwEdges::Apart, 0) => 1,
-                    _ => continue,
-                };
-                successors.push((edge.to, next, dependency(edge.label)));
-            }
-            let next = if cycles.rw_edges == RwEdges::One { state } else { 0 };
-            later.of(node, next, |to, how| successors.push((to, next, how)));
-            search.left = search.left.saturating_sub(successors.len() as u64);
-            for (to, next, how) in successors {
-                let position = self.positions[to as usize] as usize;
-                let reached = &mut search.reached[2 * position + usize::from(next)];
-                if search.inside[position] != search.sets || reached.round == round {
+    fn cycle_through(
+        &self,
+        cycles: Cycles,
+        start: Node,
+        search: &mut SearchMemory,
+    ) -> Option<Vec<Step>> {
+        // If anti-dependencies must be apart, the cycle cannot both begin and end with one.
+        let first = Visit { node: start, is_rw_barred: cycles.rw_edges == RwEdges::Apart };
+        let mut queue = VecDeque::from([first]);
+        let mut later = LaterTransactions::new(self, cycles.order);
+        search.round += 1;
+
+        while let Some(from) = queue.pop_front() {
+            let successors = self.successors(cycles, from, &mut later);
+            let work = self.edges(from.node).len() + successors.len();
+            search.edges_left = search.edges_left.saturating_sub(work as u64);
+
+            for (to, how) in successors {
+                let component = search.component_of[self.position(to.node) as usize];
+                let reached = &mut search.reached[self.visit_index(to)];
+                if component != search.component || reached.round == search.round {
                     continue;
                 }
-                *reached = Predecessor { round, from: (node, state), how };
-                if to != start {
-                    queue.push_back((to, next));
-                    continue;
+
+                *reached = Predecessor { round: search.round, from, how };
+                if to.node == start {
+                    return Some(self.trace_cycle(first, to, search));
                 }
-                return Some(self.trace_cycle(start, (to, next), first, search));
+                queue.push_back(to);
             }
         }
         None
     }
 
+    /// Returns the steps by which a cycle of this class can continue.
+    fn successors(
+        &self,
+        cycles: Cycles,
+        from: Visit,
+        later: &mut LaterTransactions<'_, '_, '_>,
+    ) -> Vec<(Visit, Dependency)> {
+        // Any other edge allows an anti-dependency again, unless the cycle may have only one.
+        let stays_barred = from.is_rw_barred && cycles.rw_edges == RwEdges::One;
+
+        let mut successors = Vec::new();
+        for edge in self.edges(from.node) {
+            let is_rw_barred = match (edge.kind(), cycles.rw_edges) {
+                (WW, _) => stays_barred,
+                (WR, _) if cycles.reads => stays_barred,
+                (RW, RwEdges::Any) => false,
+                (RW, RwEdges::One | RwEdges::Apart) if !from.is_rw_barred => true,
+                _ => continue,
+            };
+            successors.push((Visit { node: edge.to, is_rw_barred }, edge.dependency()));
+        }
+
+        later.each_after(from.node, stays_barred, |node, how| {
+            successors.push((Visit { node, is_rw_barred: stays_barred }, how));
+        });
+        successors
+    }
+
+    /// Numbers the two ways in which each transaction can be reached.
+    fn visit_index(&self, visit: Visit) -> usize {
+        2 * self.position(visit.node) as usize + usize::from(visit.is_rw_barred)
+    }
+
     /// Reconstructs the cycle from the edges that the search recorded.
-    fn trace_cycle(&self, start: Node, end: (Node, u8), first: u8, search: &Search) -> Vec<Step> {
-        let (mut steps, mut at) = (Vec::new(), end);
+    fn trace_cycle(&self, first: Visit, last: Visit, search: &SearchMemory) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let mut to = last;
         loop {
-            let position = self.positions[at.0 as usize] as usize;
-            let Predecessor { from, how, .. } = search.reached[2 * position + usize::from(at.1)];
-            steps.push(Step { from: from.0, to: at.0, how });
-            at = from;
-            if at == (start, first) {
+            let Predecessor { from, how, .. } = search.reached[self.visit_index(to)];
+            steps.push(Step { from: from.node, to: to.node, how });
+            if from == first {
                 break;
             }
+            to = from;
         }
+
         steps.reverse();
         rotated(steps)
     }
 }
 
+/// A plain graph for the search for components, with explicit edges for session order or real time.
+///
+/// To forbid adjacent anti-dependencies, each transaction has a second state that an rw edge enters
+/// and no rw edge leaves. Each state is a vertex, and the completions of real time follow after them.
+struct ExpandedGraph<'g, 't, 'h> {
+    graph: &'g Graph<'t, 'h>,
+    /// The number of states of each transaction.
+    states: u32,
+    vertex_count: u32,
+    edges: Vec<(u32, u32)>,
+}
+
+impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
+    fn new(graph: &'g Graph<'t, 'h>, cycles: Cycles) -> Self {
+        let states = if cycles.rw_edges == RwEdges::Apart { 2 } else { 1 };
+        let vertex_count = states * graph.nodes.len() as u32;
+        ExpandedGraph { graph, states, vertex_count, edges: Vec::new() }
+    }
+
+    #[inline]
+    fn vertex(&self, node: Node, state: u32) -> u32 {
+        self.states * self.graph.position(node) + state
+    }
+
+    fn add_from_every_state(&mut self, from: Node, to_vertex: u32) {
+        for state in 0..self.states {
+            self.edges.push((self.vertex(from, state), to_vertex));
+        }
+    }
+
+    fn add_dependencies(&mut self, cycles: Cycles) {
+        let graph = self.graph;
+        for from in graph.nodes.iter().copied() {
+            for edge in graph.edges(from) {
+                match (edge.kind(), cycles.rw_edges) {
+                    (WR, _) if !cycles.reads => {}
+                    (WW | WR, _) | (RW, RwEdges::Any) => {
+                        self.add_from_every_state(from, self.vertex(edge.to, 0));
+                    }
+                    (RW, RwEdges::Apart) if !is_seeded(Bug::AllowsLongFork) => {
+                        self.edges.push((self.vertex(from, 0), self.vertex(edge.to, 1)));
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn add_sessions(&mut self) {
+        let graph = self.graph;
+        for session in graph.sessions.values() {
+            for pair in session.windows(2) {
+                self.add_from_every_state(pair[0], self.vertex(pair[1], 0));
+            }
+        }
+    }
+
+    /// Encodes real time in linear space: each completion is a vertex that follows its transaction
+    /// and precedes the next completion and all transactions invoked before that one.
+    fn add_real_time(&mut self) {
+        let graph = self.graph;
+        let Transactions { begins, ends, .. } = graph.transactions;
+
+        let mut completed: Vec<Node> = graph.nodes.to_vec();
+        completed.retain(|node| ends[*node as usize] != NEVER);
+        completed.sort_unstable_by_key(|node| ends[*node as usize]);
+        let Some(first_end) = completed.first().map(|node| ends[*node as usize]) else { return };
+
+        // A transaction that was invoked before the first completion follows no other.
+        let invoked = graph.nodes.iter().copied();
+        let mut invoked = invoked.skip_while(|node| begins[*node as usize] < first_end).peekable();
+
+        for (index, node) in completed.iter().enumerate() {
+            let completion = self.vertex_count + index as u32;
+            self.add_from_every_state(*node, completion);
+
+            let next_end = completed.get(index + 1).map(|next| ends[*next as usize]);
+            if next_end.is_some() {
+                self.edges.push((completion, completion + 1));
+            }
+
+            let is_before_next =
+                |node: &Node| next_end.is_none_or(|end| begins[*node as usize] < end);
+            while let Some(later) = invoked.next_if(is_before_next) {
+                self.edges.push((completion, self.vertex(later, 0)));
+            }
+        }
+        self.vertex_count += completed.len() as u32;
+    }
+
+    /// Returns the transactions of some vertices, sorted. Drops the completions, and merges the two
+    /// states of a transaction.
+    fn transactions_of(&self, vertices: &[u32]) -> Vec<Node> {
+        let positions = vertices.iter().map(|vertex| (vertex / self.states) as usize);
+        let mut nodes: Vec<Node> =
+            positions.filter_map(|position| self.graph.nodes.get(position).copied()).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        nodes
+    }
+}
+
 impl Transactions<'_> {
+    /// Returns the objects that these transactions read or wrote, sorted.
+    fn objects_used_by(&self, nodes: &[Node]) -> Vec<u32> {
+        let mut objects = Vec::new();
+        for node in nodes {
+            let versions = self.reads.get(*node).iter().chain(self.writes.get(*node));
+            objects.extend(versions.map(|version| self.object_index(*version)));
+        }
+        objects.sort_unstable();
+        objects.dedup();
+        objects
+    }
+
     /// Calls `each` with the source and edge of every dependency of an object.
     fn each_dependency(&self, object: u32, mut each: impl FnMut(Node, Edge)) {
         assert!(self.versions.len() < 1 << 30, "a version fits beside the kind of an edge");
-        let writer = |version: Version| self.versions[version as usize].by;
-        let mut push = |from: Node, to: Node, kind: u32, version: Version| {
-            if from != to && from != NO_TRANSACTION && to != NO_TRANSACTION {
-                each(from, Edge { to, label: version << 2 | kind });
-            }
-        };
         let object = &self.objects[object as usize];
         if object.is_incompatible {
             return;
         }
+
+        let mut emit = |from: Node, to: Node, kind: u32, version: Version| {
+            if from != to && from != NO_TRANSACTION && to != NO_TRANSACTION {
+                each(from, Edge { to, label: version << 2 | kind });
+            }
+        };
+
         for (position, version) in object.order.iter().copied().enumerate() {
+            let writer = self.writer(version);
             let readers = self.readers.get(version);
-            readers.iter().for_each(|reader| push(writer(version), *reader, WR, version));
+            for reader in readers {
+                emit(writer, *reader, WR, version);
+            }
+
             // The last known version precedes all versions of unknown order.
-            let next = if position + 1 == object.known { JOINED_MAX } else { 1 };
-            for next in object.order[position + 1..].iter().take(next) {
-                push(writer(version), writer(*next), WW, *next);
-                readers.iter().for_each(|reader| push(*reader, writer(*next), RW, *next));
+            let successor_count = if position + 1 == object.known { JOINED_MAX } else { 1 };
+            for next in object.order[position + 1..].iter().copied().take(successor_count) {
+                let next_writer = self.writer(next);
+                emit(writer, next_writer, WW, next);
+                for reader in readers {
+                    emit(*reader, next_writer, RW, next);
+                }
             }
         }
     }
 
     /// Adds an edge to the difference array if it points backwards in the schedule.
-    fn count_backward_edge(&self, back: &mut [i32], from: Node, to: Node) {
-        let [from, to] = [from, to].map(|node| self.schedule_index[node as usize] as usize);
-        if to < from {
-            back[to] += 1;
-            back[from + 1] -= 1;
+    fn count_backward_edge(&self, differences: &mut [i32], from: Node, to: Node) {
+        let from_index = self.schedule_index[from as usize] as usize;
+        let to_index = self.schedule_index[to as usize] as usize;
+        if to_index < from_index {
+            differences[to_index] += 1;
+            differences[from_index + 1] -= 1;
         }
     }
 
     /// Computes the difference array of backward edges: +1 where one's span begins, -1 after its
     /// end.
     fn backward_edges(&self) -> Vec<i32> {
-        let Transactions { done, begins, ends, .. } = self;
-        let mut back = vec![0; done.len() + 1];
+        let mut differences = vec![0; self.schedule.len() + 1];
         for object in 0..self.objects.len() as u32 {
             self.each_dependency(object, |from, edge| {
-                self.count_backward_edge(&mut back, from, edge.to);
+                self.count_backward_edge(&mut differences, from, edge.to);
             });
         }
-        let mut last_of: FxHashMap<ClientId, Node> = FxHashMap::default();
-        let count = self.is_included.len() as Node;
-        for node in (0..count).filter(|node| self.is_included[*node as usize]) {
-            let client = self.history.operations[node as usize].client;
-            if let Some(last) = last_of.insert(client, node) {
-                self.count_backward_edge(&mut back, last, node);
+
+        let mut last_of_client: FxHashMap<ClientId, Node> = FxHashMap::default();
+        for node in self.nodes() {
+            if let Some(previous) = last_of_client.insert(self.client(node), node) {
+                self.count_backward_edge(&mut differences, previous, node);
             }
         }
+
+        self.count_backward_real_time(&mut differences);
+        differences
+    }
+
+    /// Counts a real-time edge from each transaction to the first one in the schedule that was invoked
+    /// after it completed. That edge spans its other backward real-time edges.
+    fn count_backward_real_time(&self, differences: &mut [i32]) {
+        let begin = |node: &Node| self.begins[*node as usize];
         // The scheduled transactions that were invoked later than all before them.
         let mut latest: Vec<Node> = Vec::new();
-        for node in done {
-            let begin = |node: &Node| begins[*node as usize];
-            let end = ends[*node as usize];
-            if latest.last().is_some_and(|latest| end < begin(latest)) {
-                let later = latest[latest.partition_point(|latest| begin(latest) <= end)];
-                self.count_backward_edge(&mut back, *node, later);
+
+        for node in &self.schedule {
+            let end = self.ends[*node as usize];
+            if latest.last().is_some_and(|last| end < begin(last)) {
+                let invoked_later = latest[latest.partition_point(|other| begin(other) <= end)];
+                self.count_backward_edge(differences, *node, invoked_later);
             }
-            if latest.last().is_none_or(|latest| begin(latest) < begin(node)) {
+
+            if latest.last().is_none_or(|last| begin(last) < begin(node)) {
                 latest.push(*node);
             }
         }
-        back
     }
 }
 
@@ -482,67 +613,66 @@ impl Transactions<'_> {
 /// Every cycle has an edge that points backwards in the trial schedule. Only transactions that such
 /// an edge spans can be in a cycle.
 fn candidates(transactions: &Transactions<'_>) -> Vec<Node> {
-    let Transactions { done, begins, .. } = transactions;
-    let back = transactions.backward_edges();
-    let mut over = 0;
-    let is_candidate = |(node, change): (&Node, &i32)| {
-        over += change;
-        (over > 0).then_some(*node)
-    };
-    let mut candidates: Vec<Node> = done.iter().zip(&back).filter_map(is_candidate).collect();
-    candidates.sort_unstable_by_key(|node| begins[*node as usize]);
+    let mut candidates = Vec::new();
+    let mut spanning_edges = 0;
+    for (node, difference) in transactions.schedule.iter().zip(transactions.backward_edges()) {
+        spanning_edges += difference;
+        if spanning_edges > 0 {
+            candidates.push(*node);
+        }
+    }
+
+    candidates.sort_unstable_by_key(|node| transactions.begins[*node as usize]);
     candidates
 }
 
 /// Rotates a cycle to begin at its first anti-dependency, or else at its earliest transaction.
 pub(super) fn rotated(mut steps: Vec<Step>) -> Vec<Step> {
-    let missed = steps.iter().position(|step| matches!(step.how, Dependency::Rw(_)));
+    let missed = steps.iter().position(Step::is_rw);
     let first = (0..steps.len()).min_by_key(|position| steps[*position].from);
     steps.rotate_left(missed.or(first).unwrap_or(0));
     steps
 }
 
-fn dependency(label: u32) -> Dependency {
-    match label & 3 {
-        WR => Dependency::Wr(label >> 2),
-        RW => Dependency::Rw(label >> 2),
-        _ => Dependency::Ww(label >> 2),
-    }
-}
-
-/// Enumerates the successors by session or real-time order. Each is returned once per state, which
-/// keeps a search linear.
-struct Successors<'g, 't, 'h> {
+/// Enumerates the successors by session or real-time order. Each is returned once per value of
+/// [`Visit::is_rw_barred`], which keeps a search linear.
+struct LaterTransactions<'g, 't, 'h> {
     graph: &'g Graph<'t, 'h>,
     order: Order,
-    /// For each session (`None` for real time) and state: the index from which all were returned.
-    given: FxHashMap<(Option<ClientId>, u8), usize>,
+    /// For each session (`None` for real time) and `is_rw_barred`: the index from which all were returned.
+    returned_from: FxHashMap<(Option<ClientId>, bool), usize>,
 }
 
-impl<'g, 't, 'h> Successors<'g, 't, 'h> {
+impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
     fn new(graph: &'g Graph<'t, 'h>, order: Order) -> Self {
-        Successors { graph, order, given: FxHashMap::default() }
+        LaterTransactions { graph, order, returned_from: FxHashMap::default() }
     }
 
-    fn of(&mut self, node: Node, state: u8, mut each: impl FnMut(Node, Dependency)) {
+    /// Calls `each` with the successors of `node` that were not returned before.
+    fn each_after(
+        &mut self,
+        node: Node,
+        is_rw_barred: bool,
+        mut each: impl FnMut(Node, Dependency),
+    ) {
         let txns = self.graph.transactions;
-        let begins = |other: &Node| -> LogicalTime { txns.begins[*other as usize] };
-        let (all, session, after, how) = match self.order {
+        let (session, after, how) = match self.order {
             Order::Dependencies => return,
             Order::Sessions => {
-                let client = txns.history.operations[node as usize].client;
-                let begin = txns.begins[node as usize];
-                (self.graph.sessions[&client].as_slice(), Some(client), begin, Dependency::Session)
+                (Some(txns.client(node)), txns.begins[node as usize], Dependency::Session)
             }
-            Order::RealTime => {
-                (self.graph.nodes, None, txns.ends[node as usize], Dependency::RealTime)
-            }
+            Order::RealTime => (None, txns.ends[node as usize], Dependency::RealTime),
         };
-        let given = self.given.entry((session, state)).or_insert(all.len());
-        let from = all.partition_point(|other| begins(other) <= after);
-        for other in all.get(from..*given).unwrap_or_default() {
+        let by_invocation = match session {
+            Some(client) => self.graph.sessions[&client].as_slice(),
+            None => self.graph.nodes,
+        };
+
+        let first = by_invocation.partition_point(|other| txns.begins[*other as usize] <= after);
+        let end = self.returned_from.entry((session, is_rw_barred)).or_insert(by_invocation.len());
+        for other in by_invocation.get(first..*end).unwrap_or_default() {
             each(*other, how);
         }
-        *given = from.min(*given);
+        *end = first.min(*end);
     }
 }

@@ -4,10 +4,11 @@
 use super::graph::Dependency;
 use super::objects::TxnEvidence;
 use super::orders::Forbidden;
-use super::{Analysis, Cycle, Holds, STRICT, client_order, commit_order, interleavings};
+use super::{Analysis, Cycle, Holds, STRICT};
+use super::{client_order, commit_order, interleavings, lost_updates};
 use crate::checker::support::findings::Candidate;
+use crate::history::History;
 use crate::history::level::{self, Cycles, LEVELS, LevelSpec, Order, Rule, RwEdges};
-use crate::history::{History, OperationId};
 use crate::names::counted;
 use crate::verdict::{AnomalyKind, Judgement};
 
@@ -51,14 +52,12 @@ pub(in crate::checker) fn misses_rows(history: &History, row: &LevelSpec) -> boo
 
 /// Returns a note on the definition used, for level names that have several in the literature.
 fn definition(row: &LevelSpec) -> &'static str {
-    match row {
-        _ if *row == level::READ_COMMITTED => {
-            " (Adya's PL-2; for that of AWDIT and Plume ask for awdit-read-committed)"
-        }
-        _ if *row == level::READ_ATOMIC => {
-            " (without sessions; for that of AWDIT and Plume ask for awdit-read-atomic)"
-        }
-        _ => "",
+    if *row == level::READ_COMMITTED {
+        " (Adya's PL-2; for that of AWDIT and Plume ask for awdit-read-committed)"
+    } else if *row == level::READ_ATOMIC {
+        " (without sessions; for that of AWDIT and Plume ask for awdit-read-atomic)"
+    } else {
+        ""
     }
 }
 
@@ -66,10 +65,19 @@ fn is_searched(row: &LevelSpec) -> bool {
     matches!(row.rule, Rule::Cycles(_) | Rule::Linearizable)
 }
 
+/// A selection of levels by how they are decided.
+#[derive(Clone, Copy, PartialEq)]
+enum Method {
+    /// Those that need no search for version orders.
+    Fast,
+    Search,
+}
+
 impl Analysis<'_> {
     /// Judges the history by one level.
     pub(in crate::checker) fn judge_level(&mut self, row: &'static LevelSpec) -> Judgement {
         let cycles = self.counterexamples(row);
+
         let definition = match row.rule {
             Rule::Causal if self.known.get(level::CAUSAL_CONVERGENCE.name) == Some(&Holds::Yes) => {
                 " (causal convergence; causal-memory is a level of its own)"
@@ -79,6 +87,7 @@ impl Analysis<'_> {
             }
             _ => definition(row),
         };
+
         let proven = format!("{{}} keep the level {}{definition}", row.name);
         self.judge(row.name, cycles, |single| !forbids_read(row, single), &proven)
     }
@@ -94,12 +103,15 @@ impl Analysis<'_> {
             Rule::Linearizable => self.search_all(row, STRICT),
             // Report cycles in addition to the anomalies of single reads.
             Rule::WriteOrder | Rule::CommitOrder { .. } if self.forbidden_read(row).is_some() => {
-                (self.by_rule(row), Vec::new())
+                (self.decide_by_rule(row), Vec::new())
             }
             _ => (self.holds(row), Vec::new()),
         };
+        if !cycles.is_empty() {
+            return Ok(cycles);
+        }
+
         match holds {
-            _ if !cycles.is_empty() => Ok(cycles),
             Holds::Yes => Ok(Vec::new()),
             Holds::No(cycle) if !cycle.operations().is_empty() => Ok(vec![cycle]),
             Holds::No(_) | Holds::Unknown => Err(self.why_unknown(row)),
@@ -111,15 +123,18 @@ impl Analysis<'_> {
         if self.cannot_search(row) {
             return (self.holds(row), Vec::new());
         }
+
+        // If a weaker level is already refuted, the verdict does not depend on the search.
         if self.refuted_without_search(row).is_some() {
             self.lower_budget();
         }
+
         let own = match self.cycles(forbidden) {
             Some(cycles) if !cycles.is_empty() => return (Holds::Unknown, cycles),
             Some(_) => self.unless_incomplete(Holds::Yes),
             None => Holds::Unknown,
         };
-        (self.by_other_levels(row, own), Vec::new())
+        (self.decide_by_other_levels(row, own), Vec::new())
     }
 
     fn cannot_search(&self, row: &LevelSpec) -> bool {
@@ -131,35 +146,45 @@ impl Analysis<'_> {
     }
 
     fn why_unknown(&self, row: &LevelSpec) -> String {
-        let transactions = counted(self.transactions.answered, "transaction");
-        match (self.no_pass_reason(), row.rule) {
-            _ if self.lacks_real_time(row) => format!(
+        if self.lacks_real_time(row) {
+            return format!(
                 "the file does not say which transaction ended before another one began, so it cannot \
                  show that it keeps {}; help: ask for a level without real time, such as --consistency \
                  strong-session-serializable",
                 row.name
-            ),
-            _ if self.transactions.budget.is_time_over() => format!("the time was over before {transactions} were judged"),
-            (Some(no_pass_reason), _) => no_pass_reason,
-            (None, Rule::WriteOrder) => "transactions wrote over uncommitted values that they had read \
-                of each other, which is a dirty write only if the store writes in place; read-committed \
-                is broken either way"
-                .to_string(),
-            _ if is_searched(row) => {
-                format!("the versions of {transactions} have too many possible orders")
-            }
-            _ => format!("this history does not show whether it keeps {}", row.name),
+            );
+        }
+
+        let transactions = counted(self.transactions.answered, "transaction");
+        if self.transactions.budget.is_time_over() {
+            return format!("the time was over before {transactions} were judged");
+        }
+        if let Some(no_pass_reason) = self.no_pass_reason() {
+            return no_pass_reason;
+        }
+
+        if matches!(row.rule, Rule::WriteOrder) {
+            "transactions wrote over uncommitted values that they had read \
+             of each other, which is a dirty write only if the store writes in place; read-committed \
+             is broken either way"
+                .to_string()
+        } else if is_searched(row) {
+            format!("the versions of {transactions} have too many possible orders")
+        } else {
+            format!("this history does not show whether it keeps {}", row.name)
         }
     }
 
     /// Decides whether a level holds.
     pub(in crate::checker) fn holds(&mut self, row: &'static LevelSpec) -> Holds {
         let is_known = self.known.contains_key(row.name) || self.forbidden_read(row).is_some();
-        let holds = match (!is_known).then(|| self.refuted_without_search(row)).flatten() {
-            Some(cycle) => Holds::No(cycle),
-            None => self.own(row),
+        let holds = if !is_known && let Some(cycle) = self.refuted_without_search(row) {
+            Holds::No(cycle)
+        } else {
+            self.decide_directly(row)
         };
-        match self.by_other_levels(row, holds) {
+
+        match self.decide_by_other_levels(row, holds) {
             Holds::No(_) if misses_rows(self.transactions.history, row) => Holds::Unknown,
             holds => holds,
         }
@@ -169,16 +194,21 @@ impl Analysis<'_> {
     /// up the time limit.
     fn refuted_without_search(&mut self, row: &LevelSpec) -> Option<Cycle> {
         let is_slow = is_searched(row) && !row.needs_real_time() && !self.is_serial();
-        is_slow.then(|| self.refuted_below(row, false))?
+        if is_slow { self.refuted_below(row, Method::Fast) } else { None }
     }
 
     /// Decides a level by single reads and its own rule, and caches the result. A proof also covers
     /// all weaker levels.
-    fn own(&mut self, row: &'static LevelSpec) -> Holds {
+    fn decide_directly(&mut self, row: &'static LevelSpec) -> Holds {
         if let Some(holds) = self.known.get(row.name) {
             return holds.clone();
         }
-        let holds = self.forbidden_read(row).map_or_else(|| self.by_rule(row), Holds::named);
+
+        let holds = match self.forbidden_read(row) {
+            Some(kind) => Holds::named(kind),
+            None => self.decide_by_rule(row),
+        };
+
         if holds == Holds::Yes {
             let weaker = LEVELS.iter().copied().filter(|other| row.implies(other));
             self.known.extend(weaker.map(|other| (other.name, Holds::Yes)));
@@ -188,42 +218,50 @@ impl Analysis<'_> {
     }
 
     /// Uses weaker and stronger levels to decide a level that its own rule left unknown.
-    fn by_other_levels(&mut self, row: &'static LevelSpec, own: Holds) -> Holds {
+    fn decide_by_other_levels(&mut self, row: &'static LevelSpec, own: Holds) -> Holds {
         if own != Holds::Unknown {
             return own;
         }
-        if let Some(cycle) =
-            self.refuted_below(row, false).or_else(|| self.refuted_below(row, true))
-        {
-            return Holds::No(cycle);
+
+        for method in [Method::Fast, Method::Search] {
+            if let Some(cycle) = self.refuted_below(row, method) {
+                return Holds::No(cycle);
+            }
         }
-        let mut stronger = LEVELS.iter().copied().rev().filter(|other| {
-            other.name != row.name && matches!(other.rule, Rule::Cycles(_)) && other.implies(row)
-        });
-        let is_proven = stronger.any(|other| {
-            self.refuted_without_search(other).is_none() && self.own(other) == Holds::Yes
-        });
-        if is_proven { Holds::Yes } else { Holds::Unknown }
+
+        for other in LEVELS.iter().copied().rev() {
+            let is_stronger = other.name != row.name && other.implies(row);
+            if is_stronger
+                && matches!(other.rule, Rule::Cycles(_))
+                && self.refuted_without_search(other).is_none()
+                && self.decide_directly(other) == Holds::Yes
+            {
+                return Holds::Yes;
+            }
+        }
+        Holds::Unknown
     }
 
-    /// Returns a cycle that refutes a weaker level, among those that need a search (`searched`) or
-    /// those that do not.
-    fn refuted_below(&mut self, row: &LevelSpec, searched: bool) -> Option<Cycle> {
+    /// Returns a cycle that refutes a weaker level, among those that `method` decides.
+    fn refuted_below(&mut self, row: &LevelSpec, method: Method) -> Option<Cycle> {
         let weaker =
             LEVELS.iter().copied().filter(|other| other.name != row.name && row.implies(other));
-        let mut refuted: Option<(&LevelSpec, Cycle)> = None;
+        let wants_search = method == Method::Search;
+
         // Start with the strongest level, whose proof covers all below it. Report the weakest
         // refuted one.
-        for other in weaker.filter(|other| is_searched(other) == searched) {
-            if let Holds::No(cycle) = self.own(other)
+        let mut refuted: Option<(&LevelSpec, Cycle)> = None;
+        for other in weaker.filter(|other| is_searched(other) == wants_search) {
+            if let Holds::No(cycle) = self.decide_directly(other)
                 && !cycle.operations().is_empty()
                 && refuted.as_ref().is_none_or(|(last, _)| last.implies(other))
             {
                 refuted = Some((other, cycle));
             }
         }
-        let (weaker, mut cycle) = refuted?;
-        let conclusion = format!("This breaks {}, which {} implies.", weaker.name, row.name);
+
+        let (weakest, mut cycle) = refuted?;
+        let conclusion = format!("This breaks {}, which {} implies.", weakest.name, row.name);
         cycle.conclusion.get_or_insert(conclusion);
         Some(cycle)
     }
@@ -240,15 +278,26 @@ impl Analysis<'_> {
     }
 
     /// Decides a level by its own rule, ignoring the anomalies of single reads.
-    fn by_rule(&mut self, row: &'static LevelSpec) -> Holds {
-        let history = self.transactions.history;
+    fn decide_by_rule(&mut self, row: &'static LevelSpec) -> Holds {
         let is_ambiguous = self.ambiguity().is_some();
-        let holds = match row.rule {
+        let is_sequential = matches!(
+            row.rule,
             Rule::Cycles(Cycles { rw_edges: RwEdges::Any, order: Order::Sessions, .. })
-                if is_ambiguous =>
-            {
-                return interleavings::check(history, self.transactions.budget);
-            }
+        );
+        if is_ambiguous && is_sequential {
+            return interleavings::check(self.transactions.history, self.transactions.budget);
+        }
+
+        let holds = self.run_algorithm(row);
+        match self.unless_incomplete(holds) {
+            Holds::Unknown if is_ambiguous => self.decide_by_one_client(row),
+            holds => holds,
+        }
+    }
+
+    /// Runs the algorithm of a level's rule on the reads that identify their writer.
+    fn run_algorithm(&mut self, row: &LevelSpec) -> Holds {
+        match row.rule {
             Rule::Cycles(_) | Rule::Linearizable if self.cannot_search(row) => Holds::Unknown,
             Rule::Cycles(cycles) => self.keeps(cycles),
             // Treat all objects as one, whose operations are the transactions.
@@ -258,41 +307,47 @@ impl Analysis<'_> {
                 commit_order::check(&self.transactions, visible, sessions)
             }
             Rule::CausalMemory | Rule::Pram | Rule::Session(_) | Rule::Implied
-                if !history.header.lacks_real_time
-                    && self.no_pass_reason().is_none()
-                    && self.findings.is_empty()
-                    && self.is_serial() =>
+                if self.is_proven_by_schedule() =>
             {
                 Holds::Yes
             }
-            Rule::CausalMemory => client_order::check(&self.transactions, true),
-            Rule::Pram => client_order::check(&self.transactions, false),
-            Rule::Causal => self.is_causal(),
+            Rule::CausalMemory => client_order::check_causal_memory(&self.transactions),
+            Rule::Pram => client_order::check_pram(&self.transactions),
+            Rule::Causal => self.decide_causal(),
             Rule::LostUpdates => self.keeps_cursor_stability(),
             Rule::Session(guarantee) => match self.check_guarantee(guarantee) {
                 Holds::Yes if !self.findings.is_empty() => Holds::Unknown,
                 holds => holds,
             },
-            Rule::Implied => match self.own(&level::CAUSAL) {
-                Holds::No(cycle) if !cycle.breaks_writes_follow_reads() => Holds::Unknown,
-                Holds::No(cycle) => Holds::No(Cycle { conclusion: None, also: None, ..cycle }),
-                holds => holds,
-            },
+            Rule::Implied => self.keeps_writes_follow_reads(),
             Rule::Stale | Rule::Atomicity | Rule::Convergence(_) => Holds::Unknown,
-        };
-        match self.unless_incomplete(holds) {
-            Holds::Unknown if is_ambiguous => self.by_one_client(row),
+        }
+    }
+
+    /// Whether the scheduler proves strict serializability, and with it every weaker level.
+    fn is_proven_by_schedule(&mut self) -> bool {
+        !self.transactions.history.header.lacks_real_time
+            && self.no_pass_reason().is_none()
+            && self.findings.is_empty()
+            && self.is_serial()
+    }
+
+    /// Causal consistency proves this guarantee, but only one shape of its cycles refutes it.
+    fn keeps_writes_follow_reads(&mut self) -> Holds {
+        match self.decide_directly(&level::CAUSAL) {
+            Holds::No(cycle) if !cycle.breaks_writes_follow_reads() => Holds::Unknown,
+            Holds::No(cycle) => Holds::No(Cycle { conclusion: None, also: None, ..cycle }),
             holds => holds,
         }
     }
 
     fn keeps_cursor_stability(&mut self) -> Holds {
-        let updates = self.loses_no_update();
+        let updates = lost_updates::check(&self.transactions);
         if matches!(updates, Holds::No(_)) {
             return updates;
         }
 
-        match self.own(&level::READ_COMMITTED) {
+        match self.decide_directly(&level::READ_COMMITTED) {
             Holds::Yes if updates == Holds::Unknown && !self.is_serial() => {
                 self.search_orders(Forbidden::LOST_UPDATES)
             }
@@ -301,43 +356,47 @@ impl Analysis<'_> {
     }
 
     /// Decides a level that the reads of one client can refute even if values repeat.
-    fn by_one_client(&mut self, row: &LevelSpec) -> Holds {
+    fn decide_by_one_client(&mut self, row: &LevelSpec) -> Holds {
         let history = self.transactions.history;
         let is_monotonic_reads =
             matches!(row.rule, Rule::Session(level::Guarantee::MonotonicReads));
         if !is_monotonic_reads && !matches!(row.rule, Rule::Causal | Rule::Pram) {
             return Holds::Unknown;
         }
+
         // One order for all clients is found faster than one for each.
-        if self.own(&level::SEQUENTIAL) == Holds::Yes {
+        if self.decide_directly(&level::SEQUENTIAL) == Holds::Yes {
             return Holds::Yes;
         }
         let Some(cycle) = interleavings::refute_one_client(history, self.transactions.budget)
         else {
             return Holds::Unknown;
         };
-        // If the client also wrote, the violated guarantee may be another one than monotonic reads.
-        let client = cycle.reader.map(|node| history.operation(OperationId(node)).client);
-        let mut proof = cycle.witnesses.iter().map(|id| history.operation(*id));
-        let has_written = proof.any(|one| Some(one.client) == client && !one.op.is_read());
-        match (is_monotonic_reads, has_written) {
-            (false, _) => Holds::No(cycle),
-            (true, false) => Holds::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle }),
-            (true, true) => Holds::Unknown,
+        if !is_monotonic_reads {
+            return Holds::No(cycle);
         }
+
+        // If the client also wrote, the violated guarantee may be another one than monotonic reads.
+        let client = cycle.reader.map(|node| self.transactions.client(node));
+        let mut witnesses = cycle.witnesses.iter().map(|id| history.operation(*id));
+        if witnesses.any(|witness| Some(witness.client) == client && !witness.op.is_read()) {
+            return Holds::Unknown;
+        }
+        Holds::No(Cycle { kind: AnomalyKind::MonotonicReads, ..cycle })
     }
 
     /// Checks whether causal convergence or causal memory holds.
-    fn is_causal(&mut self) -> Holds {
+    fn decide_causal(&mut self) -> Holds {
         let both = || Some("This breaks both causal convergence and causal memory.".to_string());
-        let convergence = match self.own(&level::CAUSAL_CONVERGENCE) {
+        let convergence = match self.decide_directly(&level::CAUSAL_CONVERGENCE) {
             Holds::Yes => return Holds::Yes,
             Holds::No(cycle) if self.is_of_one_client(&cycle) => {
                 return Holds::No(Cycle { conclusion: both(), ..cycle });
             }
             other => other,
         };
-        match (convergence, self.own(&level::CAUSAL_MEMORY)) {
+
+        match (convergence, self.decide_directly(&level::CAUSAL_MEMORY)) {
             (_, Holds::Yes) => Holds::Yes,
             // Without reasons, the cycle uses nothing but the causal order.
             (_, Holds::No(cycle)) if cycle.reasons.is_empty() && self.is_of_one_client(&cycle) => {
@@ -357,7 +416,7 @@ impl Analysis<'_> {
     /// Whether a cycle of causal convergence needs only the causal order and one client's reads. It
     /// then refutes causal memory too.
     fn is_of_one_client(&self, cycle: &Cycle) -> bool {
-        let client = |node| self.transactions.history.operation(OperationId(node)).client;
+        let client = |node| self.transactions.client(node);
         !cycle.steps.is_empty()
             && cycle.steps.iter().all(|step| match step.how {
                 Dependency::Superseded { reader, .. } => {

@@ -25,6 +25,7 @@ mod explain;
 mod graph;
 mod interleavings;
 mod levels;
+mod lost_updates;
 mod objects;
 mod orders;
 mod paths;
@@ -33,8 +34,10 @@ mod session_guarantees;
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashSet;
+
 use super::support::findings::{Candidate, Findings, Rank};
-use super::support::time::{LogicalTime, NEVER};
+use super::support::time::NEVER;
 use super::{list, unjudged};
 use crate::checker::search::Budget;
 use crate::history::level::{self, Cycles, Guarantee, Order, RwEdges};
@@ -45,8 +48,9 @@ use crate::verdict::{AnomalyKind, Judgement, Verdict};
 pub(super) use explain::Cycle;
 use graph::{CycleSearch, Dependency, Graph, Step};
 pub(super) use levels::{forbidden_by, forbids, misses_rows};
-use objects::{NO_TRANSACTION, Object, Transactions, TxnEvidence, Version, VersionInfo};
+use objects::{NO_TRANSACTION, Node, Object, Transactions, TxnEvidence, Version, VersionInfo};
 use orders::{Forbidden, OrderSearch, Orders};
+use schedule::Span;
 pub(super) use session_guarantees::MissedWrite;
 
 /// The name of the checker.
@@ -69,11 +73,15 @@ pub(crate) fn check_lists<'h>(
     history: &'h History,
     budget: Budget<'h>,
 ) -> (Vec<Judgement>, Option<Analysis<'h>>) {
-    let read = unjudged(NAME, history).is_none().then(|| Analysis::unique(history, budget));
-    match read {
-        None => (vec![list::check(history), check(history, budget)], None),
-        Some(Err(why)) => (vec![list::check(history), Judgement::unknown(NAME, why)], None),
-        Some(Ok(mut read)) => (vec![read.judge_lists(), read.judge_strictly()], Some(read)),
+    if unjudged(NAME, history).is_some() {
+        return (vec![list::check(history), check(history, budget)], None);
+    }
+
+    match Analysis::with_unique_values(history, budget) {
+        Ok(mut analysis) => {
+            (vec![analysis.judge_lists(), analysis.judge_strictly()], Some(analysis))
+        }
+        Err(why) => (vec![list::check(history), Judgement::unknown(NAME, why)], None),
     }
 }
 
@@ -83,12 +91,12 @@ pub(super) fn check_unique<'h>(
     history: &'h History,
     budget: Budget<'h>,
 ) -> Result<(Judgement, Option<Analysis<'h>>), String> {
-    match unjudged(NAME, history) {
-        Some(unknown) => Ok((unknown, None)),
-        None => {
-            Analysis::unique(history, budget).map(|mut read| (read.judge_strictly(), Some(read)))
-        }
+    if let Some(unknown) = unjudged(NAME, history) {
+        return Ok((unknown, None));
     }
+
+    let mut analysis = Analysis::with_unique_values(history, budget)?;
+    Ok((analysis.judge_strictly(), Some(analysis)))
 }
 
 /// A history parsed into transactions and versions, with cached results, so that several levels can
@@ -97,8 +105,8 @@ pub(crate) struct Analysis<'h> {
     transactions: Transactions<'h>,
     /// The anomalies of single reads.
     findings: Findings<TxnEvidence>,
-    /// For each version: the first completion and the last invocation among its writer and readers.
-    spans: Vec<(LogicalTime, LogicalTime)>,
+    /// The span of each version. Empty until the scheduler has run.
+    spans: Vec<Span>,
     /// The cached result of [`Analysis::is_serial`].
     is_serial: Option<bool>,
     /// The levels decided so far, by name.
@@ -119,19 +127,24 @@ impl<'h> Analysis<'h> {
     /// Parses a history of registers and lists, or explains why it is not one. Reads that do not
     /// identify their writer are left out; see [`Analysis::ambiguity`].
     pub(super) fn of(history: &'h History, budget: Budget<'h>) -> Result<Analysis<'h>, String> {
-        let (transactions, findings) = objects::read(history, budget)?;
+        let (transactions, findings) = objects::parse(history, budget)?;
         let known = BTreeMap::new();
         Ok(Analysis { transactions, findings, spans: Vec::new(), is_serial: None, known })
     }
 
     /// Like [`Analysis::of`], but rejects ambiguous reads if the general search can judge them by real
     /// time.
-    fn unique(history: &'h History, budget: Budget<'h>) -> Result<Analysis<'h>, String> {
-        let read = Analysis::of(history, budget)?;
-        match read.ambiguity().filter(|_| !history.header.lacks_real_time) {
-            Some(why) => Err(why.to_string()),
-            None => Ok(read),
+    fn with_unique_values(
+        history: &'h History,
+        budget: Budget<'h>,
+    ) -> Result<Analysis<'h>, String> {
+        let analysis = Analysis::of(history, budget)?;
+        if let Some(why) = analysis.ambiguity()
+            && !history.header.lacks_real_time
+        {
+            return Err(why.to_string());
         }
+        Ok(analysis)
     }
 
     /// Explains why some reads do not identify their writer, if any do not.
@@ -147,11 +160,11 @@ impl<'h> Analysis<'h> {
     /// Whether the scheduler found a serial order that respects real time. `true` is a proof,
     /// `false` is not.
     fn is_serial(&mut self) -> bool {
-        self.is_serial.unwrap_or_else(|| self.arrange())
+        self.is_serial.unwrap_or_else(|| self.run_scheduler())
     }
 
     /// Runs the scheduler, and adopts its order as the assumed version order.
-    fn arrange(&mut self) -> bool {
+    fn run_scheduler(&mut self) -> bool {
         self.spans = schedule::spans(&self.transactions);
         let schedule = schedule::schedule(&self.transactions, &self.spans);
         self.transactions.adopt_schedule(schedule.order);
@@ -168,40 +181,56 @@ impl<'h> Analysis<'h> {
         if !self.is_of_lists() {
             return list::check(txns.history);
         }
+
         let is_acknowledged = |written: &&VersionInfo| {
             written.by != NO_TRANSACTION && txns.ends[written.by as usize] != NEVER
         };
         let counts = list::ListCounts {
             appends: txns.versions.iter().filter(is_acknowledged).count() as u64,
-            reads: txns.answers,
+            reads: txns.answered_reads,
             lists: txns.objects.len() as u64,
         };
-        let is_wrong = |object: &Object<'_>| object.is_incompatible || object.has_aborted;
-        let mut open: Vec<bool> = txns.objects.iter().map(is_wrong).collect();
+
+        let lists = self.suspect_lists(is_serial);
+        let keys: FxHashSet<_> = lists.iter().map(|list| list.key).collect();
+        counts.judge_some(txns.history, &keys, &self.operations_on(&lists))
+    }
+
+    /// Returns the lists with an invalid read, and those used by a transaction that may be in a cycle.
+    fn suspect_lists(&self, is_serial: bool) -> Vec<&Object<'h>> {
+        let txns = &self.transactions;
+        let mut is_suspect: Vec<bool> = txns.objects.iter().map(Object::has_invalid_read).collect();
+
         if !is_serial {
-            for node in Graph::of(txns).nodes() {
+            for node in Graph::new(txns).nodes() {
                 for version in txns.reads.get(*node).iter().chain(txns.writes.get(*node)) {
-                    open[txns.versions[*version as usize].object as usize] = true;
+                    is_suspect[txns.object_index(*version) as usize] = true;
                 }
             }
         }
-        let open = txns.objects.iter().zip(open).filter(|(_, is_open)| *is_open);
-        let open: Vec<&Object<'_>> = open.map(|(object, _)| object).collect();
+
+        let lists = txns.objects.iter().zip(is_suspect);
+        lists.filter(|(_, is_suspect)| *is_suspect).map(|(list, _)| list).collect()
+    }
+
+    /// Returns the operations that may have used these lists, sorted.
+    fn operations_on(&self, lists: &[&Object<'_>]) -> Vec<Node> {
+        let txns = &self.transactions;
+
         // The readers and writers of a list are known, unless it has invalid elements.
-        let mut nodes: Vec<u32> = match open.iter().any(|object| is_wrong(object)) {
-            true => (0..txns.is_included.len() as u32).collect(),
-            false => {
-                let versions = open.iter().flat_map(|object| &object.order);
-                let both = versions.flat_map(|version| {
-                    let by = txns.versions[*version as usize].by;
-                    txns.readers.get(*version).iter().copied().chain([by])
-                });
-                both.filter(|node| *node != NO_TRANSACTION).collect()
-            }
-        };
+        if lists.iter().any(|list| list.has_invalid_read()) {
+            return (0..txns.is_included.len() as Node).collect();
+        }
+
+        let mut nodes: Vec<Node> = lists
+            .iter()
+            .flat_map(|list| &list.order)
+            .flat_map(|version| txns.readers_and_writer(*version))
+            .filter(|node| *node != NO_TRANSACTION)
+            .collect();
         nodes.sort_unstable();
         nodes.dedup();
-        counts.judge_some(txns.history, &open.iter().map(|object| object.key).collect(), &nodes)
+        nodes
     }
 
     fn is_of_lists(&self) -> bool {
@@ -210,13 +239,13 @@ impl<'h> Analysis<'h> {
 
     /// Checks strict serializability.
     fn judge_strictly(&mut self) -> Judgement {
-        let is_of_lists = self.is_of_lists();
         // The list checker already reports these kinds.
-        let is_reported = |single: &Candidate<TxnEvidence>| {
-            let kinds =
-                [AnomalyKind::Phantom, AnomalyKind::Duplicate, AnomalyKind::IncompatibleOrder];
-            is_of_lists && kinds.contains(&single.kind)
-        };
+        let of_list_checker =
+            [AnomalyKind::Phantom, AnomalyKind::Duplicate, AnomalyKind::IncompatibleOrder];
+        let is_of_lists = self.is_of_lists();
+        let is_reported =
+            |single: &Candidate<TxnEvidence>| is_of_lists && of_list_checker.contains(&single.kind);
+
         let cycles = self.counterexamples(&level::STRICT_SERIALIZABLE);
         self.judge(NAME, cycles, is_reported, "one order of {} explains every answer")
     }
@@ -224,23 +253,26 @@ impl<'h> Analysis<'h> {
     /// Explains why this history cannot prove any level, if it cannot.
     pub(super) fn no_pass_reason(&self) -> Option<String> {
         let txns = &self.transactions;
-        let torn = txns.objects.iter().find(|object| object.is_incompatible);
-        match (
-            txns.answered,
-            txns.answers,
-            txns.ambiguity.as_ref().or(txns.no_pass_reason.as_ref()),
-            torn,
-        ) {
-            (0, ..) | (_, 0, ..) if txns.has_repeated_elements => txns.no_pass_reason.clone(),
-            (0, ..) => Some("no transaction was answered, so nothing can be checked".to_string()),
-            (_, 0, ..) => Some("nothing was read, so nothing can be checked".to_string()),
-            (_, _, Some(no_pass_reason), _) => Some(no_pass_reason.clone()),
-            (.., Some(torn)) => Some(format!(
-                "the reads of {} have no order in common, or elements that should not be there",
-                torn.key
-            )),
-            _ => None,
+
+        // If the lists that were left out are why nothing remains, that is the better explanation.
+        if txns.has_repeated_elements && (txns.answered == 0 || txns.answered_reads == 0) {
+            return txns.no_pass_reason.clone();
         }
+        if txns.answered == 0 {
+            return Some("no transaction was answered, so nothing can be checked".to_string());
+        }
+        if txns.answered_reads == 0 {
+            return Some("nothing was read, so nothing can be checked".to_string());
+        }
+        if let Some(reason) = txns.ambiguity.as_ref().or(txns.no_pass_reason.as_ref()) {
+            return Some(reason.clone());
+        }
+
+        let incompatible = txns.objects.iter().find(|object| object.is_incompatible)?;
+        Some(format!(
+            "the reads of {} have no order in common, or elements that should not be there",
+            incompatible.key
+        ))
     }
 
     /// Builds the judgement from the cycles, or the reason for unknown, and from the anomalies of
@@ -258,21 +290,14 @@ impl<'h> Analysis<'h> {
             Ok(cycles) => (Verdict::Pass, proven.replace("{}", &answered), cycles),
             Err(why) => (Verdict::Unknown, why, Vec::new()),
         };
-        let (transactions, mut findings) = (&self.transactions, self.findings.clone());
+
+        let mut findings = self.findings.clone();
         findings.retain(|single| !is_allowed(single));
         for (index, cycle) in cycles.iter().enumerate() {
-            let nodes = cycle.steps.iter().map(|step| step.from);
-            let last = nodes.clone().max().unwrap_or_default();
-            let span = u64::from(last - nodes.min().unwrap_or_default());
-            let culprit = OperationId(cycle.reader.unwrap_or(last));
-            let rank = Rank { operations: cycle.steps.len() as u64, span };
-            findings.push(Candidate {
-                kind: cycle.kind,
-                culprit,
-                rank,
-                proof: TxnEvidence::Cycle(index),
-            });
+            findings.push(cycle_candidate(cycle, index));
         }
+
+        let transactions = &self.transactions;
         let to_anomaly =
             |candidate: &Candidate<TxnEvidence>| transactions.to_anomaly(&cycles, candidate);
         let mut judgement = findings.judge(name, verdict, summary, to_anomaly);
@@ -286,9 +311,10 @@ impl<'h> Analysis<'h> {
             return Holds::Yes;
         }
 
+        // Try the version orders of the schedule first. Only an uncertain cycle needs the search.
         let positions = self.transactions.positions();
         let mut is_acyclic = true;
-        for found in Graph::of(&self.transactions).find(forbidden) {
+        for found in Graph::new(&self.transactions).find(forbidden) {
             is_acyclic = false;
             if let CycleSearch::Cycle(steps) = found
                 && let Some(cycle) = self.certain_cycle(steps, forbidden, &positions)
@@ -312,8 +338,7 @@ impl<'h> Analysis<'h> {
 
     /// Returns whether a step holds under every version order that avoids these cycles.
     fn is_certain(&self, step: &Step, cycles: Cycles, positions: &[usize]) -> bool {
-        let pair = self.transactions.pair(step, positions);
-        pair.is_none_or(|pair| self.transactions.is_known(pair, positions, &self.spans, cycles))
+        self.transactions.is_certain(step, positions, &self.spans, cycles)
     }
 
     /// Returns a cycle of the schedule's version orders as a counterexample, if all its steps are certain.
@@ -350,7 +375,7 @@ impl<'h> Analysis<'h> {
 
         let steps = violation.steps(&self.transactions);
         let witnesses = self.transactions.readers_of_lists(&steps);
-        Holds::No(Cycle { kind: guarantee.into(), witnesses, ..cycle(steps) })
+        Holds::No(Cycle { steps, witnesses, ..Cycle::named(guarantee.into()) })
     }
 
     /// Returns every read that violates a session guarantee, and whether all reads were judged.
@@ -359,72 +384,6 @@ impl<'h> Analysis<'h> {
         let violations = result.violations.iter();
         let missed = violations.filter_map(|violation| violation.missed_write(&self.transactions));
         (missed.collect(), result.is_complete)
-    }
-
-    /// Checks that no two transactions read the same version of an object and then both wrote it. The result
-    /// is unknown if the loss of an update depends on the version orders.
-    fn loses_no_update(&self) -> Holds {
-        let (txns, positions) = (&self.transactions, self.transactions.positions());
-        let own = |node: u32, object: u32| {
-            let is_same_object =
-                |version: &&u32| txns.versions[**version as usize].object == object;
-            txns.writes.get(node).iter().find(is_same_object).copied()
-        };
-        let mut is_open = false;
-        // If a transaction read a list and then appended, its element must directly follow what it
-        // read.
-        for node in 0..txns.is_included.len() as u32 {
-            for read in txns.reads.get(node) {
-                let of = txns.versions[*read as usize].object;
-                let object = &txns.objects[of as usize];
-                let next = positions[*read as usize] + 1;
-                if !object.is_list || object.is_incompatible {
-                    continue;
-                }
-                if next >= object.known {
-                    // The order of elements that were never read is unknown.
-                    let is_of_other =
-                        |version: &Version| txns.versions[*version as usize].by != node;
-                    is_open |=
-                        own(node, of).is_some() && object.order[next..].iter().any(is_of_other);
-                    continue;
-                }
-                let missed = object.order[next];
-                let by = txns.versions[missed as usize].by;
-                // An append before the read is not a lost update.
-                let is_later = |own: &u32| by != node && positions[*own as usize] > next;
-                if let Some(own) = own(node, of).filter(is_later) {
-                    let missed = Step { from: node, to: by, how: Dependency::Rw(missed) };
-                    let over = Step { from: by, to: node, how: Dependency::Ww(own) };
-                    return lost_update(vec![missed, over]);
-                }
-            }
-        }
-        for (version, written) in (0..).zip(&txns.versions) {
-            let readers = txns.readers.get(version).iter();
-            let updates = readers.filter_map(|node| Some((own(*node, written.object)?, *node)));
-            let mut updates: Vec<(u32, u32)> = updates.collect();
-            updates.sort_unstable_by_key(|(version, _)| positions[*version as usize]);
-            updates.dedup();
-            if let [(first, one), (second, other), ..] = updates[..] {
-                let missed = Step { from: other, to: one, how: Dependency::Rw(first) };
-                let over = Step { from: one, to: other, how: Dependency::Ww(second) };
-                return lost_update(vec![missed, over]);
-            }
-            // It is unknown whether a blind write came in between, and whether the loss-free orders
-            // of several registers are compatible.
-            let is_update = |own: Option<u32>| own.is_some_and(|own| own != version);
-            let is_list = txns.objects[written.object as usize].is_list;
-            is_open |= !is_list
-                && is_update(
-                    txns.readers
-                        .get(version)
-                        .iter()
-                        .find_map(|reader| own(*reader, written.object)),
-                )
-                && txns.objects[written.object as usize].order.len() > 2;
-        }
-        if is_open { Holds::Unknown } else { Holds::Yes }
     }
 
     /// Summarizes a cycle in one clause.
@@ -445,16 +404,19 @@ impl<'h> Analysis<'h> {
         if certain.is_empty() { first.map(|cycle| vec![cycle]) } else { Some(certain) }
     }
 
+    /// Finds at most one certain cycle among any transactions that form a component, trying the most
+    /// severe class first. Stops early if time runs out.
     fn certain_cycles(&self, forbidden: Cycles) -> Vec<Cycle> {
         let positions = self.transactions.positions();
-        let graph = Graph::of(&self.transactions);
-        let mut search = graph.search();
+        let graph = Graph::new(&self.transactions);
+        let mut search = graph.new_search();
         let mut is_reported = vec![false; self.transactions.is_included.len()];
         let mut cycles = Vec::new();
 
         let has_order =
             |class: &Cycles| [Order::Dependencies, forbidden.order].contains(&class.order);
         for class in classes::within(forbidden).filter(has_order) {
+            // If not even the widest class of this order has a cycle, the narrow ones have none.
             if class.rw_edges == RwEdges::None
                 && graph.components(Cycles { order: class.order, ..forbidden }).is_empty()
             {
@@ -473,7 +435,9 @@ impl<'h> Analysis<'h> {
                 let CycleSearch::Cycle(mut steps) = found else { continue };
                 self.prefer_reads(&mut steps, &positions);
                 if let Some(cycle) = self.certain_cycle(steps, forbidden, &positions) {
-                    component.iter().for_each(|node| is_reported[*node as usize] = true);
+                    for node in &component {
+                        is_reported[*node as usize] = true;
+                    }
                     cycles.push(cycle);
                 }
             }
@@ -486,8 +450,12 @@ impl<'h> Analysis<'h> {
     fn prefer_reads(&self, steps: &mut [Step], positions: &[usize]) {
         let txns = &self.transactions;
         let without_times = Cycles { order: Order::Dependencies, ..STRICT };
-        for step in steps.iter_mut().filter(|step| !self.is_certain(step, without_times, positions))
-        {
+
+        for step in steps {
+            if self.is_certain(step, without_times, positions) {
+                continue;
+            }
+
             let is_from_source = |read: &&Version| txns.writer(**read) == step.from;
             if let Some(read) = txns.reads.get(step.to).iter().find(is_from_source) {
                 step.how = Dependency::Wr(*read);
@@ -503,12 +471,16 @@ impl Holds {
     }
 }
 
-fn lost_update(steps: Vec<Step>) -> Holds {
-    Holds::No(Cycle { kind: AnomalyKind::LostUpdate, ..cycle(steps) })
-}
+/// Ranks the cycle with this index. Its culprit is its reader, or else its last transaction.
+fn cycle_candidate(cycle: &Cycle, index: usize) -> Candidate<TxnEvidence> {
+    let nodes = cycle.steps.iter().map(|step| step.from);
+    let first = nodes.clone().min().unwrap_or_default();
+    let last = nodes.max().unwrap_or_default();
 
-/// Creates a cycle from steps whose version order is known.
-fn cycle(steps: Vec<Step>) -> Cycle {
-    let kind = classes::anomaly(classes::of_steps(&steps));
-    Cycle { steps, ..Cycle::named(kind) }
+    Candidate {
+        kind: cycle.kind,
+        culprit: OperationId(cycle.reader.unwrap_or(last)),
+        rank: Rank { operations: cycle.steps.len() as u64, span: u64::from(last - first) },
+        proof: TxnEvidence::Cycle(index),
+    }
 }

@@ -2,11 +2,12 @@
 //! dependencies. Shared by [`super::commit_order`] and [`super::client_order`].
 
 use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
 
 use rustc_hash::FxHashMap;
 
 use super::graph::{Dependency, Step};
-use super::objects::{NO_TRANSACTION, Node, Object, Transactions, Version};
+use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::checker::search::Budget;
 use crate::checker::support::rows::Rows;
 use crate::history::OperationId;
@@ -19,28 +20,40 @@ const STARTS_MAX: usize = 16;
 pub(super) struct Sessions {
     /// All transactions, ordered by invocation.
     pub(super) nodes: Vec<Node>,
-    /// For each transaction: its session and its index in that session.
-    pub(super) positions: Vec<(u32, u32)>,
+    /// Indexed by transaction.
+    positions: Vec<SessionPosition>,
     /// The transactions of each session, in order.
     pub(super) members: Rows<Node>,
 }
 
+/// A transaction's session, and its index in that session.
+#[derive(Clone, Copy, Default)]
+pub(super) struct SessionPosition {
+    pub(super) session: u32,
+    pub(super) index: u32,
+}
+
 impl Sessions {
-    pub(super) fn of(transactions: &Transactions<'_>) -> Sessions {
-        let count = transactions.is_included.len();
-        let nodes = (0..count as Node).filter(|node| transactions.is_included[*node as usize]);
-        let nodes: Vec<Node> = nodes.collect();
-        let mut next: FxHashMap<ClientId, (u32, u32)> = FxHashMap::default();
-        let mut positions = vec![(0, 0); count];
+    pub(super) fn new(transactions: &Transactions<'_>) -> Sessions {
+        let nodes: Vec<Node> = transactions.nodes().collect();
+
+        // Sessions are numbered in the order in which their clients first appear.
+        let mut next_of_client: FxHashMap<ClientId, SessionPosition> = FxHashMap::default();
+        let mut positions = vec![SessionPosition::default(); transactions.is_included.len()];
         for node in &nodes {
-            let new = (next.len() as u32, 0);
-            let client = transactions.history.operations[*node as usize].client;
-            let position = next.entry(client).or_insert(new);
-            positions[*node as usize] = *position;
-            position.1 += 1;
+            let new_session = SessionPosition { session: next_of_client.len() as u32, index: 0 };
+            let next = next_of_client.entry(transactions.client(*node)).or_insert(new_session);
+            positions[*node as usize] = *next;
+            next.index += 1;
         }
-        let members = nodes.iter().map(|node| (positions[*node as usize].0, *node));
-        Sessions { members: Rows::collect(next.len(), members), nodes, positions }
+
+        let members = nodes.iter().map(|node| (positions[*node as usize].session, *node));
+        Sessions { members: Rows::collect(next_of_client.len(), members), nodes, positions }
+    }
+
+    #[inline]
+    pub(super) fn position(&self, node: Node) -> SessionPosition {
+        self.positions[node as usize]
     }
 
     pub(super) fn count(&self) -> u32 {
@@ -54,43 +67,44 @@ impl Sessions {
     }
 }
 
-impl<'h> Transactions<'h> {
-    pub(super) fn writer(&self, version: Version) -> Node {
-        self.versions[version as usize].by
-    }
-
-    pub(super) fn object_of(&self, version: Version) -> &Object<'h> {
-        &self.objects[self.versions[version as usize].object as usize]
-    }
-
+impl Transactions<'_> {
     /// Returns the versions that a read contains: one for a register, one per element for a list.
     pub(super) fn shown_by(&self, read: Version, positions: &[usize]) -> &[Version] {
-        let (object, position) = (self.object_of(read), positions[read as usize]);
-        &object.order[if object.is_list { 0 } else { position }..=position]
+        let object = self.object_of(read);
+        let last = positions[read as usize];
+        let first = if object.is_list { 0 } else { last };
+        &object.order[first..=last]
     }
 
     /// Returns the wr dependency of a read, unless the reader wrote the version itself or it is
     /// initial.
     pub(super) fn read_step(&self, version: Version, reader: Node) -> Option<Step> {
         let from = self.writer(version);
-        let step = Step { from, to: reader, how: Dependency::Wr(version) };
-        (from != NO_TRANSACTION && from != reader).then_some(step)
+        if from == NO_TRANSACTION || from == reader {
+            return None;
+        }
+        Some(Step { from, to: reader, how: Dependency::Wr(version) })
     }
 
     /// Returns the wr dependencies of one session. A list element gets one only to its first
     /// reader, because session order implies the rest.
     pub(super) fn reads_of_session(&self, members: &[Node], positions: &[usize]) -> Vec<Step> {
         let mut steps = Vec::new();
-        let mut seen: FxHashMap<u32, usize> = FxHashMap::default();
+        // For each list, how many of its versions the session has seen.
+        let mut seen_counts: FxHashMap<u32, usize> = FxHashMap::default();
+
         for reader in members {
             for read in self.reads.get(*reader) {
-                let mut shown = self.shown_by(*read, positions);
-                if self.object_of(*read).is_list {
-                    let seen = seen.entry(self.versions[*read as usize].object).or_default();
-                    let known = std::mem::replace(seen, shown.len().max(*seen));
-                    shown = shown.get(known..).unwrap_or_default();
+                let shown = self.shown_by(*read, positions);
+                let mut seen_before = 0;
+                if self.is_list(*read) {
+                    let seen = seen_counts.entry(self.object_index(*read)).or_default();
+                    seen_before = *seen;
+                    *seen = shown.len().max(seen_before);
                 }
-                steps.extend(shown.iter().filter_map(|version| self.read_step(*version, *reader)));
+
+                let new = shown.get(seen_before..).unwrap_or_default();
+                steps.extend(new.iter().filter_map(|version| self.read_step(*version, *reader)));
             }
         }
         steps
@@ -107,12 +121,12 @@ impl<'h> Transactions<'h> {
 
     /// Returns the ww dependency between two versions, if two different transactions wrote them.
     pub(super) fn write_step(&self, earlier: Version, later: Version) -> Option<Step> {
-        let (from, to) = (self.writer(earlier), self.writer(later));
-        (from != NO_TRANSACTION && from != to).then_some(Step {
-            from,
-            to,
-            how: Dependency::Ww(later),
-        })
+        let from = self.writer(earlier);
+        let to = self.writer(later);
+        if from == NO_TRANSACTION || from == to {
+            return None;
+        }
+        Some(Step { from, to, how: Dependency::Ww(later) })
     }
 }
 
@@ -127,36 +141,52 @@ pub(super) struct Paths<'a> {
 impl Paths<'_> {
     /// Finds a shortest non-empty path by breadth-first search.
     pub(super) fn shortest(&self, from: Node, to: Node) -> Option<Vec<Step>> {
-        let mut reached: FxHashMap<Node, Step> = FxHashMap::default();
-        // For each session, the index from which all its transactions are already reached.
-        let mut reached_from: FxHashMap<u32, usize> = FxHashMap::default();
-        let (mut queue, mut steps) = (VecDeque::from([from]), Vec::new());
-        while !reached.contains_key(&to) {
+        let mut reached_by: FxHashMap<Node, Step> = FxHashMap::default();
+        let mut session_tails = FxHashMap::default();
+        let mut queue = VecDeque::from([from]);
+        let mut steps = Vec::new();
+
+        while !reached_by.contains_key(&to) {
             let node = queue.pop_front()?;
             (self.steps_from)(node, &mut steps);
-            if let Some(sessions) = self.sessions {
-                let (session, position) = sessions.positions[node as usize];
-                let (members, next) = (sessions.members.get(session), position as usize + 1);
-                let end = reached_from.entry(session).or_insert(members.len());
-                let later = members.get(next..*end).unwrap_or_default().iter();
-                steps.extend(later.map(|to| Step {
-                    from: node,
-                    to: *to,
-                    how: Dependency::Session,
-                }));
-                *end = next.min(*end);
-            }
+            self.add_session_steps(node, &mut session_tails, &mut steps);
+
             for step in steps.drain(..) {
-                reached.entry(step.to).or_insert_with(|| {
+                if let Entry::Vacant(entry) = reached_by.entry(step.to) {
+                    entry.insert(step);
                     queue.push_back(step.to);
-                    step
-                });
+                }
             }
         }
-        let back = |step: &Step| (step.from != from).then(|| reached[&step.from]);
-        let mut path: Vec<Step> = std::iter::successors(Some(reached[&to]), back).collect();
+
+        let mut step = reached_by[&to];
+        let mut path = vec![step];
+        while step.from != from {
+            step = reached_by[&step.from];
+            path.push(step);
+        }
         path.reverse();
         Some(path)
+    }
+
+    /// Appends the edges from `node` to the later transactions of its session. `tails` has, for each
+    /// session, the index from which all its transactions are already reached; those are skipped.
+    fn add_session_steps(
+        &self,
+        node: Node,
+        tails: &mut FxHashMap<u32, usize>,
+        steps: &mut Vec<Step>,
+    ) {
+        let Some(sessions) = self.sessions else { return };
+        let SessionPosition { session, index } = sessions.position(node);
+        let members = sessions.members.get(session);
+        let next = index as usize + 1;
+
+        let tail = tails.entry(session).or_insert(members.len());
+        for later in members.get(next..*tail).unwrap_or_default() {
+            steps.push(Step { from: node, to: *later, how: Dependency::Session });
+        }
+        *tail = next.min(*tail);
     }
 
     /// Finds a short cycle, given a transaction on some cycle. Usually one wrong read is on all
@@ -167,9 +197,14 @@ impl Paths<'_> {
             if best.len() == 2 || budget.is_time_over() {
                 break;
             }
-            let cycle = self.shortest(step.from, step.from);
-            best = cycle.filter(|cycle| cycle.len() < best.len()).unwrap_or(best);
+            if let Some(cycle) = self.shortest(step.from, step.from)
+                && cycle.len() < best.len()
+            {
+                best = cycle;
+            }
         }
+
+        // Begin at the earliest transaction.
         let first = (0..best.len()).min_by_key(|position| best[*position].from);
         best.rotate_left(first.unwrap_or(0));
         best

@@ -10,12 +10,11 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::graph::{Dependency, Step};
-use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
-use super::paths::Sessions;
+use super::objects::{NO_TRANSACTION, Node, Transactions, Version, VersionRead, count_initial};
+use super::paths::{SessionPosition, Sessions};
 use crate::checker::support::time::NEVER;
 use crate::history::OperationId;
 use crate::history::level::Guarantee;
-use crate::operation::ClientId;
 
 /// The result of checking one session guarantee.
 pub(super) struct GuaranteeResult {
@@ -62,6 +61,8 @@ impl Violation {
                 Step { from: later, to: txns.writer(element), how: Dependency::Ww(element) },
             ],
         };
+
+        // One transaction may have several of these roles.
         steps.retain(|step| step.from != step.to);
         steps
     }
@@ -83,37 +84,134 @@ impl Violation {
 /// general search.
 const COMPARISONS_PER_CONFIGURATION: u64 = 25;
 
+/// The maximum length of a chain of compare-and-sets that is followed.
+const SWAPS_MAX: usize = 100;
+
 pub(super) fn check(txns: &Transactions<'_>, guarantee: Guarantee) -> GuaranteeResult {
-    let operations = txns.history.operations.iter();
-    let initial = operations.take_while(|op| op.client == ClientId::INITIAL).count() as Node;
-    let sessions = Sessions::of(txns);
+    let sessions = Sessions::new(txns);
+    let checker = SessionChecker {
+        txns,
+        replaced: replaced_by_compare_and_set(txns, &sessions),
+        sessions,
+        positions: txns.positions(),
+        initial: count_initial(txns.history),
+    };
+
+    match guarantee {
+        Guarantee::ReadYourWrites => checker.read_your_writes(),
+        Guarantee::MonotonicReads => checker.monotonic_reads(),
+        Guarantee::MonotonicWrites => checker.monotonic_writes(),
+    }
+}
+
+/// Computes [`SessionChecker::replaced`].
+fn replaced_by_compare_and_set(
+    txns: &Transactions<'_>,
+    sessions: &Sessions,
+) -> FxHashMap<Version, Version> {
     // For each session and object, the version that its last compare-and-set replaced.
-    let mut found: FxHashMap<(u32, u32), Version> = FxHashMap::default();
-    let mut replaced: FxHashMap<Version, Version> = FxHashMap::default();
-    for node in &sessions.nodes {
-        let session = sessions.positions[*node as usize].0;
-        for version in txns.writes.get(*node) {
-            let object = (session, txns.versions[*version as usize].object);
-            if let Some(read) = txns.reads.get(*node).first().filter(|_| txns.is_cas(*node)) {
-                found.insert(object, *read);
+    let mut last_replaced: FxHashMap<SessionObject, Version> = FxHashMap::default();
+    let mut replaced = FxHashMap::default();
+
+    for node in sessions.nodes.iter().copied() {
+        let session = sessions.position(node).session;
+        for version in txns.writes.get(node) {
+            let key = SessionObject { session, object: txns.object_index(*version) };
+            if txns.is_cas(node)
+                && let Some(read) = txns.reads.get(node).first()
+            {
+                last_replaced.insert(key, *read);
             }
+
             // Later writes of the session are also newer than that version.
-            replaced.extend(found.get(&object).map(|found| (*version, *found)));
+            if let Some(older) = last_replaced.get(&key) {
+                replaced.insert(*version, *older);
+            }
         }
     }
-    let sessions = &SessionChecker { txns, sessions, order: txns.positions(), initial, replaced };
-    match guarantee {
-        Guarantee::ReadYourWrites => sessions.read_your_writes(),
-        Guarantee::MonotonicReads => sessions.monotonic_reads(),
-        Guarantee::MonotonicWrites => sessions.monotonic_writes(),
+    replaced
+}
+
+/// The key for what one session did with one object.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct SessionObject {
+    session: u32,
+    object: u32,
+}
+
+/// The newest version that a session wrote to an object.
+struct OwnWrite {
+    version: Version,
+    /// The version that the session had last read before.
+    read_before: Option<Version>,
+}
+
+/// A version, and the index of its writer in the writer's session.
+#[derive(Clone, Copy)]
+struct IndexedWrite {
+    index: u32,
+    version: Version,
+}
+
+/// The writes of one object by each session, in session order.
+type WritesBySession = FxHashMap<u32, Vec<IndexedWrite>>;
+
+/// A write that a session has read.
+#[derive(Clone, Copy)]
+struct ObservedWrite {
+    /// The index of the writer in its session.
+    index: u32,
+    object: u32,
+    read: VersionRead,
+}
+
+/// The latest writes of one session that a session has read. Two suffice to know the latest one
+/// outside of any given object.
+#[derive(Default)]
+struct LatestObserved {
+    latest: Option<ObservedWrite>,
+    /// The latest one of another object than that of `latest`.
+    of_other_object: Option<ObservedWrite>,
+}
+
+impl LatestObserved {
+    fn record(&mut self, new: ObservedWrite) {
+        match self.latest {
+            Some(latest) if latest.index >= new.index => {
+                let is_later = self.of_other_object.is_none_or(|other| other.index < new.index);
+                if latest.object != new.object && is_later {
+                    self.of_other_object = Some(new);
+                }
+            }
+            Some(latest) if latest.object == new.object => self.latest = Some(new),
+            previous => {
+                self.of_other_object = previous;
+                self.latest = Some(new);
+            }
+        }
     }
+
+    /// Returns the latest observed write of another object than this one.
+    fn outside_of(&self, object: u32) -> Option<ObservedWrite> {
+        let both = [self.latest, self.of_other_object].into_iter().flatten();
+        both.filter(|write| write.object != object).max_by_key(|write| write.index)
+    }
+}
+
+/// What each session has read of the writes of each session.
+#[derive(Default)]
+struct Observations {
+    /// By reading session and writing session.
+    latest: FxHashMap<(u32, u32), LatestObserved>,
+    /// For each session and list, the position at which its last read ended.
+    list_ends: FxHashMap<SessionObject, usize>,
 }
 
 struct SessionChecker<'a, 'h> {
     txns: &'a Transactions<'h>,
     sessions: Sessions,
     /// The index of each version in its object's version order.
-    order: Vec<usize>,
+    positions: Vec<usize>,
     /// The number of operations that set the initial state.
     initial: Node,
     /// Maps the result of a compare-and-set, and its client's later writes, to the version that it
@@ -121,65 +219,66 @@ struct SessionChecker<'a, 'h> {
     replaced: FxHashMap<Version, Version>,
 }
 
-/// The maximum length of a chain of compare-and-sets that is followed.
-const SWAPS_MAX: usize = 100;
-
-/// The latest write of another session that a session has read.
-#[derive(Clone, Copy)]
-struct ObservedWrite {
-    position: u32,
-    version: Version,
-    reader: Node,
-    object: u32,
-}
-
 impl SessionChecker<'_, '_> {
-    fn object(&self, version: Version) -> u32 {
-        self.txns.versions[version as usize].object
+    /// Returns the key for the session of `node` and the object of `version`.
+    fn key(&self, node: Node, version: Version) -> SessionObject {
+        let session = self.sessions.position(node).session;
+        SessionObject { session, object: self.txns.object_index(version) }
     }
 
-    fn is_list(&self, version: Version) -> bool {
-        self.txns.objects[self.object(version) as usize].is_list
+    /// Returns every read, ordered by the invocation of its transaction.
+    fn reads(&self) -> impl Iterator<Item = VersionRead> {
+        self.sessions.nodes.iter().flat_map(move |reader| self.reads_of(*reader))
     }
 
-    fn is_first(&self, version: Version) -> bool {
-        let by = self.txns.versions[version as usize].by;
-        by == NO_TRANSACTION || by < self.initial
+    fn reads_of(&self, reader: Node) -> impl Iterator<Item = VersionRead> {
+        self.txns
+            .reads
+            .get(reader)
+            .iter()
+            .map(move |version| VersionRead { version: *version, reader })
     }
 
-    /// Returns the session that wrote a version, and the index of the write in it.
-    fn writer(&self, version: Version) -> Option<(u32, u32)> {
-        let by = self.txns.versions[version as usize].by;
-        (!self.is_first(version)).then(|| self.sessions.positions[by as usize])
-    }
-
-    /// Whether one version is certainly older than another one of the same object.
-    fn is_older(&self, one: Version, other: Version) -> bool {
-        if self.is_list(one) {
-            return self.order[one as usize] < self.order[other as usize];
+    /// Returns the position of a version's writer; `None` if the version is part of the initial state.
+    fn writer_position(&self, version: Version) -> Option<SessionPosition> {
+        let writer = self.txns.writer(version);
+        if writer == NO_TRANSACTION || writer < self.initial {
+            return None;
         }
-        let mut at = other;
+        Some(self.sessions.position(writer))
+    }
+
+    /// Whether `version` is certainly older than `other`, of the same object.
+    fn is_older(&self, version: Version, other: Version) -> bool {
+        if self.txns.is_list(version) {
+            return self.positions[version as usize] < self.positions[other as usize];
+        }
+        let Some(writer) = self.writer_position(version) else {
+            return self.writer_position(other).is_some();
+        };
+
+        // A compare-and-set orders its value after the one that it replaced, so walk back from `other`.
+        let mut ancestor = other;
         for _ in 0..SWAPS_MAX {
-            match (self.writer(one), self.writer(at)) {
-                (None, later) => return later.is_some(),
-                (Some((by, one)), Some((also_by, other))) if by == also_by && one < other => {
-                    return true;
-                }
-                _ => {}
-            }
-            // A compare-and-set orders its value after the one that it replaced.
-            let Some(found) = self.replaced.get(&at) else { return false };
-            if *found == one {
+            if let Some(later) = self.writer_position(ancestor)
+                && later.session == writer.session
+                && writer.index < later.index
+            {
                 return true;
             }
-            at = *found;
+
+            match self.replaced.get(&ancestor).copied() {
+                None => return false,
+                Some(replaced) if replaced == version => return true,
+                Some(replaced) => ancestor = replaced,
+            }
         }
         false
     }
 
     /// Returns the writes of a transaction that succeeded. One of unknown outcome may take effect
     /// at any later time.
-    fn writes(&self, node: Node) -> &[Version] {
+    fn acknowledged_writes(&self, node: Node) -> &[Version] {
         match self.txns.ends[node as usize] {
             NEVER => &[],
             _ => self.txns.writes.get(node),
@@ -187,188 +286,201 @@ impl SessionChecker<'_, '_> {
     }
 
     fn read_your_writes(&self) -> GuaranteeResult {
-        let txns = self.txns;
-        // For each session and object: the last write with the read before it, and the last read.
-        let mut own: FxHashMap<(u32, u32), (Version, Option<Version>)> = FxHashMap::default();
-        let mut last: FxHashMap<(u32, u32), Version> = FxHashMap::default();
+        let mut own_writes: FxHashMap<SessionObject, OwnWrite> = FxHashMap::default();
+        let mut last_reads: FxHashMap<SessionObject, Version> = FxHashMap::default();
         let mut violations = Vec::new();
-        let mut is_open = false;
-        for node in &self.sessions.nodes {
-            let session = self.sessions.positions[*node as usize].0;
-            for version in txns.reads.get(*node) {
-                let key = (session, self.object(*version));
-                if let Some((missed, replaced)) = own.get(&key) {
-                    if self.is_older(*version, *missed) {
-                        violations.push(Violation::OldRead {
-                            reader: *node,
-                            read: *version,
-                            missed: *missed,
-                            seen: *missed,
-                            by: txns.writer(*missed),
-                        });
+        let mut is_complete = true;
+
+        for node in self.sessions.nodes.iter().copied() {
+            for read in self.reads_of(node) {
+                let key = self.key(node, read.version);
+                if let Some(own) = own_writes.get(&key) {
+                    if self.is_older(read.version, own.version) {
+                        let by = self.txns.writer(own.version);
+                        violations.push(old_read(read, own.version, own.version, by));
                         continue;
                     }
+
                     // This guarantee alone does not rule out that the value was written again.
-                    is_open |= !self.is_list(*version) && *replaced == Some(*version);
+                    if !self.txns.is_list(read.version) && own.read_before == Some(read.version) {
+                        is_complete = false;
+                    }
                 }
-                last.insert(key, *version);
+                last_reads.insert(key, read.version);
             }
-            for version in self.writes(*node) {
-                let key = (session, self.object(*version));
-                let is_last = |(before, _): &(Version, _)| !self.is_older(*version, *before);
-                if own.get(&key).is_none_or(is_last) {
-                    own.insert(key, (*version, last.get(&key).copied()));
+
+            for version in self.acknowledged_writes(node).iter().copied() {
+                let key = self.key(node, version);
+                if own_writes.get(&key).is_none_or(|own| !self.is_older(version, own.version)) {
+                    let read_before = last_reads.get(&key).copied();
+                    own_writes.insert(key, OwnWrite { version, read_before });
                 }
             }
         }
-        GuaranteeResult { violations, is_complete: !is_open }
+        GuaranteeResult { violations, is_complete }
     }
 
     fn monotonic_reads(&self) -> GuaranteeResult {
-        let txns = self.txns;
-        // For each session: the last read of each object, and the values that it saw replaced.
-        let mut last: FxHashMap<(u32, u32), (Version, Node)> = FxHashMap::default();
-        let mut replaced: FxHashSet<(u32, Version)> = FxHashSet::default();
-        // For each session and object, the last value read from each writer.
-        let mut newest: FxHashMap<(u32, u32, u32), (Version, Node)> = FxHashMap::default();
+        let mut last_reads: FxHashMap<SessionObject, VersionRead> = FxHashMap::default();
+        // The same for each writing session.
+        let mut last_by_writer: FxHashMap<(SessionObject, u32), VersionRead> = FxHashMap::default();
+        // For each session, the values of registers that it saw replaced.
+        let mut seen_replaced: FxHashSet<(u32, Version)> = FxHashSet::default();
         let mut violations = Vec::new();
-        for node in &self.sessions.nodes {
-            let session = self.sessions.positions[*node as usize].0;
-            for version in txns.reads.get(*node) {
-                let object = self.object(*version);
-                let of_writer = self.writer(*version).map(|(by, _)| (session, object, by));
-                let before = last.get(&(session, object)).copied();
-                let is_old = |(newer, _): &(Version, Node)| self.is_older(*version, *newer);
-                let newer = of_writer.and_then(|key| newest.get(&key).copied()).filter(is_old);
-                let is_again = replaced.contains(&(session, *version));
-                let newer = newer.or(before.filter(|earlier| is_again || is_old(earlier)));
-                if let Some((seen, by)) = newer.filter(|(newer, _)| newer != version) {
-                    violations.push(Violation::OldRead {
-                        reader: *node,
-                        read: *version,
-                        missed: seen,
-                        seen,
-                        by,
-                    });
-                    continue;
-                }
-                if let Some((before, _)) = before.filter(|(before, _)| before != version)
-                    && !self.is_list(before)
-                {
-                    replaced.insert((session, before));
-                }
-                last.insert((session, object), (*version, *node));
-                if let Some(key) = of_writer {
-                    newest.insert(key, (*version, *node));
-                }
+
+        for read in self.reads() {
+            let key = self.key(read.reader, read.version);
+            let writer_key = self.writer_position(read.version).map(|writer| (key, writer.session));
+            let previous = last_reads.get(&key).copied();
+
+            // Look for an earlier read of a newer version, first among those of the same writer.
+            let is_newer = |earlier: &VersionRead| self.is_older(read.version, earlier.version);
+            let has_returned = seen_replaced.contains(&(key.session, read.version));
+            let of_same_writer = writer_key.and_then(|key| last_by_writer.get(&key).copied());
+            let newer = of_same_writer
+                .filter(is_newer)
+                .or(previous.filter(|previous| has_returned || is_newer(previous)));
+            if let Some(newer) = newer
+                && newer.version != read.version
+            {
+                violations.push(old_read(read, newer.version, newer.version, newer.reader));
+                continue;
+            }
+
+            if let Some(previous) = previous
+                && previous.version != read.version
+                && !self.txns.is_list(previous.version)
+            {
+                seen_replaced.insert((key.session, previous.version));
+            }
+            last_reads.insert(key, read);
+            if let Some(writer_key) = writer_key {
+                last_by_writer.insert(writer_key, read);
             }
         }
         GuaranteeResult { violations, is_complete: true }
     }
 
+    /// Checks that whoever saw a write of a session also sees the earlier writes of that session.
     fn monotonic_writes(&self) -> GuaranteeResult {
         let txns = self.txns;
-        let mut violations = Vec::from_iter(self.swapped());
+        let mut violations = Vec::from_iter(self.find_swapped());
         // With one object, an old value after a newer one violates monotonic reads instead.
         if txns.objects.len() == 1 {
             return GuaranteeResult { violations, is_complete: true };
         }
 
-        let mut writes: FxHashMap<u32, FxHashMap<u32, Vec<(u32, Version)>>> = FxHashMap::default();
-        for node in &self.sessions.nodes {
-            let (session, position) = self.sessions.positions[*node as usize];
-            for version in self.writes(*node) {
-                let of_object = writes.entry(self.object(*version)).or_default();
-                of_object.entry(session).or_default().push((position, *version));
-            }
-        }
-        // For each session and writer: the last write seen, and the last one seen of another
-        // object.
-        let mut seen: FxHashMap<(u32, u32), [Option<ObservedWrite>; 2]> = FxHashMap::default();
-        let mut looked: FxHashMap<(u32, u32), usize> = FxHashMap::default();
-        let mut looks = txns.budget.work(COMPARISONS_PER_CONFIGURATION);
-        for node in &self.sessions.nodes {
-            let session = self.sessions.positions[*node as usize].0;
+        let writes = self.writes_by_object();
+        let mut observations = Observations::default();
+        let mut comparisons_left = txns.budget.work(COMPARISONS_PER_CONFIGURATION);
+
+        for node in self.sessions.nodes.iter().copied() {
             // A transaction reads everything at once.
-            for version in txns.reads.get(*node) {
-                let object = self.object(*version);
-                let position = self.order[*version as usize];
-                let from = match self.is_list(*version) {
-                    true => looked.insert((session, object), position).unwrap_or(0).min(position),
-                    false => position,
-                };
-                for version in &txns.objects[object as usize].order[from..=position] {
-                    let Some((writer, position)) = self.writer(*version) else { continue };
-                    let new = ObservedWrite { position, version: *version, reader: *node, object };
-                    let [first, second] = seen.entry((session, writer)).or_default();
-                    match first {
-                        Some(old) if old.position >= position => {
-                            let is_new = old.object != object;
-                            if is_new && second.is_none_or(|second| second.position < position) {
-                                *second = Some(new);
-                            }
-                        }
-                        Some(old) if old.object == object => *first = Some(new),
-                        _ => (*second, *first) = (*first, Some(new)),
-                    }
-                }
+            for read in self.reads_of(node) {
+                self.observe(read, &mut observations);
             }
-            for version in txns.reads.get(*node) {
-                let object = self.object(*version);
-                let theirs = writes.get(&object);
-                looks = looks.saturating_sub(1 + theirs.map_or(0, FxHashMap::len) as u64);
-                if looks == 0 || txns.budget.is_time_over() {
+
+            for read in self.reads_of(node) {
+                let by_session = writes.get(&txns.object_index(read.version));
+                let comparisons = 1 + by_session.map_or(0, FxHashMap::len) as u64;
+                comparisons_left = comparisons_left.saturating_sub(comparisons);
+                if comparisons_left == 0 || txns.budget.is_time_over() {
                     return GuaranteeResult { violations, is_complete: false };
                 }
-                for (writer, theirs) in theirs.into_iter().flatten() {
-                    let seen = seen.get(&(session, *writer)).into_iter().flatten().flatten();
-                    let Some(seen) =
-                        seen.filter(|seen| seen.object != object).max_by_key(|seen| seen.position)
-                    else {
-                        continue;
-                    };
-                    let earlier = theirs.partition_point(|(position, _)| *position < seen.position);
-                    let Some((_, missed)) = earlier.checked_sub(1).map(|last| theirs[last]) else {
-                        continue;
-                    };
-                    if self.is_older(*version, missed) {
-                        violations.push(Violation::OldRead {
-                            reader: *node,
-                            read: *version,
-                            missed,
-                            seen: seen.version,
-                            by: seen.reader,
-                        });
-                    }
+
+                for (writer, writes) in by_session.into_iter().flatten() {
+                    violations.extend(self.find_missed(read, *writer, writes, &observations));
                 }
             }
         }
         GuaranteeResult { violations, is_complete: true }
     }
 
+    /// Returns the acknowledged writes of each object.
+    fn writes_by_object(&self) -> FxHashMap<u32, WritesBySession> {
+        let mut writes: FxHashMap<u32, WritesBySession> = FxHashMap::default();
+        for node in self.sessions.nodes.iter().copied() {
+            let SessionPosition { session, index } = self.sessions.position(node);
+            for version in self.acknowledged_writes(node).iter().copied() {
+                let by_session = writes.entry(self.txns.object_index(version)).or_default();
+                by_session.entry(session).or_default().push(IndexedWrite { index, version });
+            }
+        }
+        writes
+    }
+
+    /// Records the writes that a read shows to its session. For a list, they begin where the session's
+    /// last read of it ended.
+    fn observe(&self, read: VersionRead, observations: &mut Observations) {
+        let key = self.key(read.reader, read.version);
+        let object = self.txns.object_of(read.version);
+        let last = self.positions[read.version as usize];
+        let first = if object.is_list {
+            observations.list_ends.insert(key, last).unwrap_or(0).min(last)
+        } else {
+            last
+        };
+
+        for version in object.order[first..=last].iter().copied() {
+            let Some(writer) = self.writer_position(version) else { continue };
+            let read = VersionRead { version, ..read };
+            let write = ObservedWrite { index: writer.index, object: key.object, read };
+            observations.latest.entry((key.session, writer.session)).or_default().record(write);
+        }
+    }
+
+    /// Checks whether a read missed one of the `writes` that the session `writer` made to its object,
+    /// although the reader's session has seen a later write of `writer` to another object.
+    fn find_missed(
+        &self,
+        read: VersionRead,
+        writer: u32,
+        writes: &[IndexedWrite],
+        observations: &Observations,
+    ) -> Option<Violation> {
+        let SessionObject { session, object } = self.key(read.reader, read.version);
+        let seen = observations.latest.get(&(session, writer))?.outside_of(object)?;
+
+        let earlier_count = writes.partition_point(|write| write.index < seen.index);
+        let missed = writes[..earlier_count].last()?.version;
+        if !self.is_older(read.version, missed) {
+            return None;
+        }
+        Some(old_read(read, missed, seen.read.version, seen.read.reader))
+    }
+
     /// Finds two elements of one client that a list has in the opposite order.
-    fn swapped(&self) -> Option<Violation> {
-        for object in
-            self.txns.objects.iter().filter(|object| object.is_list && !object.is_incompatible)
-        {
-            let mut newest: FxHashMap<u32, (u32, Node)> = FxHashMap::default();
-            for (at, version) in object.order.iter().enumerate() {
-                let by = self.txns.versions[*version as usize].by;
-                let Some((writer, position)) = self.writer(*version) else { continue };
-                if let Some((_, later)) =
-                    newest.get(&writer).filter(|(newest, _)| *newest > position)
-                    && self.writes(by).contains(version)
+    fn find_swapped(&self) -> Option<Violation> {
+        let txns = self.txns;
+        for list in txns.objects.iter().filter(|object| object.is_list && !object.is_incompatible) {
+            // For each session, its latest append among the elements so far.
+            let mut latest: FxHashMap<u32, IndexedWrite> = FxHashMap::default();
+
+            for (position, version) in list.order.iter().copied().enumerate() {
+                let Some(SessionPosition { session, index }) = self.writer_position(version) else {
+                    continue;
+                };
+
+                let before = latest.get(&session).copied();
+                if let Some(before) = before
+                    && before.index > index
+                    && self.acknowledged_writes(txns.writer(version)).contains(&version)
                 {
-                    return Some(Violation::Swapped { element: *version, later: *later });
+                    let later = txns.writer(before.version);
+                    return Some(Violation::Swapped { element: version, later });
                 }
+
                 // Elements beyond the longest read were never seen, so their order is unknown.
-                if at < object.known
-                    && newest.get(&writer).is_none_or(|(newest, _)| *newest < position)
-                {
-                    newest.insert(writer, (position, by));
+                if position < list.known && before.is_none_or(|before| before.index < index) {
+                    latest.insert(session, IndexedWrite { index, version });
                 }
             }
         }
         None
     }
+}
+
+/// Creates a [`Violation::OldRead`].
+fn old_read(read: VersionRead, missed: Version, seen: Version, by: Node) -> Violation {
+    Violation::OldRead { reader: read.reader, read: read.version, missed, seen, by }
 }

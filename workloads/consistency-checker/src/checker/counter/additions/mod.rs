@@ -32,31 +32,29 @@ use crate::names::counted;
 #[cfg(test)]
 pub(in crate::checker) mod tests;
 
-type Call = CallOf<Counter>;
+type CounterCall = CallOf<Counter>;
 
 /// Decides whether all counters are linearizable.
-pub fn decide(model: &Counter, calls: &[Call], budget: Budget<'_>) -> Decision {
+pub fn decide(model: &Counter, calls: &[CounterCall], budget: Budget<'_>) -> Decision {
     let mut searched = Vec::new();
     for part in search::parts(model, calls) {
-        match UniformCounter::of(model, calls, &part) {
-            None => match find_unreachable_sum(model, calls, &part) {
-                Some(UnreachableSum { read, .. }) => {
-                    let dead_end =
-                        DeadEnd { refused: read, since: None, last: Vec::new(), states: 0 };
-                    return Decision::Impossible(dead_end);
-                }
-                None => searched.extend(part),
-            },
-            Some(part) => {
-                if let Some(refused) = part.refused() {
-                    let dead_end = DeadEnd { refused, since: None, last: Vec::new(), states: 0 };
-                    return Decision::Impossible(dead_end);
-                }
-            }
+        let uniform = UniformCounter::new(model, calls, &part);
+        let refused = match &uniform {
+            Some(counter) => counter.find_impossible_read(),
+            None => find_unreachable_sum(model, calls, &part).map(|sum| sum.read),
+        };
+
+        if let Some(refused) = refused {
+            let dead_end = DeadEnd { refused, since: None, last: Vec::new(), states: 0 };
+            return Decision::Impossible(dead_end);
+        }
+        if uniform.is_none() {
+            searched.extend(part);
         }
     }
+
     searched.sort_unstable();
-    let remaining: Vec<Call> = searched.iter().map(|index| calls[*index].clone()).collect();
+    let remaining: Vec<CounterCall> = searched.iter().map(|index| calls[*index].clone()).collect();
     match search::decide(model, &remaining, budget) {
         Decision::Impossible(dead_end) => Decision::Impossible(dead_end.of(&searched)),
         decision => decision,
@@ -74,14 +72,19 @@ pub struct Contradiction {
 }
 
 /// Explains a violation that [`decide`] found. Returns `None` if the general search found it.
-pub fn explain(model: &Counter, calls: &[Call], dead_end: &DeadEnd) -> Option<Contradiction> {
+pub fn explain(
+    model: &Counter,
+    calls: &[CounterCall],
+    dead_end: &DeadEnd,
+) -> Option<Contradiction> {
     let key = model.partition(&calls[dead_end.refused].input);
-    let of_it = |index: &usize| model.partition(&calls[*index].input) == key;
-    let part: Vec<usize> = (0..calls.len()).filter(of_it).collect();
-    let Some(part) = UniformCounter::of(model, calls, &part) else {
-        return Some(find_unreachable_sum(model, calls, &part)?.explain(calls));
-    };
-    part.contradiction()
+    let is_on_key = |index: &usize| model.partition(&calls[*index].input) == key;
+    let part: Vec<usize> = (0..calls.len()).filter(is_on_key).collect();
+
+    match UniformCounter::new(model, calls, &part) {
+        Some(counter) => counter.find_contradiction(),
+        None => find_unreachable_sum(model, calls, &part).map(|sum| sum.explain(calls)),
+    }
 }
 
 /// The number of earlier additions that are shown with an [`UnreachableSum`].
@@ -98,64 +101,93 @@ struct UnreachableSum {
 
 /// Finds a read outside the bounds that the additions allow. An addition that ended before the read
 /// must be included, and one that had begun may be.
-fn find_unreachable_sum(model: &Counter, calls: &[Call], part: &[usize]) -> Option<UnreachableSum> {
-    let additions = part.iter().filter_map(|index| match calls[*index].input.action {
-        Action::Add(amount) => Some((&calls[*index], i128::from(amount))),
-        Action::Read => None,
-    });
-    let (mut begun, mut ended) = (Vec::new(), Vec::new());
-    for (call, amount) in additions {
-        begun.push((call.began, amount));
-        ended.extend(call.ended.map(|end| (end, amount)));
+fn find_unreachable_sum(
+    model: &Counter,
+    calls: &[CounterCall],
+    part: &[usize],
+) -> Option<UnreachableSum> {
+    let mut invocations = Vec::new();
+    let mut completions = Vec::new();
+    for call in part.iter().map(|index| &calls[*index]) {
+        let Action::Add(amount) = call.input.action else { continue };
+        invocations.push((call.began, i128::from(amount)));
+        completions.extend(call.ended.map(|end| (end, i128::from(amount))));
     }
-    // Prefix sums of the positive and of the negative amounts, by time.
-    let sums = |mut moments: Vec<(LogicalTime, i128)>| {
-        moments.sort_unstable();
-        let mut sums = vec![(0, 0, 0)];
-        for (moment, amount) in moments {
-            let (_, up, down) = sums[sums.len() - 1];
-            sums.push((moment, up + amount.max(0), down + amount.min(0)));
-        }
-        move |before: LogicalTime| {
-            sums[sums.partition_point(|(moment, ..)| *moment < before).max(1) - 1]
-        }
-    };
-    let (begun, ended) = (sums(begun), sums(ended));
-    part.iter().find_map(|index| {
-        let call = &calls[*index];
+    let begun = PrefixSums::new(invocations);
+    let ended = PrefixSums::new(completions);
+
+    let initial = i128::from(model.initial);
+    for &read in part {
+        let call = &calls[read];
         let (Action::Read, Some(Output::Sum(sum)), Some(end)) =
             (call.input.action, &call.output, call.ended)
         else {
-            return None;
+            continue;
         };
-        let ((_, may_up, may_down), (_, must_up, must_down)) = (begun(end + 1), ended(call.began));
-        let initial = i128::from(model.initial);
-        let (least, most) = (initial + must_up + may_down, initial + may_up + must_down);
-        let is_out = i128::from(*sum) < least || i128::from(*sum) > most;
-        is_out.then_some(UnreachableSum { read: *index, sum: *sum, least, most })
-    })
+
+        let possible = begun.before(end + 1);
+        let certain = ended.before(call.began);
+        let least = initial + certain.positive + possible.negative;
+        let most = initial + possible.positive + certain.negative;
+        if !(least..=most).contains(&i128::from(*sum)) {
+            return Some(UnreachableSum { read, sum: *sum, least, most });
+        }
+    }
+    None
+}
+
+/// The sums of the positive and of the negative amounts among some additions.
+#[derive(Clone, Copy, Default)]
+struct SignedSums {
+    positive: i128,
+    negative: i128,
+}
+
+/// The sums of the amounts up to each time, in order of time. The first entry is the empty sum.
+struct PrefixSums(Vec<(LogicalTime, SignedSums)>);
+
+impl PrefixSums {
+    fn new(mut amounts: Vec<(LogicalTime, i128)>) -> PrefixSums {
+        amounts.sort_unstable();
+
+        let mut sums = SignedSums::default();
+        let mut entries = vec![(0, sums)];
+        for (time, amount) in amounts {
+            sums.positive += amount.max(0);
+            sums.negative += amount.min(0);
+            entries.push((time, sums));
+        }
+        PrefixSums(entries)
+    }
+
+    /// Returns the sums of the amounts strictly before `time`.
+    fn before(&self, time: LogicalTime) -> SignedSums {
+        let count = self.0.partition_point(|(other, _)| *other < time);
+        self.0[count.saturating_sub(1)].1
+    }
 }
 
 impl UnreachableSum {
-    fn explain(self, calls: &[Call]) -> Contradiction {
+    fn explain(self, calls: &[CounterCall]) -> Contradiction {
         let UnreachableSum { read, sum, least, most } = self;
         let client = calls[read].client;
-        let sentence = match i128::from(sum) > most {
-            true => format!(
+        let sentence = if i128::from(sum) > most {
+            format!(
                 "All additions that {client}'s read can have seen make at most {most}. It read {sum}."
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "The additions that {client}'s read must have seen make at least {least}. It read {sum}."
-            ),
+            )
         };
 
-        let is_missed = |index: &usize| {
+        let is_earlier_addition = |index: &usize| {
             let call = &calls[*index];
             call.input.key == calls[read].input.key
                 && matches!(call.input.action, Action::Add(_))
                 && call.ended.is_some_and(|ended| ended < calls[read].began)
         };
-        let mut shown: Vec<usize> = (0..calls.len()).filter(is_missed).collect();
+        let mut shown: Vec<usize> = (0..calls.len()).filter(is_earlier_addition).collect();
         let mut sentences = vec![sentence];
         if shown.len() > ADDITIONS_SHOWN {
             let all = shown.len();
@@ -170,7 +202,7 @@ impl UnreachableSum {
 
 /// A counter whose additions all have the same amount.
 struct UniformCounter<'c> {
-    calls: &'c [Call],
+    calls: &'c [CounterCall],
     initial: i64,
     /// The amount of each addition; never zero.
     amount: i64,
@@ -178,6 +210,7 @@ struct UniformCounter<'c> {
     reads: Vec<SumRead>,
 }
 
+/// An answered read. The operation ID in its interval is the index of its call.
 #[derive(Clone, Copy)]
 struct SumRead {
     time: Interval,
@@ -187,11 +220,12 @@ struct SumRead {
 
 impl<'c> UniformCounter<'c> {
     /// Returns `None` if the amounts differ.
-    fn of(model: &Counter, calls: &'c [Call], part: &[usize]) -> Option<Self> {
+    fn new(model: &Counter, calls: &'c [CounterCall], part: &[usize]) -> Option<Self> {
         let initial = model.initial;
         let mut counter =
             UniformCounter { calls, initial, amount: 0, additions: Vec::new(), reads: Vec::new() };
         let mut seen = Vec::new();
+
         for index in part.iter().copied() {
             let call = &calls[index];
             let time = Interval {
@@ -212,12 +246,15 @@ impl<'c> UniformCounter<'c> {
                 (Action::Read, _) => {}
             }
         }
+
         // Without additions any amount shows that the sum cannot change.
-        counter.amount = if counter.amount == 0 { 1 } else { counter.amount };
-        let reads = seen
-            .into_iter()
-            .map(|(time, sum)| SumRead { time, additions: counter.additions_for(sum) });
-        counter.reads = reads.collect();
+        if counter.amount == 0 {
+            counter.amount = 1;
+        }
+        for (time, sum) in seen {
+            let additions = counter.additions_for(sum);
+            counter.reads.push(SumRead { time, additions });
+        }
         Some(counter)
     }
 
@@ -226,45 +263,50 @@ impl<'c> UniformCounter<'c> {
         let grown = i128::from(sum) - i128::from(self.initial);
         let count = grown / i128::from(self.amount);
         let is_whole = grown % i128::from(self.amount) == 0 && count >= 0;
-        i64::try_from(count).ok().filter(|_| is_whole)
+        if is_whole { i64::try_from(count).ok() } else { None }
     }
 
     /// Returns the smallest violation that the algorithm of `super` finds.
-    fn violation(&self) -> Option<Candidate<CounterViolation>> {
+    fn find_violation(&self) -> Option<Candidate<CounterViolation>> {
         let mut history = CounterHistory::default();
         for read in &self.reads {
             let seen = SumObservation { time: read.time, is_read: true, is_final: false };
             history.by_sum.entry(read.additions?).or_default().push(seen);
         }
         history.unnumbered.clone_from(&self.additions);
+
         let mut findings = Findings::new();
         history.check(&mut findings);
         findings.clearest()
     }
 
     /// Returns the index of a read that no order explains.
-    fn refused(&self) -> Option<usize> {
-        let impossible = self.reads.iter().find(|read| read.additions.is_none());
-        let impossible = impossible.map(|read| read.time.by.0 as usize);
-        impossible.or_else(|| Some(self.violation()?.culprit.0 as usize))
+    fn find_impossible_read(&self) -> Option<usize> {
+        let read = match self.find_impossible_sum() {
+            Some(read) => read.time.by,
+            None => self.find_violation()?.culprit,
+        };
+        Some(read.0 as usize)
     }
 
-    fn contradiction(&self) -> Option<Contradiction> {
-        if let Some(impossible) = self.reads.iter().find(|read| read.additions.is_none()) {
-            let refused = impossible.time.by.0 as usize;
+    /// Returns the first read of a sum that no number of additions produces.
+    fn find_impossible_sum(&self) -> Option<&SumRead> {
+        self.reads.iter().find(|read| read.additions.is_none())
+    }
+
+    /// Returns the counterexample, if the counter is not linearizable.
+    fn find_contradiction(&self) -> Option<Contradiction> {
+        if let Some(&impossible) = self.find_impossible_sum() {
             let sentence = format!(
                 "The counter began with {}, and every addition to it is of {}: they never make {}.",
                 self.initial,
                 self.amount,
-                self.sum(impossible)
+                self.sum(&impossible)
             );
-            return Some(Contradiction {
-                calls: vec![refused],
-                refused,
-                sentences: vec![sentence],
-            });
+            return Some(Contradiction::new(None, &[], impossible, sentence));
         }
-        let violation = self.violation()?;
+
+        let violation = self.find_violation()?;
         let read = |id: OperationId| self.reads.iter().find(|read| read.time.by == id).copied();
         match violation.proof {
             CounterViolation::Decrease { earlier, later } => {
@@ -278,6 +320,7 @@ impl<'c> UniformCounter<'c> {
     }
 
     /// Explains a read that misses additions that ended after an earlier read, or after the start.
+    /// `early` is that read, if it is known already.
     fn explain_too_low(&self, late: SumRead, early: Option<SumRead>) -> Option<Contradiction> {
         let is_before = |time: &Interval| time.end < late.time.begin;
         let mut reads: Vec<SumRead> =
@@ -286,48 +329,49 @@ impl<'c> UniformCounter<'c> {
         let mut additions: Vec<Interval> =
             self.additions.iter().filter(|addition| is_before(addition)).copied().collect();
         additions.sort_unstable_by_key(|addition| Reverse(addition.begin));
-        let since = |read: &Option<SumRead>| read.map_or(0, |read| read.time.end);
+
         // Find the nearest read after which more additions ended than the sum grew. The start comes
         // last.
         let candidates = match early {
             Some(early) => vec![Some(early)],
             None => reads.into_iter().map(Some).chain([None]).collect(),
         };
-        let mut inside = 0;
         for early in candidates {
-            while additions
-                .get(inside)
-                .is_some_and(|addition| early.is_none() || addition.begin > since(&early))
-            {
-                inside += 1;
-            }
-            let grown = late.additions? - early.map_or(Some(0), |early| early.additions)?;
-            if (inside as i64) <= grown {
-                continue;
-            }
-            // One more than the sum grew is enough.
-            let needed = usize::try_from(grown + 1).unwrap_or(0);
-            let between = additions[..needed].to_vec();
-            let sentence = match needed {
-                0 => format!(
-                    "{} After that, {} read {}, but no addition can undo another.",
-                    self.describe_start(early),
-                    self.client(late),
-                    self.sum(&late)
-                ),
-                _ => format!(
-                    "{} After that, {} of {} ended before {}'s read began, so it must have seen them \
-                     all. It read {}.",
-                    self.describe_start(early),
-                    counted(needed as u64, "addition"),
-                    self.amount,
-                    self.client(late),
-                    self.sum(&late),
-                ),
+            let between = match early {
+                Some(early) => {
+                    additions.partition_point(|addition| addition.begin > early.time.end)
+                }
+                None => additions.len(),
             };
-            return Some(self.contradiction_of(early, between, late, sentence));
+            let grown = additions_between(early, late)?;
+
+            if between as i64 > grown {
+                // One more than the sum grew is enough.
+                let needed = usize::try_from(grown + 1).unwrap_or(0);
+                let sentence = self.describe_too_low(early, needed, late);
+                return Some(Contradiction::new(early, &additions[..needed], late, sentence));
+            }
         }
         None
+    }
+
+    /// Says that `late` must have seen this many `additions` after `early`.
+    fn describe_too_low(&self, early: Option<SumRead>, additions: usize, late: SumRead) -> String {
+        let start = self.describe_start(early);
+        let client = self.client(late);
+        let sum = self.sum(&late);
+        if additions == 0 {
+            return format!(
+                "{start} After that, {client} read {sum}, but no addition can undo another."
+            );
+        }
+
+        format!(
+            "{start} After that, {} of {} ended before {client}'s read began, so it must have seen them \
+             all. It read {sum}.",
+            counted(additions as u64, "addition"),
+            self.amount,
+        )
     }
 
     /// Explains a read that exceeds what can have been added since an earlier read, or since the
@@ -340,42 +384,33 @@ impl<'c> UniformCounter<'c> {
         let mut additions: Vec<Interval> =
             self.additions.iter().filter(|addition| has_begun(addition)).copied().collect();
         additions.sort_unstable_by_key(|addition| Reverse(addition.end));
+
+        // Find the nearest read since which fewer additions were open than the sum grew. The start
+        // comes last.
         for early in reads.into_iter().map(Some).chain([None]) {
             let from = early.map_or(0, |early| early.time.begin);
             let open = additions.partition_point(|addition| addition.end >= from);
-            let grown = late.additions? - early.map_or(Some(0), |early| early.additions)?;
-            if grown <= open as i64 {
-                continue;
+            if additions_between(early, late)? > open as i64 {
+                let sentence = self.describe_too_high(early, open, late);
+                return Some(Contradiction::new(early, &additions[..open], late, sentence));
             }
-            let between = additions[..open].to_vec();
-            let sentence = format!(
-                "{} Until {}'s read ended, {} of {} can have been added to that. It read {}.",
-                self.describe_start(early),
-                self.client(late),
-                match open {
-                    0 => "no addition".to_string(),
-                    open => format!("at most {}", counted(open as u64, "addition")),
-                },
-                self.amount,
-                self.sum(&late),
-            );
-            return Some(self.contradiction_of(early, between, late, sentence));
         }
         None
     }
 
-    fn contradiction_of(
-        &self,
-        early: Option<SumRead>,
-        between: Vec<Interval>,
-        late: SumRead,
-        sentence: String,
-    ) -> Contradiction {
-        let ends = early.into_iter().chain([late]).map(|read| read.time);
-        let mut times: Vec<Interval> = ends.chain(between).collect();
-        times.sort_unstable_by_key(|time| (time.begin, time.by));
-        let calls = times.into_iter().map(|time| time.by.0 as usize).collect();
-        Contradiction { calls, refused: late.time.by.0 as usize, sentences: vec![sentence] }
+    /// Says that `late` can have seen at most this many `additions` after `early`.
+    fn describe_too_high(&self, early: Option<SumRead>, additions: usize, late: SumRead) -> String {
+        let at_most = match additions {
+            0 => "no addition".to_string(),
+            _ => format!("at most {}", counted(additions as u64, "addition")),
+        };
+        format!(
+            "{} Until {}'s read ended, {at_most} of {} can have been added to that. It read {}.",
+            self.describe_start(early),
+            self.client(late),
+            self.amount,
+            self.sum(&late),
+        )
     }
 
     /// States the counter's value at an earlier read, or at the start.
@@ -397,5 +432,25 @@ impl<'c> UniformCounter<'c> {
             Some(Output::Sum(sum)) => sum.to_string(),
             _ => "nothing".to_string(),
         }
+    }
+}
+
+/// Returns the number of additions by which the sum grew from `early`, or from the start, to `late`.
+fn additions_between(early: Option<SumRead>, late: SumRead) -> Option<i64> {
+    match early {
+        Some(early) => Some(late.additions? - early.additions?),
+        None => late.additions,
+    }
+}
+
+impl Contradiction {
+    /// Combines the impossible read `late` with an earlier read and the additions between them.
+    fn new(early: Option<SumRead>, between: &[Interval], late: SumRead, sentence: String) -> Self {
+        let reads = early.into_iter().chain([late]).map(|read| read.time);
+        let mut times: Vec<Interval> = reads.chain(between.iter().copied()).collect();
+        times.sort_unstable_by_key(|time| (time.begin, time.by));
+
+        let calls = times.into_iter().map(|time| time.by.0 as usize).collect();
+        Contradiction { calls, refused: late.time.by.0 as usize, sentences: vec![sentence] }
     }
 }

@@ -6,43 +6,61 @@
 use super::{BruteForceResult, ParsedOperation, is_local};
 use crate::operation::{ClientId, Op, Outcome, Reply, Value};
 
+/// How many unanswered compare-and-sets in a row a read is followed back through.
+const SWAPS_MAX: usize = 4;
+
 /// Judges operations at `level`, which is `eventual` or `regular`, under a conflict rule.
 pub(crate) fn judge(
     all: &[ParsedOperation],
     level: &str,
     rule: Option<&str>,
 ) -> Result<BruteForceResult, String> {
-    if let Some(other) = all.iter().find(|one| wrote(one).is_none() && !is_read(one)) {
+    if let Some(other) =
+        all.iter().find(|operation| wrote(operation).is_none() && !is_read(operation))
+    {
         return Err(format!("the second checker does not know \"{}\" under {level}", other.op));
     }
+
     let is_regular = level == "regular";
     let rule = rule.unwrap_or(if is_regular { "last-writer-wins" } else { "any-concurrent" });
-    let history = Definitions { all, rule, is_regular };
-    let is_right = |read: &ParsedOperation| {
-        let is_final = history.shows_final_state(read);
-        history.returns_what_was_sent(read)
-            && (!is_final && (!is_regular || is_local(&read.op)) || history.is_current(read))
-            && (!is_final
-                || all.iter().all(|other| !history.shows_final_state(other) || agree(read, other)))
-    };
-    let possible = all.iter().filter(|read| read.reply().is_some()).all(is_right);
+    let definitions = Definitions { all, rule, is_regular };
+
+    let mut answered = all.iter().filter(|operation| operation.reply().is_some());
+    let possible = answered.all(|operation| definitions.is_legal(operation));
     Ok(BruteForceResult { possible, orders_tried: 0, operations: all.len() })
 }
 
+/// The definitions of one level, applied to one history.
 struct Definitions<'a> {
     all: &'a [ParsedOperation],
+    /// The conflict rule.
     rule: &'a str,
     is_regular: bool,
 }
 
 impl Definitions<'_> {
+    /// Returns whether the level allows what an answered operation read.
+    fn is_legal(&self, read: &ParsedOperation) -> bool {
+        if !self.returns_what_was_sent(read) {
+            return false;
+        }
+
+        if self.shows_final_state(read) {
+            let mut finals = self.all.iter().filter(|other| self.shows_final_state(other));
+            return self.is_current(read) && finals.all(|other| agree(read, other));
+        }
+
+        let may_be_stale = !self.is_regular || is_local(&read.op);
+        may_be_stale || self.is_current(read)
+    }
+
     /// Returns the writes of a value that `read` can have seen.
     fn sources(&self, read: &ParsedOperation, value: Option<Value>) -> Vec<&ParsedOperation> {
         let may_apply = |write: &ParsedOperation| {
             is_acknowledged(write) || matches!(write.outcome, None | Some(Outcome::Info(_)))
         };
         let writes = self.all.iter().filter(|write| concerns(read, write) && may_apply(write));
-        writes.filter(|write| wrote(write) == Some(value) && !precedes(read, write)).collect()
+        writes.filter(|write| wrote(write) == Some(value) && !read.precedes(write)).collect()
     }
 
     fn returns_what_was_sent(&self, read: &ParsedOperation) -> bool {
@@ -62,93 +80,132 @@ impl Definitions<'_> {
     /// Returns whether a read reflects the writes that were acknowledged before it began. Under
     /// `regular`, a write overwrites only writes that were acknowledged before it was sent.
     fn is_current(&self, read: &ParsedOperation) -> bool {
-        let earlier = || {
-            let writes = self.all.iter().filter(|write| concerns(read, write));
-            writes.filter(|write| is_acknowledged(write) && precedes(write, read))
-        };
+        let earlier_writes: Vec<&ParsedOperation> = self
+            .all
+            .iter()
+            .filter(|write| concerns(read, write) && is_acknowledged(write) && write.precedes(read))
+            .collect();
+
         if let Some(Reply::Listed(elements)) = read.reply() {
-            return earlier()
-                .filter_map(|add| wrote(add)?)
-                .all(|element| elements.contains(&element));
+            let mut added = earlier_writes.iter().filter_map(|add| wrote(add).flatten());
+            return added.all(|element| elements.contains(&element));
         }
+
         let Some(value) = returned(read) else { return true };
-        let survives = |old: &ParsedOperation| {
-            !earlier()
-                .any(|new| (!self.is_regular || precedes(old, new)) && self.overwrote(new, old))
+        if value.is_none() && earlier_writes.is_empty() {
+            return true;
+        }
+
+        let is_overwritten = |old: &ParsedOperation| {
+            let mut writes = earlier_writes.iter();
+            writes.any(|new| (!self.is_regular || old.precedes(new)) && self.overwrote(new, old))
         };
-        value.is_none() && earlier().next().is_none()
-            || self.sources(read, value).into_iter().any(survives)
+        self.sources(read, value).into_iter().any(|source| !is_overwritten(source))
     }
 
+    /// Returns whether `new` certainly replaced `old`: it read `old` itself, or knew of `old` or of a
+    /// read of it.
     fn overwrote(&self, new: &ParsedOperation, old: &ParsedOperation) -> bool {
-        let has_read_old = |read: &ParsedOperation| {
-            // Under `eventual`, a read also shows what up to four unanswered swaps had replaced.
-            let mut value = returned(read).flatten();
-            for _ in 0..=if self.is_regular { 0 } else { 4 } {
-                let sources = value.map(|value| self.sources(read, Some(value)));
-                let Some(&[source]) = sources.as_deref() else { break };
-                value = match source.op {
-                    _ if source.began == read.began => None,
-                    _ if source.began == old.began => return true,
-                    Op::CompareAndSet { expect, .. } if source.reply().is_none() => expect,
-                    _ => None,
-                };
+        self.has_read(new, old)
+            || self.is_known_to(old, new)
+            || self.all.iter().any(|read| self.has_read(read, old) && self.is_known_to(read, new))
+    }
+
+    /// Returns whether `read` certainly saw `write`. Under `eventual`, a read also shows what a few
+    /// unanswered swaps had replaced.
+    fn has_read(&self, read: &ParsedOperation, write: &ParsedOperation) -> bool {
+        let swaps_max = if self.is_regular { 0 } else { SWAPS_MAX };
+        let mut value = returned(read).flatten();
+
+        for _ in 0..=swaps_max {
+            if value.is_none() {
+                return false;
             }
-            false
-        };
-        let is_known_to_new = |seen: &ParsedOperation| {
-            let may_have_restarted = self.all.iter().any(|failed| {
-                let is_answered = failed.is_certain()
-                    || matches!(&failed.outcome, Some(Outcome::Fail(reason)) if &*reason.0 == "no-replica");
-                !is_answered
-                    && at_same_node(failed, new)
-                    && failed.began < new.began
-                    && failed.ended.is_none_or(|gave_up| gave_up > seen.began)
-            });
-            precedes(seen, new)
-                && (self.rule == "last-writer-wins"
-                    || self.rule == "siblings" && matches!(seen.op, Op::Delete { .. })
-                    || seen.client == ClientId::INITIAL
-                    || at_same_node(seen, new) && !may_have_restarted)
-        };
-        has_read_old(new)
-            || is_known_to_new(old)
-            || self.all.iter().any(|read| has_read_old(read) && is_known_to_new(read))
+            let sources = self.sources(read, value);
+            let [source] = sources[..] else { return false };
+
+            // The line of its invocation identifies an operation.
+            if source.began == read.began {
+                return false;
+            }
+            if source.began == write.began {
+                return true;
+            }
+
+            match source.op {
+                Op::CompareAndSet { expect, .. } if source.reply().is_none() => value = expect,
+                _ => return false,
+            }
+        }
+        false
+    }
+
+    /// Returns whether the conflict rule obliges the store to order `write` after `earlier`.
+    fn is_known_to(&self, earlier: &ParsedOperation, write: &ParsedOperation) -> bool {
+        earlier.precedes(write)
+            && (self.rule == "last-writer-wins"
+                || self.rule == "siblings" && matches!(earlier.op, Op::Delete { .. })
+                || earlier.client == ClientId::INITIAL
+                || at_same_node(earlier, write) && !self.may_have_restarted(earlier, write))
+    }
+
+    /// Returns whether the node of `write` left a request unanswered between the invocations of `earlier`
+    /// and `write`, so that it may have restarted.
+    fn may_have_restarted(&self, earlier: &ParsedOperation, write: &ParsedOperation) -> bool {
+        self.all.iter().any(|request| {
+            !is_answered_by_node(request)
+                && at_same_node(request, write)
+                && request.began < write.began
+                && request.ended.is_none_or(|gave_up| gave_up > earlier.began)
+        })
     }
 
     /// Returns whether a read is the last word of a node or, once the nodes have answered, of a client.
     fn shows_final_state(&self, read: &ParsedOperation) -> bool {
-        let is_final = |one: &&ParsedOperation| {
-            one.is_final && is_read(one) && one.reply().is_some() && one.op.key() == read.op.key()
-        };
-        let (local, ordinary): (Vec<_>, Vec<_>) =
-            self.all.iter().filter(is_final).partition(|one| is_local(&one.op));
-        let is_later = |other: &ParsedOperation| other.began > read.began;
-        is_final(&read)
-            && match is_local(&read.op) {
-                true => !local.iter().any(|other| other.node == read.node && is_later(other)),
-                false => {
-                    let only_last_counts = self.is_regular && local.is_empty();
-                    let replaces =
-                        |other: &ParsedOperation| only_last_counts || other.client == read.client;
-                    local
-                        .iter()
-                        .all(|other| !self.shows_final_state(other) || precedes(other, read))
-                        && !ordinary.iter().any(|other| is_later(other) && replaces(other))
-                }
-            }
+        if !is_final_read(read) {
+            return false;
+        }
+
+        let (local, ordinary): (Vec<_>, Vec<_>) = self
+            .all
+            .iter()
+            .filter(|other| is_final_read(other) && other.op.key() == read.op.key())
+            .partition(|other| is_local(&other.op));
+        if is_local(&read.op) {
+            return !local.iter().any(|other| other.node == read.node && other.began > read.began);
+        }
+
+        let follows_all_nodes =
+            local.iter().all(|other| !self.shows_final_state(other) || other.precedes(read));
+        let only_last_counts = self.is_regular && local.is_empty();
+        let is_replaced = ordinary.iter().any(|other| {
+            other.began > read.began && (only_last_counts || other.client == read.client)
+        });
+        follows_all_nodes && !is_replaced
     }
 }
 
 /// Returns whether two final reads are of different keys, or return the same. A set has no order.
-fn agree(one: &ParsedOperation, other: &ParsedOperation) -> bool {
-    match (&one.op, one.reply(), other.reply()) {
-        _ if one.op.key() != other.op.key() => true,
-        (Op::List { .. }, Some(Reply::Listed(one)), Some(Reply::Listed(other))) => {
-            one.iter().all(|element| other.contains(element))
-        }
-        (_, one, other) => one == other,
+fn agree(read: &ParsedOperation, other: &ParsedOperation) -> bool {
+    if read.op.key() != other.op.key() {
+        return true;
     }
+
+    match (&read.op, read.reply(), other.reply()) {
+        (Op::List { .. }, Some(Reply::Listed(left)), Some(Reply::Listed(right))) => {
+            left.iter().all(|element| right.contains(element))
+        }
+        (_, left, right) => left == right,
+    }
+}
+
+fn is_final_read(operation: &ParsedOperation) -> bool {
+    operation.is_final && is_read(operation) && operation.reply().is_some()
+}
+
+fn is_answered_by_node(request: &ParsedOperation) -> bool {
+    request.is_certain()
+        || matches!(&request.outcome, Some(Outcome::Fail(reason)) if &*reason.0 == "no-replica")
 }
 
 fn is_read(operation: &ParsedOperation) -> bool {
@@ -166,6 +223,7 @@ fn wrote(operation: &ParsedOperation) -> Option<Option<Value>> {
     }
 }
 
+/// Returns the value that an operation read from a register; `Some(None)` if it was absent.
 fn returned(operation: &ParsedOperation) -> Option<Option<Value>> {
     match operation.reply()? {
         Reply::Read(value) | Reply::Compared { observed: value, .. } => Some(*value),
@@ -193,11 +251,7 @@ fn concerns(read: &ParsedOperation, write: &ParsedOperation) -> bool {
     }
 }
 
-/// Returns whether `one` was answered before `other` was sent.
-fn precedes(one: &ParsedOperation, other: &ParsedOperation) -> bool {
-    one.reply().is_some() && one.ended.is_some_and(|ended| ended < other.began)
-}
-
-fn at_same_node(one: &ParsedOperation, other: &ParsedOperation) -> bool {
-    one.node == other.node && (one.node.is_some() || one.client == other.client)
+/// Returns whether two operations went to the same node or, if nodes are not recorded, are of one client.
+fn at_same_node(left: &ParsedOperation, right: &ParsedOperation) -> bool {
+    left.node == right.node && (left.node.is_some() || left.client == right.client)
 }

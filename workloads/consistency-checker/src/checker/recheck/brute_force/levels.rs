@@ -14,9 +14,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashSet;
 
 use super::{BruteForceResult, ParsedOperation, eventual, is_local, parse};
-use crate::operation::{
-    ClientId, Condition, Consistency, Key, Op, Outcome, Reply, Step, StepReply, Value,
-};
+use crate::operation::{ClientId, Condition, Consistency, Key, Op, Reply, Step, StepReply, Value};
 
 /// The maximum number of transactions, so that a set of them fits into one machine word.
 const TRANSACTIONS_MAX: usize = 32;
@@ -24,8 +22,8 @@ const TRANSACTIONS_MAX: usize = 32;
 /// The limit on steps tried, about a second of work.
 const TRIED_MAX: u64 = 500_000;
 
-/// Judges the contents of a history file at a level, such as `causal` or `eventual=siblings`. Fails like [`super::judge_file`], and also if
-/// the level or an operation is not supported.
+/// Judges the contents of a history file at a level, such as `causal` or `eventual=siblings`. Fails
+/// like [`super::judge_file`], and also if the level or an operation is not supported.
 pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, String> {
     let recorded = parse(contents)?;
     let (level, parameter) =
@@ -33,14 +31,16 @@ pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, Strin
     if matches!(level, "eventual" | "regular") {
         return eventual::judge(&recorded, level, parameter);
     }
+
     let ordered = recorded.iter().filter(|recorded| !is_local(&recorded.op));
-    let all = ordered.map(transaction).collect::<Result<Vec<_>, _>>()?;
+    let all = ordered.map(to_transaction).collect::<Result<Vec<_>, _>>()?;
     if all.len() > TRANSACTIONS_MAX {
         let count = all.len();
         return Err(format!(
             "undecided: expected at most {TRANSACTIONS_MAX} operations, got {count}"
         ));
     }
+
     let mut tried = 0;
     let mut holds = |level: &str| keeps(&all, definition(level)?, &mut tried);
     let possible = match level {
@@ -82,8 +82,15 @@ enum Visibility {
     },
 }
 
-fn definition(level: &str) -> Result<(Visibility, RequiredOrder), String> {
-    Ok(match level {
+/// What a level requires.
+#[derive(Clone, Copy)]
+struct Definition {
+    visible: Visibility,
+    required: RequiredOrder,
+}
+
+fn definition(level: &str) -> Result<Definition, String> {
+    let (visible, required) = match level {
         "strict-serializable" | "linearizable" => (Visibility::All, RequiredOrder::Real),
         "strong-session-serializable" | "sequential" => (Visibility::All, RequiredOrder::Sessions),
         "serializable" | "repeatable-read" => (Visibility::All, RequiredOrder::Free),
@@ -106,7 +113,8 @@ fn definition(level: &str) -> Result<(Visibility, RequiredOrder), String> {
         "read-committed" => (Visibility::None, RequiredOrder::Free),
         "read-uncommitted" => (Visibility::Uncommitted, RequiredOrder::Free),
         _ => return Err(format!("{level} is not a question of an order of the operations")),
-    })
+    };
+    Ok(Definition { visible, required })
 }
 
 enum Access<'r> {
@@ -119,18 +127,25 @@ enum Access<'r> {
     List(&'r [Value]),
 }
 
+impl Access<'_> {
+    /// Returns whether this is a read of a register that can have seen `value`.
+    fn can_see(&self, value: Option<Value>) -> bool {
+        match self {
+            Access::Read(seen) => value == *seen,
+            Access::ReadOther(other) => value != *other,
+            _ => false,
+        }
+    }
+}
+
 struct Transaction<'r> {
     recorded: &'r ParsedOperation,
     steps: Vec<(&'r Key, Access<'r>)>,
 }
 
 impl Transaction<'_> {
-    fn has_failed(&self) -> bool {
-        !self.recorded.is_certain() && matches!(self.recorded.outcome, Some(Outcome::Fail(_)))
-    }
-
     /// Returns the values that the first `steps` steps wrote or appended to a key.
-    fn wrote(&self, key: &Key, steps: usize) -> Vec<Option<Value>> {
+    fn values_written_before(&self, key: &Key, steps: usize) -> Vec<Option<Value>> {
         let own = self.steps.iter().take(steps).filter(|(other, _)| *other == key);
         let written = own.filter_map(|(_, access)| match access {
             Access::Write(value) => Some(*value),
@@ -140,8 +155,8 @@ impl Transaction<'_> {
         written.collect()
     }
 
-    fn all_of(&self, key: &Key) -> Vec<Option<Value>> {
-        self.wrote(key, usize::MAX)
+    fn values_written(&self, key: &Key) -> Vec<Option<Value>> {
+        self.values_written_before(key, usize::MAX)
     }
 
     fn written_keys(&self) -> impl Iterator<Item = &Key> {
@@ -156,17 +171,20 @@ impl Transaction<'_> {
         self.written_keys().any(|other| other == key)
     }
 
-    fn is_before(&self, other: &Transaction<'_>, time: RequiredOrder) -> bool {
-        let (one, two) = (self.recorded, other.recorded);
-        let is_over = one.is_certain() && one.ended.is_some_and(|ended| ended < two.began);
+    /// Returns whether the required order puts it before `other`. The initial state precedes at every level.
+    fn is_before(&self, other: &Transaction<'_>, required: RequiredOrder) -> bool {
+        let first = self.recorded;
+        let second = other.recorded;
+        let is_over = first.is_certain() && first.ended.is_some_and(|ended| ended < second.began);
         is_over
-            && (one.client == ClientId::INITIAL
-                || time == RequiredOrder::Real
-                || time == RequiredOrder::Sessions && one.client == two.client)
+            && (first.client == ClientId::INITIAL
+                || required == RequiredOrder::Real
+                || required == RequiredOrder::Sessions && first.client == second.client)
     }
 }
 
-fn transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
+/// Breaks an operation into steps. Fails if it is not one on registers and lists.
+fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
     let unknown = || format!("\"{}\" is no read or write of a register or a list", recorded.op);
     let steps = match (&recorded.op, recorded.reply()) {
         (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
@@ -175,15 +193,12 @@ fn transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
         (Op::Write { key, value }, _) => vec![(key, Access::Write(Some(*value)))],
         (Op::Delete { key }, _) => vec![(key, Access::Write(None))],
         (Op::Append { key, value }, _) => vec![(key, Access::Append(*value))],
-        (Op::Read { key, .. }, Some(Reply::Read(seen)))
-        | (
-            Op::CompareAndSet { key, .. },
-            Some(Reply::Compared { swapped: false, observed: seen }),
-        ) => {
-            vec![(key, Access::Read(*seen))]
-        }
+        (Op::Read { key, .. }, Some(Reply::Read(seen))) => vec![(key, Access::Read(*seen))],
         (Op::ReadList { key, .. }, Some(Reply::Listed(seen))) => vec![(key, Access::List(seen))],
         (Op::Read { .. } | Op::ReadList { .. }, _) => Vec::new(),
+        (Op::CompareAndSet { key, .. }, Some(Reply::Compared { swapped: false, observed })) => {
+            vec![(key, Access::Read(*observed))]
+        }
         (Op::CompareAndSet { key, expect, .. }, _) if recorded.is_mismatch() => {
             vec![(key, Access::ReadOther(*expect))]
         }
@@ -193,30 +208,55 @@ fn transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
             vec![(key, Access::Read(*seen)), (key, Access::Write(Some(*value)))]
         }
         (Op::Transaction(transaction), reply) => {
-            let (succeeded, results) = match reply {
-                Some(Reply::Transacted { succeeded, results }) => (*succeeded, &results[..]),
-                _ => (true, &[][..]),
-            };
-            let conditions = transaction.conditions.iter().filter(|_| succeeded);
-            let mut steps: Vec<_> =
-                conditions.map(|Condition(key, held)| (key, Access::Read(*held))).collect();
-            for (at, step) in transaction.side(succeeded).iter().enumerate() {
-                let access = match (step, results.get(at)) {
-                    (Step::Write(_, value), _) => Access::Write(Some(*value)),
-                    (Step::Delete(_), _) => Access::Write(None),
-                    (Step::Append(_, value), _) => Access::Append(*value),
-                    (Step::Increment(..), _) => return Err(unknown()),
-                    (_, Some(StepReply::Read(seen))) => Access::Read(*seen),
-                    (_, Some(StepReply::Listed(seen))) => Access::List(seen),
-                    _ => continue,
-                };
-                steps.push((step.key(), access));
-            }
-            steps
+            steps_of_transaction(transaction, reply).ok_or_else(unknown)?
         }
         _ => return Err(unknown()),
     };
     Ok(Transaction { recorded, steps })
+}
+
+/// Returns the conditions that held as reads, and then the steps of the branch that ran; `None` if one is
+/// an increment. A transaction without a reply counts as successful.
+fn steps_of_transaction<'r>(
+    transaction: &'r crate::operation::Transaction,
+    reply: Option<&'r Reply>,
+) -> Option<Vec<(&'r Key, Access<'r>)>> {
+    let (succeeded, results) = match reply {
+        Some(Reply::Transacted { succeeded, results }) => (*succeeded, &results[..]),
+        _ => (true, &[][..]),
+    };
+
+    let mut steps = Vec::new();
+    if succeeded {
+        for Condition(key, held) in &transaction.conditions {
+            steps.push((key, Access::Read(*held)));
+        }
+    }
+
+    for (index, step) in transaction.side(succeeded).iter().enumerate() {
+        let access = match (step, results.get(index)) {
+            (Step::Write(_, value), _) => Access::Write(Some(*value)),
+            (Step::Delete(_), _) => Access::Write(None),
+            (Step::Append(_, value), _) => Access::Append(*value),
+            (Step::Increment(..), _) => return None,
+            (_, Some(StepReply::Read(seen))) => Access::Read(*seen),
+            (_, Some(StepReply::Listed(seen))) => Access::List(seen),
+            _ => continue,
+        };
+        steps.push((step.key(), access));
+    }
+    Some(steps)
+}
+
+/// A set of committed transactions, with one bit for each index.
+type BitSet = u32;
+
+fn contains(set: BitSet, index: usize) -> bool {
+    set >> index & 1 == 1
+}
+
+fn bit_set(indices: impl IntoIterator<Item = usize>) -> BitSet {
+    indices.into_iter().fold(0, |set, index| set | 1 << index)
 }
 
 /// A possible source of a read.
@@ -227,36 +267,38 @@ struct ReadSource<'r> {
     key: &'r Key,
     /// The writer of the value or of the last element; `None` if the key was absent.
     source: Option<usize>,
-    /// The bit set of all transactions whose writes the read shows.
-    shown: u32,
+    /// All transactions whose writes the read shows.
+    shown: BitSet,
     /// The elements, if it is a read of a list.
     elements: Vec<Option<Value>>,
 }
 
-fn count(tried: &mut u64) -> Result<(), String> {
+/// Counts one step of the search, and fails at the limit.
+fn count_step(tried: &mut u64) -> Result<(), String> {
     *tried += 1;
     if *tried > TRIED_MAX { Err(format!("undecided: more than {TRIED_MAX} steps")) } else { Ok(()) }
 }
 
-fn keeps(
-    all: &[Transaction<'_>],
-    level: (Visibility, RequiredOrder),
-    tried: &mut u64,
-) -> Result<bool, String> {
-    let (failed, rest): (Vec<_>, Vec<_>) = all.iter().partition(|one| one.has_failed());
+/// Returns whether the level holds for some choice of the transactions of unknown outcome that committed.
+fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<bool, String> {
+    let (failed, rest): (Vec<_>, Vec<_>) =
+        all.iter().partition(|transaction| transaction.recorded.has_failed());
     let (certain, unknown): (Vec<_>, Vec<_>) =
-        rest.into_iter().partition(|one| one.recorded.is_certain());
-    for chosen in 0..1_u64 << unknown.len() {
-        count(tried)?;
-        let chosen = unknown.iter().enumerate().filter(|(at, _)| chosen >> at & 1 == 1);
-        let done: Vec<&Transaction<'_>> =
-            certain.iter().chain(chosen.map(|(_, one)| one)).copied().collect();
-        let steps = (0..done.len())
-            .flat_map(|reader| (0..done[reader].steps.len()).map(move |step| (reader, step)));
-        let sources: Vec<Vec<ReadSource<'_>>> =
-            steps.filter_map(|at| sources(&done, &failed, at, level.0)).collect();
+        rest.into_iter().partition(|transaction| transaction.recorded.is_certain());
+
+    for subset in 0..1_u64 << unknown.len() {
+        count_step(tried)?;
+        let mut committed = certain.clone();
+        for (index, transaction) in unknown.iter().copied().enumerate() {
+            if subset >> index & 1 == 1 {
+                committed.push(transaction);
+            }
+        }
+
+        let execution = Execution { committed: &committed, failed: &failed, level };
+        let sources = execution.sources_of_all_reads();
         if sources.iter().all(|sources| !sources.is_empty())
-            && choose(&done, &sources, &mut Vec::new(), level, tried)?
+            && execution.choose_sources(&sources, &mut Vec::new(), tried)?
         {
             return Ok(true);
         }
@@ -264,217 +306,379 @@ fn keeps(
     Ok(false)
 }
 
-/// Returns the possible sources of a step, or `None` if it needs no other transaction.
-fn sources<'r>(
-    done: &[&Transaction<'r>],
-    failed: &[&Transaction<'r>],
-    (reader, step): (usize, usize),
-    visible: Visibility,
-) -> Option<Vec<ReadSource<'r>>> {
-    let (key, access) = &done[reader].steps[step];
-    let own = done[reader].wrote(key, step);
-    let others = || (0..done.len()).filter(|other| *other != reader);
-    let seen = |source: Option<usize>| {
-        let shown = source.map_or(0, |source| 1 << source);
-        ReadSource { reader, step, key, source, shown, elements: Vec::new() }
-    };
-    let fits = |value: &Option<Value>| match access {
-        Access::Read(seen) => value == seen,
-        Access::ReadOther(other) => value != other,
-        _ => false,
-    };
-    Some(match access {
-        Access::Write(_) | Access::Append(_) => return None,
-        Access::List(values) => {
-            let mut elements: Vec<Option<Value>> = values.iter().copied().map(Some).collect();
-            if visible == Visibility::Uncommitted {
-                elements.retain(|value| !failed.iter().any(|one| one.all_of(key).contains(value)));
-                return Some(vec![ReadSource { elements, ..seen(None) }]);
-            }
-            let count =
-                elements.iter().rposition(|value| !own.contains(value)).map_or(0, |at| at + 1);
-            let writer = |value| others().find(|other| done[*other].all_of(key).contains(value));
-            let writers: Option<Vec<usize>> = elements[..count].iter().map(writer).collect();
-            let Some(writers) = writers.filter(|_| elements.ends_with(&own)) else {
-                return Some(Vec::new());
-            };
-            let source = writers.last().copied();
-            if source
-                .is_some_and(|source| done[source].all_of(key).last() != Some(&elements[count - 1]))
-            {
-                return Some(Vec::new());
-            }
-            let shown = writers.iter().fold(0, |shown, writer| shown | 1 << writer);
-            vec![ReadSource { elements, shown, ..seen(source) }]
-        }
-        _ if own.last().is_some_and(fits) => return None,
-        _ if visible == Visibility::Uncommitted => {
-            let wrote = |one: &&Transaction<'_>| one.all_of(key).iter().any(fits);
-            if fits(&None) || failed.iter().any(wrote) || wrote(&done[reader]) {
-                return None;
-            }
-            // The source is the transaction that overwrote the reader's last write, if the read
-            // shows one.
-            let is_behind_own = !own.is_empty() && own == done[reader].all_of(key);
-            let writers = others().filter(|other| wrote(&done[*other]));
-            writers.map(|writer| seen(is_behind_own.then_some(writer))).collect()
-        }
-        _ if !own.is_empty() => Vec::new(),
-        _ => {
-            let writers =
-                others().filter(|other| done[*other].all_of(key).last().is_some_and(fits));
-            writers.map(Some).chain(fits(&None).then_some(None)).map(seen).collect()
-        }
-    })
+/// One choice of the transactions that committed. From here on, a transaction is an index in `committed`.
+struct Execution<'a, 'r> {
+    committed: &'a [&'a Transaction<'r>],
+    failed: &'a [&'a Transaction<'r>],
+    level: Definition,
 }
 
-/// Returns whether some choice of one source per read has a legal order.
-fn choose<'r>(
-    done: &[&Transaction<'r>],
-    sources: &[Vec<ReadSource<'r>>],
-    reads: &mut Vec<ReadSource<'r>>,
-    (visible, time): (Visibility, RequiredOrder),
-    tried: &mut u64,
-) -> Result<bool, String> {
-    if let Some((first, rest)) = sources.split_first() {
+impl<'r> Execution<'_, 'r> {
+    /// Returns the possible sources of each read that needs one.
+    fn sources_of_all_reads(&self) -> Vec<Vec<ReadSource<'r>>> {
+        let mut sources = Vec::new();
+        for (reader, transaction) in self.committed.iter().enumerate() {
+            sources
+                .extend((0..transaction.steps.len()).filter_map(|step| self.sources(reader, step)));
+        }
+        sources
+    }
+
+    /// Returns the possible sources of a step, or `None` if it needs no other transaction.
+    fn sources(&self, reader: usize, step: usize) -> Option<Vec<ReadSource<'r>>> {
+        let (key, access) = &self.committed[reader].steps[step];
+        let read = ReadSource { reader, step, key, source: None, shown: 0, elements: Vec::new() };
+
+        match access {
+            Access::Write(_) | Access::Append(_) => None,
+            Access::List(values) => Some(Vec::from_iter(self.source_of_list(read, values))),
+            Access::Read(_) | Access::ReadOther(_) => {
+                let sources = self.sources_of_register(&read, access)?;
+                let with_source = |source: Option<usize>| ReadSource {
+                    source,
+                    shown: bit_set(source),
+                    ..read.clone()
+                };
+                Some(sources.into_iter().map(with_source).collect())
+            }
+        }
+    }
+
+    /// Returns the committed transactions other than the reader.
+    fn others(&self, reader: usize) -> impl Iterator<Item = usize> {
+        (0..self.committed.len()).filter(move |other| *other != reader)
+    }
+
+    /// Completes the source of a read of a list, which its elements determine. Returns `None` if no
+    /// order can explain the read.
+    fn source_of_list(&self, read: ReadSource<'r>, values: &[Value]) -> Option<ReadSource<'r>> {
+        let key = read.key;
+        let mut elements: Vec<Option<Value>> = values.iter().copied().map(Some).collect();
+        if self.level.visible == Visibility::Uncommitted {
+            elements.retain(|element| {
+                !self.failed.iter().any(|failed| failed.values_written(key).contains(element))
+            });
+            return Some(ReadSource { elements, ..read });
+        }
+
+        // The read must end with its transaction's own appends, and others must have appended the rest.
+        let own = self.committed[read.reader].values_written_before(key, read.step);
+        if !elements.ends_with(&own) {
+            return None;
+        }
+        let last_foreign = elements.iter().rposition(|element| !own.contains(element));
+        let foreign = &elements[..last_foreign.map_or(0, |index| index + 1)];
+
+        let mut writers = Vec::new();
+        for element in foreign {
+            let mut others = self.others(read.reader);
+            writers.push(
+                others
+                    .find(|other| self.committed[*other].values_written(key).contains(element))?,
+            );
+        }
+
+        // It must not end between two appends of its source.
+        let source = writers.last().copied();
+        if source.is_some_and(|source| {
+            self.committed[source].values_written(key).last() != foreign.last()
+        }) {
+            return None;
+        }
+        Some(ReadSource { source, shown: bit_set(writers), elements, ..read })
+    }
+
+    /// Returns the candidates for [`ReadSource::source`] of a read of a register, or `None` if it needs no
+    /// other transaction.
+    fn sources_of_register(
+        &self,
+        read: &ReadSource<'_>,
+        access: &Access<'_>,
+    ) -> Option<Vec<Option<usize>>> {
+        let can_see_last =
+            |values: &[Option<Value>]| values.last().is_some_and(|last| access.can_see(*last));
+
+        let own = self.committed[read.reader].values_written_before(read.key, read.step);
+        if can_see_last(&own) {
+            return None;
+        }
+        if self.level.visible == Visibility::Uncommitted {
+            return self.sources_of_uncommitted(read, access, &own);
+        }
+        if !own.is_empty() {
+            return Some(Vec::new());
+        }
+
+        let mut sources: Vec<Option<usize>> = self
+            .others(read.reader)
+            .filter(|other| can_see_last(&self.committed[*other].values_written(read.key)))
+            .map(Some)
+            .collect();
+        if access.can_see(None) {
+            sources.push(None);
+        }
+        Some(sources)
+    }
+
+    /// Like [`Execution::sources_of_register`], if a read may see any write. `own` are the values that the
+    /// reader wrote before.
+    fn sources_of_uncommitted(
+        &self,
+        read: &ReadSource<'_>,
+        access: &Access<'_>,
+        own: &[Option<Value>],
+    ) -> Option<Vec<Option<usize>>> {
+        let reader = self.committed[read.reader];
+        let explains = |writer: &Transaction<'_>| {
+            writer.values_written(read.key).into_iter().any(|value| access.can_see(value))
+        };
+        if access.can_see(None) || self.failed.iter().copied().any(explains) || explains(reader) {
+            return None;
+        }
+
+        // The source is the transaction that overwrote the reader's last write, if the read
+        // shows one.
+        let is_after_last_write = !own.is_empty() && reader.values_written(read.key) == own;
+        let writers = self.others(read.reader).filter(|other| explains(self.committed[*other]));
+        Some(writers.map(|writer| if is_after_last_write { Some(writer) } else { None }).collect())
+    }
+
+    /// Returns whether some choice of one of `sources` per read has a legal order. `chosen` has the
+    /// choices for the reads before them.
+    fn choose_sources(
+        &self,
+        sources: &[Vec<ReadSource<'r>>],
+        chosen: &mut Vec<ReadSource<'r>>,
+        tried: &mut u64,
+    ) -> Result<bool, String> {
+        let Some((first, rest)) = sources.split_first() else {
+            return self.has_orders(chosen, tried);
+        };
+
         for candidate in first {
-            reads.push(candidate.clone());
-            if choose(done, rest, reads, (visible, time), tried)? {
+            chosen.push(candidate.clone());
+            if self.choose_sources(rest, chosen, tried)? {
                 return Ok(true);
             }
-            reads.pop();
-        }
-        return Ok(false);
-    }
-    let is_of_client = matches!(visible, Visibility::OfClient { .. });
-    let clients = done.iter().map(|one| Some(one.recorded.client).filter(|_| is_of_client));
-    for client in clients.collect::<BTreeSet<_>>() {
-        let mut orders = OrderSearch {
-            done,
-            reads,
-            visible,
-            time,
-            client,
-            order: Vec::new(),
-            dead: FxHashSet::default(),
-        };
-        if !orders.extend(&mut vec![0; done.len()], tried)? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-struct OrderSearch<'a, 'r> {
-    done: &'a [&'a Transaction<'r>],
-    reads: &'a [ReadSource<'r>],
-    visible: Visibility,
-    time: RequiredOrder,
-    /// Only the reads of this client must fit.
-    client: Option<ClientId>,
-    order: Vec<usize>,
-    /// The prefixes that have been tried, as [`OrderSearch::state`] summarizes them.
-    dead: FxHashSet<Vec<u32>>,
-}
-
-impl OrderSearch<'_, '_> {
-    fn counts(&self, read: &ReadSource<'_>) -> bool {
-        self.client.is_none_or(|client| client == self.done[read.reader].recorded.client)
-    }
-
-    /// Returns whether the order so far can be completed. `past` has the predecessors of each
-    /// transaction in it.
-    fn extend(&mut self, past: &mut Vec<u32>, tried: &mut u64) -> Result<bool, String> {
-        let is_whole = self.order.len() == self.done.len();
-        let mut lists =
-            self.reads.iter().filter(|read| !read.elements.is_empty() && self.counts(read));
-        let lists_fit = lists.all(|read| {
-            let appended = self.order.iter().flat_map(|one| self.done[*one].all_of(read.key));
-            let appended: Vec<Option<Value>> = appended.collect();
-            appended.starts_with(&read.elements)
-                || !is_whole && read.elements.starts_with(&appended)
-        });
-        if !lists_fit || is_whole || !self.dead.insert(self.state()) {
-            return Ok(lists_fit && is_whole);
-        }
-        for next in 0..self.done.len() {
-            if self.order.contains(&next) {
-                continue;
-            }
-            count(tried)?;
-            if self.fits(next, past) {
-                self.order.push(next);
-                if self.extend(past, tried)? {
-                    return Ok(true);
-                }
-                self.order.pop();
-            }
+            chosen.pop();
         }
         Ok(false)
     }
 
+    /// Returns whether these reads have a legal order, or one for each client if the level asks for that.
+    fn has_orders(&self, reads: &[ReadSource<'r>], tried: &mut u64) -> Result<bool, String> {
+        let is_per_client = matches!(self.level.visible, Visibility::OfClient { .. });
+        let clients: BTreeSet<Option<ClientId>> = self
+            .committed
+            .iter()
+            .map(|transaction| if is_per_client { Some(transaction.recorded.client) } else { None })
+            .collect();
+
+        for client in clients {
+            let mut search = OrderSearch {
+                committed: self.committed,
+                reads,
+                level: self.level,
+                client,
+                order: Vec::new(),
+                past: vec![0; self.committed.len()],
+                dead: FxHashSet::default(),
+            };
+            if !search.extend(tried)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// A depth-first search for a commit order, once every read has its source.
+struct OrderSearch<'a, 'r> {
+    committed: &'a [&'a Transaction<'r>],
+    reads: &'a [ReadSource<'r>],
+    level: Definition,
+    /// Only the reads of this client must fit.
+    client: Option<ClientId>,
+    order: Vec<usize>,
+    /// For each transaction in `order`, those that it depends on, directly or not.
+    past: Vec<BitSet>,
+    /// The prefixes that have been tried, as [`OrderSearch::summarize`] summarizes them.
+    dead: FxHashSet<Vec<BitSet>>,
+}
+
+/// The transactions that the next one of an order depends on.
+#[derive(Clone, Copy)]
+struct Predecessors {
+    direct: BitSet,
+    transitive: BitSet,
+}
+
+impl<'r> OrderSearch<'_, 'r> {
+    fn must_fit(&self, read: &ReadSource<'_>) -> bool {
+        self.client.is_none_or(|client| client == self.committed[read.reader].recorded.client)
+    }
+
+    fn reads_of(&self, reader: usize) -> impl Iterator<Item = &ReadSource<'r>> {
+        self.reads.iter().filter(move |read| read.reader == reader)
+    }
+
+    /// Returns the index in the order of a read's source, if it has one that is in the order.
+    fn position_of_source(&self, read: &ReadSource<'_>) -> Option<usize> {
+        self.order.iter().position(|transaction| Some(*transaction) == read.source)
+    }
+
+    /// Returns whether the order so far can be completed.
+    fn extend(&mut self, tried: &mut u64) -> Result<bool, String> {
+        let is_complete = self.order.len() == self.committed.len();
+        if !self.lists_fit(is_complete) {
+            return Ok(false);
+        }
+        if is_complete {
+            return Ok(true);
+        }
+        if !self.dead.insert(self.summarize()) {
+            return Ok(false);
+        }
+
+        for next in 0..self.committed.len() {
+            if self.order.contains(&next) {
+                continue;
+            }
+            count_step(tried)?;
+            let Some(predecessors) = self.check_next(next) else { continue };
+
+            self.past[next] = predecessors.transitive;
+            self.order.push(next);
+            if self.extend(tried)? {
+                return Ok(true);
+            }
+            self.order.pop();
+        }
+        Ok(false)
+    }
+
+    /// Returns whether each read of a list is a prefix of what the order appends, or can still become one.
+    fn lists_fit(&self, is_complete: bool) -> bool {
+        let mut lists =
+            self.reads.iter().filter(|read| !read.elements.is_empty() && self.must_fit(read));
+        lists.all(|read| {
+            let writers = self.order.iter().map(|writer| self.committed[*writer]);
+            let appended: Vec<Option<Value>> =
+                writers.flat_map(|writer| writer.values_written(read.key)).collect();
+            appended.starts_with(&read.elements)
+                || !is_complete && read.elements.starts_with(&appended)
+        })
+    }
+
     /// Summarizes what later transactions depend on: the committed set, and the order of the
     /// writers of each key. Snapshots depend on the whole order.
-    fn state(&self) -> Vec<u32> {
-        let mut before = vec![0; self.done.len()];
-        for (at, one) in self.order.iter().enumerate() {
-            let matters = |other: &&usize| {
-                self.visible == Visibility::Snapshot || self.conflict(*one, **other)
-            };
-            before[*one] = self.order[..at]
-                .iter()
-                .filter(matters)
-                .fold(1 << one, |all, other| all | 1 << other);
+    fn summarize(&self) -> Vec<BitSet> {
+        let is_snapshot = self.level.visible == Visibility::Snapshot;
+        let mut summary = vec![0; self.committed.len()];
+        for (position, transaction) in self.order.iter().copied().enumerate() {
+            let earlier = self.order[..position].iter().copied();
+            let relevant =
+                earlier.filter(|other| is_snapshot || self.write_same_key(transaction, *other));
+            summary[transaction] = bit_set(relevant.chain([transaction]));
         }
-        before
+        summary
     }
 
-    fn conflict(&self, one: usize, other: usize) -> bool {
-        self.done[one].written_keys().any(|key| self.done[other].writes(key))
+    fn write_same_key(&self, left: usize, right: usize) -> bool {
+        self.committed[left].written_keys().any(|key| self.committed[right].writes(key))
     }
 
-    /// Returns whether a transaction can commit next.
-    fn fits(&self, next: usize, past: &mut [u32]) -> bool {
-        let position = |one: usize| self.order.iter().position(|other| *other == one);
-        let own = || self.reads.iter().filter(|read| read.reader == next);
-        let follows = |one: usize| self.done[one].is_before(self.done[next], self.time);
-        if (0..self.done.len()).any(|one| follows(one) && position(one).is_none()) {
-            return false;
+    /// Returns what a transaction depends on, if it can commit next.
+    fn check_next(&self, next: usize) -> Option<Predecessors> {
+        let ordered = bit_set(self.order.iter().copied());
+        let required = bit_set((0..self.committed.len()).filter(|other| {
+            self.committed[*other].is_before(self.committed[next], self.level.required)
+        }));
+        if required & !ordered != 0 {
+            return None;
         }
-        if self.visible == Visibility::Uncommitted {
-            return own().all(|read| read.source.and_then(position).is_none());
+
+        // Here the source of a read overwrote the reader's write, so it must commit later.
+        if self.level.visible == Visibility::Uncommitted {
+            if self.reads_of(next).any(|read| self.position_of_source(read).is_some()) {
+                return None;
+            }
+            return Some(Predecessors { direct: 0, transitive: 0 });
         }
-        let is_swap = matches!(self.done[next].recorded.op, Op::CompareAndSet { .. })
-            && self.done[next].written_keys().next().is_some();
-        let is_pram = self.visible == Visibility::OfClient { is_causal: false };
-        let ordering = own().filter(|read| !is_pram || is_swap || self.counts(read));
-        let shown = ordering.fold(0, |all, read| all | read.shown);
-        let has = |all: u32, one: usize| all >> one & 1 == 1;
-        if (0..self.done.len()).any(|one| has(shown, one) && position(one).is_none()) {
-            return false;
+
+        let read_from = self.read_from(next);
+        if read_from & !ordered != 0 {
+            return None;
         }
-        let overwrites = matches!(self.visible, Visibility::Dependencies | Visibility::Snapshot);
-        let leads = |one: &usize| {
-            has(shown, *one) || follows(*one) || overwrites && self.conflict(next, *one)
-        };
-        let direct = self.order.iter().copied().filter(leads);
-        past[next] = direct.fold(0, |all, one| all | 1 << one | past[one]);
-        own().filter(|read| self.counts(read)).all(|read| {
-            let since = read.source.and_then(position).map_or(0, |position| position + 1);
-            let is_visible = |at: usize, one: usize| match self.visible {
-                _ if self.done[one].recorded.client == ClientId::INITIAL => true,
-                Visibility::Uncommitted | Visibility::None => false,
-                Visibility::IfUpdated => self.done[next].writes(read.key),
-                Visibility::ReadEarlier => {
-                    own().any(|other| other.step < read.step && has(other.shown, one))
-                }
-                Visibility::ReadFrom => leads(&one),
-                Visibility::Past | Visibility::Dependencies => has(past[next], one),
-                Visibility::Snapshot => self.order[at..].iter().any(leads),
-                Visibility::All | Visibility::OfClient { .. } => true,
-            };
-            let mut later = self.order.iter().copied().enumerate().skip(since);
-            !later.any(|(at, one)| self.done[one].writes(read.key) && is_visible(at, one))
+
+        let direct = required | read_from | self.overwritten_by(next);
+        let direct_ones = self.order.iter().filter(|other| contains(direct, **other));
+        let transitive = direct_ones.fold(direct, |set, other| set | self.past[*other]);
+        let predecessors = Predecessors { direct, transitive };
+
+        let mut reads = self.reads_of(next).filter(|read| self.must_fit(read));
+        if reads.any(|read| self.misses_write(read, predecessors)) {
+            None
+        } else {
+            Some(predecessors)
+        }
+    }
+
+    /// Returns the writers that must precede a transaction because it read from them. Under PRAM, the
+    /// reads of other clients count only in a compare-and-set that swapped.
+    fn read_from(&self, reader: usize) -> BitSet {
+        let transaction = self.committed[reader];
+        let is_swap = matches!(transaction.recorded.op, Op::CompareAndSet { .. })
+            && transaction.written_keys().next().is_some();
+        let is_pram = self.level.visible == Visibility::OfClient { is_causal: false };
+
+        let reads = self.reads_of(reader).filter(|read| !is_pram || is_swap || self.must_fit(read));
+        reads.fold(0, |set, read| set | read.shown)
+    }
+
+    /// Returns the transactions in the order that `next` overwrites, at the levels that make them visible.
+    fn overwritten_by(&self, next: usize) -> BitSet {
+        if !matches!(self.level.visible, Visibility::Dependencies | Visibility::Snapshot) {
+            return 0;
+        }
+        bit_set(self.order.iter().copied().filter(|other| self.write_same_key(next, *other)))
+    }
+
+    /// Returns whether a write that is visible to a read comes after the read's source in the order.
+    fn misses_write(&self, read: &ReadSource<'_>, predecessors: Predecessors) -> bool {
+        let after_source = self.position_of_source(read).map_or(0, |position| position + 1);
+        (after_source..self.order.len()).any(|position| {
+            self.committed[self.order[position]].writes(read.key)
+                && self.is_visible(position, read, predecessors)
         })
+    }
+
+    /// Returns whether the transaction at `position` in the order is visible to a read of the next one.
+    fn is_visible(
+        &self,
+        position: usize,
+        read: &ReadSource<'_>,
+        predecessors: Predecessors,
+    ) -> bool {
+        let writer = self.order[position];
+        if self.committed[writer].recorded.client == ClientId::INITIAL {
+            return true;
+        }
+
+        match self.level.visible {
+            Visibility::Uncommitted | Visibility::None => false,
+            Visibility::IfUpdated => self.committed[read.reader].writes(read.key),
+            Visibility::ReadEarlier => self
+                .reads_of(read.reader)
+                .any(|earlier| earlier.step < read.step && contains(earlier.shown, writer)),
+            Visibility::ReadFrom => contains(predecessors.direct, writer),
+            Visibility::Past | Visibility::Dependencies => {
+                contains(predecessors.transitive, writer)
+            }
+            Visibility::Snapshot => {
+                self.order[position..].iter().any(|later| contains(predecessors.direct, *later))
+            }
+            Visibility::All | Visibility::OfClient { .. } => true,
+        }
     }
 }

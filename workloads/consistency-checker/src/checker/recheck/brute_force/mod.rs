@@ -23,7 +23,7 @@ use serde::Deserialize;
 
 use crate::operation::{
     ClientId, Condition, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, RequestKey, Step,
-    StepReply, Token, Value,
+    StepReply, Token, Transaction, Value,
 };
 
 /// The largest history that is tried. A set of operations is one machine word, and the number of
@@ -63,7 +63,8 @@ pub fn judge_whole_file(contents: &str) -> Result<BruteForceResult, String> {
 }
 
 fn judge(contents: &str, is_part: bool) -> Result<BruteForceResult, String> {
-    let (header, operations) = (contents.lines().next().unwrap_or_default(), parse(contents)?);
+    let operations = parse(contents)?;
+    let header = contents.lines().next().unwrap_or_default();
     match unordered::judge(header, &operations, is_part) {
         Some(judged) => judged,
         None => judge_parsed(operations, is_part),
@@ -76,33 +77,23 @@ pub fn judge_parsed(
     operations: Vec<ParsedOperation>,
     is_part: bool,
 ) -> Result<BruteForceResult, String> {
-    if operations.len() > OPERATIONS_MAX {
+    let count = operations.len();
+    if count > OPERATIONS_MAX {
         return Err(format!(
-            "undecided: expected at most {OPERATIONS_MAX} operations to try in every order, got {}",
-            operations.len()
+            "undecided: expected at most {OPERATIONS_MAX} operations to try in every order, got {count}"
         ));
     }
-    let count = operations.len();
     if nodes_differ(&operations) {
         return Ok(BruteForceResult { possible: false, orders_tried: 0, operations: count });
     }
+
     let ordered: Vec<ParsedOperation> = operations
         .into_iter()
-        .filter(|operation| !is_local(&operation.op))
-        .filter(|operation| {
-            operation.is_mismatch() || !matches!(operation.outcome, Some(Outcome::Fail(_)))
-        })
+        .filter(|operation| !is_local(&operation.op) && !operation.has_failed())
         .collect();
-    let certain = ordered.iter().map(ParsedOperation::is_certain).collect();
-    let counter = |operation: &ParsedOperation| match &operation.op {
-        Op::Increment { key, .. } if is_part => Some(key.clone()),
-        _ => None,
-    };
-    let growing: BTreeSet<Key> = ordered.iter().filter_map(counter).collect();
-    let growing = ordered.iter().map(|operation| growing.contains(operation.op.key())).collect();
-    let mut search =
-        Search { operations: &ordered, certain, growing, visited: FxHashSet::default(), tried: 0 };
-    let possible = search.extend(0, &State::default())?;
+
+    let mut search = Search::new(&ordered, is_part);
+    let possible = search.extend(0, &StoreState::default())?;
     Ok(BruteForceResult { possible, orders_tried: search.tried, operations: count })
 }
 
@@ -149,6 +140,21 @@ impl ParsedOperation {
     fn is_certain(&self) -> bool {
         self.reply().is_some() || self.is_mismatch()
     }
+
+    /// Returns whether it failed in a way that says nothing about the state.
+    fn has_failed(&self) -> bool {
+        matches!(self.outcome, Some(Outcome::Fail(_))) && !self.is_mismatch()
+    }
+
+    /// Returns whether it was acknowledged before `other` was sent.
+    fn precedes(&self, other: &ParsedOperation) -> bool {
+        self.reply().is_some() && self.ended.is_some_and(|ended| ended < other.began)
+    }
+
+    /// Returns whether `expected` is its reply, or it has none.
+    fn allows_reply(&self, expected: &Reply) -> bool {
+        self.reply().is_none_or(|reply| reply == expected)
+    }
 }
 
 /// A copy-on-write map.
@@ -156,7 +162,7 @@ type Shared<T> = Rc<BTreeMap<Key, T>>;
 
 /// The state of the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct State {
+struct StoreState {
     values: Shared<Value>,
     lists: Shared<Vec<Value>>,
     queues: Shared<VecDeque<Value>>,
@@ -185,44 +191,81 @@ struct Lease {
     others: BTreeSet<Token>,
 }
 
+impl Lease {
+    /// Restarts the time to live, which counts from when the request was `sent`.
+    fn renew(&mut self, sent: u64) {
+        self.until = self.until.max(sent.saturating_add(self.ttl));
+    }
+}
+
+/// A depth-first search for an order. A set of operations has one bit for each index.
 struct Search<'o> {
     operations: &'o [ParsedOperation],
     /// For each operation, whether the order must include it.
     certain: Vec<bool>,
     /// For each operation, whether it is on a counter that omitted operations may have incremented.
     growing: Vec<bool>,
-    visited: FxHashSet<(u64, State)>,
+    visited: FxHashSet<(u64, StoreState)>,
     tried: u64,
 }
 
-impl Search<'_> {
+impl<'o> Search<'o> {
+    fn new(operations: &'o [ParsedOperation], is_part: bool) -> Self {
+        let increments =
+            operations.iter().filter(|operation| matches!(operation.op, Op::Increment { .. }));
+        let counters: BTreeSet<&Key> = increments.map(|operation| operation.op.key()).collect();
+        let is_growing =
+            |operation: &ParsedOperation| is_part && counters.contains(operation.op.key());
+
+        Search {
+            operations,
+            certain: operations.iter().map(ParsedOperation::is_certain).collect(),
+            growing: operations.iter().map(is_growing).collect(),
+            visited: FxHashSet::default(),
+            tried: 0,
+        }
+    }
+
+    /// Returns the operations that the order must include and that are not in `done`.
+    fn remaining_certain(&self, done: u64) -> impl Iterator<Item = &ParsedOperation> {
+        let remaining = (0..self.operations.len()).filter(move |index| done & (1 << index) == 0);
+        remaining
+            .filter(move |index| self.certain[*index])
+            .map(move |index| &self.operations[index])
+    }
+
     /// Returns whether the operations in `done`, which led to `state`, can be extended to a full
     /// order.
-    fn extend(&mut self, done: u64, state: &State) -> Result<bool, String> {
-        let count = self.operations.len();
-        let is_left = |index: &usize| done & (1 << index) == 0;
+    fn extend(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
         // The next operation must have begun before the first remaining mandatory one ended.
-        let must = (0..count).filter(is_left).filter(|index| self.certain[*index]);
-        let deadline = must.filter_map(|index| self.operations[index].ended).min();
+        let deadline = self.remaining_certain(done).filter_map(|operation| operation.ended).min();
         let Some(deadline) = deadline else { return Ok(true) };
+
         if !self.visited.insert((done, state.clone())) {
             return Ok(false);
         }
         if self.visited.len() as u64 > STATES_MAX {
             return Err(format!("undecided: more than {STATES_MAX} states"));
         }
+
         if self.try_expiry(done, state)? {
             return Ok(true);
         }
-        for index in (0..count).filter(is_left) {
-            let operation = &self.operations[index];
-            if operation.began > deadline {
+
+        let operations = self.operations;
+        for (index, operation) in operations.iter().enumerate() {
+            if done & (1 << index) != 0 || operation.began > deadline {
                 continue;
             }
+
             self.tried += 1;
             let mut next = state.clone();
-            let apply = if self.growing[index] { grow } else { apply };
-            if apply(operation, &mut next) && self.extend(done | (1 << index), &next)? {
+            let fits = if self.growing[index] {
+                grow(operation, &mut next)
+            } else {
+                apply(operation, &mut next)
+            };
+            if fits && self.extend(done | (1 << index), &next)? {
                 return Ok(true);
             }
         }
@@ -230,18 +273,16 @@ impl Search<'_> {
     }
 
     /// Returns whether a full order exists if one of the held locks expires now.
-    fn try_expiry(&mut self, done: u64, state: &State) -> Result<bool, String> {
+    fn try_expiry(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
         if state.locks.is_empty() {
             return Ok(false);
         }
-        let left = (0..self.operations.len()).filter(|index| done & (1 << index) == 0);
-        let must = left.filter(|index| self.certain[*index]);
-        let deadline = must.map(|index| self.operations[index].ended_at).min();
-        let deadline = deadline.unwrap_or(u64::MAX);
-        for (key, lease) in state.locks.iter() {
-            if lease.until > deadline {
-                continue;
-            }
+
+        // An expiry cannot precede an operation that ended before the lease could run out.
+        let first_end = self.remaining_certain(done).map(|operation| operation.ended_at).min();
+        let deadline = first_end.unwrap_or(u64::MAX);
+
+        for (key, lease) in state.locks.iter().filter(|(_, lease)| lease.until <= deadline) {
             self.tried += 1;
             let mut next = state.clone();
             next.now = next.now.max(lease.until);
@@ -256,82 +297,67 @@ impl Search<'_> {
 
 /// Applies an operation on a lock or a fenced write, and returns whether its reply is correct.
 /// Returns `None` for other operations.
-fn apply_to_lock(operation: &ParsedOperation, state: &mut State) -> Option<bool> {
-    let reply = operation.reply();
+fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<bool> {
+    // A lock operation takes effect between the clock times of its invocation and its completion.
     if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
         state.now = state.now.max(operation.began_at);
         if operation.ended.is_some() && operation.is_certain() && state.now > operation.ended_at {
             return Some(false);
         }
     }
-    // The time to live counts from when the request was sent.
-    let sent = operation.began_at;
-    let said = match reply {
+
+    let said = match operation.reply() {
         Some(Reply::WasHeld(held)) => Some(*held),
         _ => None,
     };
-    Some(match &operation.op {
+    let expected = match &operation.op {
         Op::Acquire { lock, holder, ttl_ms } => {
-            let ttl = u64::from(*ttl_ms) * 1000;
-            match Rc::make_mut(&mut state.locks).get_mut(lock) {
-                Some(lease) if lease.holder != *holder => match reply {
-                    None => true,
-                    Some(Reply::Denied { holder, token }) => {
-                        *holder == lease.holder && state.is_token(lock, *token)
-                    }
-                    Some(_) => false,
-                },
-                Some(lease) => {
-                    lease.until = lease.until.max(sent.saturating_add(lease.ttl));
-                    match reply {
-                        None => true,
-                        Some(Reply::Granted { token }) => state.is_token(lock, *token),
-                        Some(_) => false,
-                    }
-                }
-                None => {
-                    let (until, others) = (sent.saturating_add(ttl), BTreeSet::new());
-                    let lease = Lease { holder: *holder, token: None, ttl, until, others };
-                    Rc::make_mut(&mut state.locks).insert(lock.clone(), lease);
-                    match reply {
-                        None => true,
-                        Some(Reply::Granted { token }) => state.is_token(lock, *token),
-                        Some(_) => false,
-                    }
-                }
-            }
+            let owner = state.acquire(lock, *holder, u64::from(*ttl_ms) * 1000, operation.began_at);
+            return Some(check_acquire_reply(state, lock, *holder, owner, operation.reply()));
         }
         Op::Renew { lock, holder, token } => {
-            let held = state.is_held(lock, *holder, *token, said);
-            if let (true, Some(lease)) = (held, Rc::make_mut(&mut state.locks).get_mut(lock)) {
-                lease.until = lease.until.max(sent.saturating_add(lease.ttl));
+            let is_held = state.check_held(lock, *holder, *token, said);
+            if is_held && let Some(lease) = Rc::make_mut(&mut state.locks).get_mut(lock) {
+                lease.renew(operation.began_at);
             }
-            reply.is_none_or(|reply| *reply == Reply::WasHeld(held))
+            Reply::WasHeld(is_held)
         }
         Op::Release { lock, holder, token } => {
-            let held = state.is_held(lock, *holder, *token, said);
-            if held {
+            let is_held = state.check_held(lock, *holder, *token, said);
+            if is_held {
                 Rc::make_mut(&mut state.locks).remove(lock);
             }
-            reply.is_none_or(|reply| *reply == Reply::WasHeld(held))
+            Reply::WasHeld(is_held)
         }
         Op::WriteGuarded { resource, value, token } => {
-            let greatest = state.guarded.get(resource).copied().unwrap_or(Token(0));
-            let accepted = *token >= greatest;
-            if accepted {
-                Rc::make_mut(&mut state.values).insert(resource.clone(), *value);
-                Rc::make_mut(&mut state.guarded).insert(resource.clone(), *token);
-            }
-            let answer = if accepted { Reply::Written } else { Reply::StaleToken };
-            reply.is_none_or(|reply| *reply == answer)
+            state.write_guarded(resource, *value, *token)
         }
         _ => return None,
-    })
+    };
+    Some(operation.allows_reply(&expected))
+}
+
+/// Returns whether the reply to an acquire of `requester` is correct, if `owner` has the lock after it.
+fn check_acquire_reply(
+    state: &mut StoreState,
+    lock: &Key,
+    requester: ClientId,
+    owner: ClientId,
+    reply: Option<&Reply>,
+) -> bool {
+    match reply {
+        None => true,
+        Some(Reply::Granted { token }) => owner == requester && state.check_token(lock, *token),
+        Some(Reply::Denied { holder, token }) => {
+            owner != requester && *holder == owner && state.check_token(lock, *token)
+        }
+        Some(_) => false,
+    }
 }
 
 /// Applies an operation on a counter that omitted operations may increment. Returns false if the
 /// counter would have shrunk.
-fn grow(operation: &ParsedOperation, state: &mut State) -> bool {
+fn grow(operation: &ParsedOperation, state: &mut StoreState) -> bool {
     let held = state.values.get(operation.op.key()).copied().unwrap_or(Value(0));
     let (seen, least) = match operation.reply() {
         Some(Reply::Incremented(sum)) => (*sum, held.0.saturating_add(1)),
@@ -344,8 +370,9 @@ fn grow(operation: &ParsedOperation, state: &mut State) -> bool {
 }
 
 /// Applies an operation, and returns whether its reply is correct.
-fn apply(operation: &ParsedOperation, state: &mut State) -> bool {
-    if let (Op::CompareAndSet { key, expect, .. }, true) = (&operation.op, operation.is_mismatch())
+fn apply(operation: &ParsedOperation, state: &mut StoreState) -> bool {
+    if let Op::CompareAndSet { key, expect, .. } = &operation.op
+        && operation.is_mismatch()
     {
         return state.values.get(key) != expect.as_ref();
     }
@@ -355,8 +382,8 @@ fn apply(operation: &ParsedOperation, state: &mut State) -> bool {
     if let Some(fits) = apply_to_lock(operation, state) {
         return fits;
     }
-    let answer = answer(&operation.op, state);
-    operation.reply().is_none_or(|reply| answer.as_ref().is_none_or(|answer| answer == reply))
+
+    answer(&operation.op, state).is_none_or(|expected| operation.allows_reply(&expected))
 }
 
 /// Returns whether a queue operation lost a race and had no effect. The model has no queue
@@ -367,7 +394,7 @@ fn is_missed(operation: &ParsedOperation) -> bool {
 
 /// Applies a request and returns the correct reply, or `None` if any reply is legal, as for a
 /// repeated request.
-fn answer(op: &Op, state: &mut State) -> Option<Reply> {
+fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
     Some(match op {
         Op::Read { key, .. } | Op::ReadGuarded { resource: key, .. } => {
             Reply::Read(state.values.get(key).copied())
@@ -393,8 +420,9 @@ fn answer(op: &Op, state: &mut State) -> Option<Reply> {
             Reply::Deleted
         }
         Op::List { prefix, .. } => {
-            let under = |entry: &(&Key, &Value)| entry.0.as_str().starts_with(prefix.as_str());
-            Reply::Listed(state.values.iter().filter(under).map(|entry| *entry.1).collect())
+            let entries = state.values.iter();
+            let matching = entries.filter(|(key, _)| key.as_str().starts_with(prefix.as_str()));
+            Reply::Listed(matching.map(|(_, value)| *value).collect())
         }
         Op::Increment { key, by } => Reply::Incremented(state.increment(key, *by)),
         Op::Add { key, by } => {
@@ -421,13 +449,7 @@ fn answer(op: &Op, state: &mut State) -> Option<Reply> {
             let elements = state.queues.get(queue).into_iter().flatten();
             Reply::Listed(elements.copied().collect())
         }
-        Op::Transaction(transaction) => {
-            let holds = |Condition(key, value): &Condition| state.values.get(key) == value.as_ref();
-            let succeeded = transaction.conditions.iter().all(holds);
-            let steps = transaction.side(succeeded).iter();
-            let results = steps.map(|step| state.step(step)).collect();
-            Reply::Transacted { succeeded, results }
-        }
+        Op::Transaction(transaction) => state.transact(transaction),
         Op::Once { request, op } => {
             if !Rc::make_mut(&mut state.done).insert(*request) {
                 return None;
@@ -437,10 +459,36 @@ fn answer(op: &Op, state: &mut State) -> Option<Reply> {
     })
 }
 
-impl State {
+impl StoreState {
+    /// Grants a free lock to `holder`, or renews its own lease. Returns who has the lock afterwards.
+    fn acquire(&mut self, lock: &Key, holder: ClientId, ttl: u64, sent: u64) -> ClientId {
+        let lease = Rc::make_mut(&mut self.locks).entry(lock.clone()).or_insert(Lease {
+            holder,
+            token: None,
+            ttl,
+            until: 0,
+            others: BTreeSet::new(),
+        });
+        if lease.holder == holder {
+            lease.renew(sent);
+        }
+        lease.holder
+    }
+
+    /// Writes a resource, unless it has seen a greater token.
+    fn write_guarded(&mut self, resource: &Key, value: Value, token: Token) -> Reply {
+        if self.guarded.get(resource).is_some_and(|greatest| token < *greatest) {
+            return Reply::StaleToken;
+        }
+
+        Rc::make_mut(&mut self.values).insert(resource.clone(), value);
+        Rc::make_mut(&mut self.guarded).insert(resource.clone(), token);
+        Reply::Written
+    }
+
     /// Returns whether a held lock can have this token. If its token was unknown, this one is
     /// adopted, and must exceed all earlier ones.
-    fn is_token(&mut self, lock: &Key, token: Token) -> bool {
+    fn check_token(&mut self, lock: &Key, token: Token) -> bool {
         let Some(lease) = Rc::make_mut(&mut self.locks).get_mut(lock) else { return false };
         if let Some(known) = lease.token {
             return known == token;
@@ -448,6 +496,7 @@ impl State {
         if lease.others.contains(&token) {
             return false;
         }
+
         lease.token = Some(token);
         let before = Rc::make_mut(&mut self.granted).insert(lock.clone(), token);
         before.is_none_or(|before| before < token)
@@ -455,11 +504,18 @@ impl State {
 
     /// Returns whether `holder` holds the lock with `token`. If the lock's token is unknown, the
     /// recorded reply `said` decides, and without a reply the token counts as matching.
-    fn is_held(&mut self, lock: &Key, holder: ClientId, token: Token, said: Option<bool>) -> bool {
+    fn check_held(
+        &mut self,
+        lock: &Key,
+        holder: ClientId,
+        token: Token,
+        said: Option<bool>,
+    ) -> bool {
         let leases = Rc::make_mut(&mut self.locks);
         let Some(lease) = leases.get_mut(lock).filter(|lease| lease.holder == holder) else {
             return false;
         };
+
         match (lease.token, said) {
             (Some(known), _) => known == token,
             // The reply rules this token out.
@@ -467,9 +523,16 @@ impl State {
                 lease.others.insert(token);
                 false
             }
-            (None, Some(true)) => self.is_token(lock, token),
+            (None, Some(true)) => self.check_token(lock, token),
             (None, None) => true,
         }
+    }
+
+    fn transact(&mut self, transaction: &Transaction) -> Reply {
+        let holds = |Condition(key, value): &Condition| self.values.get(key) == value.as_ref();
+        let succeeded = transaction.conditions.iter().all(holds);
+        let results = transaction.side(succeeded).iter().map(|step| self.step(step)).collect();
+        Reply::Transacted { succeeded, results }
     }
 
     fn step(&mut self, step: &Step) -> StepReply {
@@ -508,29 +571,32 @@ impl State {
 
 /// Returns whether two nodes gave different answers to the same final local read.
 fn nodes_differ(operations: &[ParsedOperation]) -> bool {
-    let local: Vec<&ParsedOperation> = operations
+    let reads: Vec<&ParsedOperation> = operations
         .iter()
-        .filter(|operation| {
-            operation.is_final
-                && is_local(&operation.op)
-                && operation.reply().is_some()
-                && operation.node.is_some()
-        })
+        .filter(|operation| operation.is_final && is_local(&operation.op))
+        .filter(|operation| operation.reply().is_some() && operation.node.is_some())
         .collect();
-    let differ = |one: &ParsedOperation, two: &ParsedOperation| match (one.reply(), two.reply()) {
-        (Some(Reply::Siblings(one)), Some(Reply::Siblings(two))) => one.values != two.values,
-        (Some(Reply::Listed(first)), Some(Reply::Listed(second)))
-            if matches!(one.op, Op::List { .. }) =>
+
+    reads.iter().any(|read| {
+        let mut of_other_nodes =
+            reads.iter().filter(|other| other.op == read.op && other.node != read.node);
+        of_other_nodes.any(|other| replies_differ(read, other))
+    })
+}
+
+/// Compares the replies to the same read. The contexts of siblings and the order of a set do not count.
+fn replies_differ(read: &ParsedOperation, other: &ParsedOperation) -> bool {
+    match (read.reply(), other.reply()) {
+        (Some(Reply::Siblings(left)), Some(Reply::Siblings(right))) => left.values != right.values,
+        (Some(Reply::Listed(left)), Some(Reply::Listed(right)))
+            if matches!(read.op, Op::List { .. }) =>
         {
             let count =
                 |list: &[Value], value: &Value| list.iter().filter(|other| *other == value).count();
-            first.iter().chain(second).any(|value| count(first, value) != count(second, value))
+            left.iter().chain(right).any(|value| count(left, value) != count(right, value))
         }
-        (one, two) => one != two,
-    };
-    local.iter().any(|one| {
-        local.iter().any(|two| one.op == two.op && one.node != two.node && differ(one, two))
-    })
+        (left, right) => left != right,
+    }
 }
 
 fn is_local(op: &Op) -> bool {
@@ -566,65 +632,83 @@ struct Trailer {
     events: usize,
 }
 
+/// Parses the contents of a history file. Lines are numbered from 0, which is the header.
 fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
     let mut lines = contents.lines();
     if !lines.next().unwrap_or_default().starts_with("{\"history\":1,") {
         return Err("undecided: the file does not begin with a header of version 1".to_string());
     }
-    let mut operations: Vec<ParsedOperation> = Vec::new();
-    let mut open: HashMap<ClientId, usize> = HashMap::new();
-    let (mut events, mut last_seq) = (0, None);
+
+    let mut parser = Parser::default();
     let mut times = vec![0];
-    for line in lines {
-        events += 1;
-        let event: Event = serde_json::from_str(line)
-            .map_err(|error| format!("undecided: line {}: {error}", events + 1))?;
+    for (line, text) in (1_usize..).zip(lines) {
+        let event: Event = serde_json::from_str(text)
+            .map_err(|error| format!("undecided: line {}: {error}", line + 1))?;
         times.push(event.us.unwrap_or(0));
-        if let Some(end) = event.end {
-            for operation in &mut operations {
+
+        if let Some(trailer) = &event.end {
+            if trailer.events + 1 != line {
+                return Err(format!("undecided: {} events of {}", line - 1, trailer.events));
+            }
+            for operation in &mut parser.operations {
                 operation.look_back(&times);
             }
-            return match end.events + 1 == events {
-                true => Ok(operations),
-                false => Err(format!("undecided: {} events of {}", events - 1, end.events)),
-            };
+            return Ok(parser.operations);
         }
-        let broken = || format!("undecided: line {} does not follow from the others", events + 1);
-        let client = event.client.ok_or_else(broken)?;
-        if event.seq.is_none() || event.seq <= last_seq {
-            return Err(broken());
-        }
-        last_seq = event.seq;
-        let outcome = event.ok.map(Outcome::Ok);
-        let outcome = outcome.or(event.fail.map(Outcome::Fail)).or(event.info.map(Outcome::Info));
-        match (event.invoke, outcome) {
-            (Some(op), None) => {
-                if open.insert(client, operations.len()).is_some() {
-                    return Err(broken());
-                }
-                let (node, is_final) = (event.node, event.is_final);
-                let (began, ended, outcome) = (events, None, None);
-                let (began_at, ended_at) = (event.us.unwrap_or(0), u64::MAX);
-                operations.push(ParsedOperation {
-                    client,
-                    op,
-                    node,
-                    is_final,
-                    began,
-                    began_at,
-                    ended,
-                    ended_at,
-                    outcome,
-                });
-            }
-            (None, outcome @ Some(_)) => {
-                let index = open.remove(&client).ok_or_else(broken)?;
-                operations[index].ended = Some(events);
-                operations[index].ended_at = event.us.unwrap_or(0);
-                operations[index].outcome = outcome;
-            }
-            _ => return Err(broken()),
+
+        if parser.add_event(event, line).is_none() {
+            return Err(format!("undecided: line {} does not follow from the others", line + 1));
         }
     }
     Err("undecided: the file has no trailer".to_string())
+}
+
+/// Pairs invocations with their completions.
+#[derive(Default)]
+struct Parser {
+    operations: Vec<ParsedOperation>,
+    /// For each client, the index of its operation that has not completed.
+    open: HashMap<ClientId, usize>,
+    last_seq: Option<u64>,
+}
+
+impl Parser {
+    /// Adds an invocation or a completion. Returns `None` if it does not follow from the earlier events.
+    fn add_event(&mut self, event: Event, line: usize) -> Option<()> {
+        let client = event.client?;
+        if event.seq.is_none() || event.seq <= self.last_seq {
+            return None;
+        }
+        self.last_seq = event.seq;
+
+        let time = event.us.unwrap_or(0);
+        let unacknowledged = event.fail.map(Outcome::Fail).or(event.info.map(Outcome::Info));
+        let outcome = event.ok.map(Outcome::Ok).or(unacknowledged);
+
+        match (event.invoke, outcome) {
+            (Some(op), None) if !self.open.contains_key(&client) => {
+                self.open.insert(client, self.operations.len());
+                self.operations.push(ParsedOperation {
+                    client,
+                    op,
+                    node: event.node,
+                    is_final: event.is_final,
+                    began: line,
+                    began_at: time,
+                    ended: None,
+                    ended_at: u64::MAX,
+                    outcome: None,
+                });
+            }
+            (None, Some(outcome)) => {
+                let index = self.open.remove(&client)?;
+                let operation = &mut self.operations[index];
+                operation.ended = Some(line);
+                operation.ended_at = time;
+                operation.outcome = Some(outcome);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
 }

@@ -17,21 +17,25 @@ pub(super) fn judge(
     is_part: bool,
 ) -> Option<Result<BruteForceResult, String>> {
     let header: serde_json::Value = serde_json::from_str(header).ok()?;
-    let is_effective = |one: &&ParsedOperation| !matches!(one.outcome, Some(Outcome::Fail(_)));
-    let (mut reads, updates): (Vec<_>, Vec<_>) =
-        operations.iter().filter(is_effective).partition(|one| one.op.is_read());
-    reads.retain(|read| read.reply().is_some());
-    if operations.len() > 1 && operations.iter().all(|one| one.is_final) {
+    if operations.len() > 1 && operations.iter().all(|operation| operation.is_final) {
         return None;
     }
+
+    let (mut reads, updates): (Vec<_>, Vec<_>) = operations
+        .iter()
+        .filter(|operation| !matches!(operation.outcome, Some(Outcome::Fail(_))))
+        .partition(|operation| operation.op.is_read());
+    reads.retain(|read| read.reply().is_some());
+
     let judged = match header["workload"].as_str()? {
-        "siblings" => siblings(&updates, &reads, is_part),
-        "counter-without-sums" => counter(&updates, &reads, header["consistency"].as_str()),
+        "siblings" => judge_siblings(&updates, &reads, is_part),
+        "counter-without-sums" => judge_counter(&updates, &reads, header["consistency"].as_str()),
         _ => return None,
     };
-    if operations.iter().any(|one| one.op.key() != operations[0].op.key()) {
+    if operations.iter().any(|operation| operation.op.key() != operations[0].op.key()) {
         return Some(Err("undecided: expected operations on one key".to_string()));
     }
+
     Some(judged.map(|possible| BruteForceResult {
         possible,
         orders_tried: 0,
@@ -44,65 +48,113 @@ fn final_state<'o>(reads: &[&'o ParsedOperation]) -> Vec<&'o ParsedOperation> {
     let finals = reads.iter().copied().filter(|read| read.is_final);
     let local = finals.clone().filter(|read| is_local(&read.op));
     let by_node: BTreeMap<_, _> = local.map(|read| (read.node, read)).collect();
-    match by_node.is_empty() {
-        true => finals.rev().take(1).collect(),
-        false => by_node.into_values().collect(),
+    if by_node.is_empty() {
+        finals.rev().take(1).collect()
+    } else {
+        by_node.into_values().collect()
     }
 }
 
-/// Returns whether `first` certainly took effect before `second` began.
-fn precedes(first: &ParsedOperation, second: &ParsedOperation) -> bool {
-    first.reply().is_some() && first.ended.is_some_and(|ended| ended < second.began)
+/// A write of siblings that did not fail.
+struct SiblingWrite<'o> {
+    operation: &'o ParsedOperation,
+    value: Value,
+    /// The values that it had seen, and so replaces.
+    seen: &'o BTreeSet<Value>,
+    /// If its outcome is unknown, its index among such writes.
+    unknown_index: Option<usize>,
+}
+
+impl SiblingWrite<'_> {
+    /// Returns whether it took effect, if of the writes of unknown outcome those in the bit set `subset` did.
+    fn took_effect(&self, subset: u32) -> bool {
+        self.unknown_index.is_none_or(|index| subset & (1 << index) != 0)
+    }
 }
 
 /// Tries every subset of the writes of unknown outcome. Of the writes that took effect, exactly
 /// those must remain that none of the others had seen.
-fn siblings(
-    writes: &[&ParsedOperation],
+fn judge_siblings(
+    updates: &[&ParsedOperation],
     reads: &[&ParsedOperation],
     is_part: bool,
 ) -> Result<bool, String> {
-    let values = |read: &ParsedOperation| match read.reply() {
-        Some(Reply::Siblings(siblings)) => siblings.values.clone(),
-        _ => BTreeSet::new(),
-    };
-    let parts = |write: &ParsedOperation| match &write.op {
-        Op::WriteSiblings { value, seen, .. } => Ok((*value, seen.values.clone())),
-        other => Err(format!("undecided: \"{other}\" is not an operation on siblings")),
-    };
-    let parts: Vec<_> = writes.iter().map(|write| parts(write)).collect::<Result<_, _>>()?;
-    let all = || 0..writes.len();
-    let is_written = |value: &Value, read: &ParsedOperation| {
-        all().any(|index| parts[index].0 == *value && !precedes(read, writes[index]))
-    };
-    if !reads.iter().all(|read| values(read).iter().all(|value| is_written(value, read))) {
-        return Ok(false);
+    let writes = sibling_writes(updates)?;
+
+    for read in reads {
+        for value in values_read(read) {
+            if !writes.iter().any(|write| write.value == value && !read.precedes(write.operation)) {
+                return Ok(false);
+            }
+        }
     }
-    let finals: Vec<BTreeSet<Value>> = final_state(reads).into_iter().map(values).collect();
-    let unknown: Vec<usize> = all().filter(|index| writes[*index].reply().is_none()).collect();
-    if unknown.len() > UNKNOWN_MAX {
+
+    let unknown_count = writes.iter().filter(|write| write.unknown_index.is_some()).count();
+    if unknown_count > UNKNOWN_MAX {
         return Err(format!("undecided: more than {UNKNOWN_MAX} writes of unknown outcome"));
     }
-    let explains_final_state = |subset: u32| {
-        let bit = |index: usize| unknown.iter().position(|other| *other == index);
-        let took_effect = |index: usize| bit(index).is_none_or(|bit| subset & (1 << bit) != 0);
-        all().all(|index| {
-            let value = &parts[index].0;
-            let is_seen = all().any(|other| took_effect(other) && parts[other].1.contains(value));
-            let may_be_seen = is_part && index > 0 && bit(index).is_none();
-            match took_effect(index) && !is_seen {
-                true => may_be_seen || finals.iter().any(|held| held.contains(value)),
-                // A write that was seen has taken effect.
-                false if is_seen && !took_effect(index) => false,
-                false => !finals.iter().all(|held| held.contains(value)),
-            }
-        })
-    };
-    Ok(finals.is_empty() || (0..1 << unknown.len()).any(explains_final_state))
+
+    let finals: Vec<BTreeSet<Value>> = final_state(reads).into_iter().map(values_read).collect();
+    let explains = |subset: u32| explains_final_state(&writes, subset, &finals, is_part);
+    Ok(finals.is_empty() || (0..1 << unknown_count).any(explains))
+}
+
+fn sibling_writes<'o>(updates: &[&'o ParsedOperation]) -> Result<Vec<SiblingWrite<'o>>, String> {
+    let mut writes = Vec::new();
+    let mut unknown_count = 0;
+    for operation in updates.iter().copied() {
+        let op = &operation.op;
+        let Op::WriteSiblings { value, seen, .. } = op else {
+            return Err(format!("undecided: \"{op}\" is not an operation on siblings"));
+        };
+
+        let mut write =
+            SiblingWrite { operation, value: *value, seen: &seen.values, unknown_index: None };
+        if operation.reply().is_none() {
+            write.unknown_index = Some(unknown_count);
+            unknown_count += 1;
+        }
+        writes.push(write);
+    }
+    Ok(writes)
+}
+
+fn values_read(read: &ParsedOperation) -> BTreeSet<Value> {
+    match read.reply() {
+        Some(Reply::Siblings(siblings)) => siblings.values.clone(),
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Returns whether the final reads fit the writes, if of those of unknown outcome `subset` took effect.
+fn explains_final_state(
+    writes: &[SiblingWrite<'_>],
+    subset: u32,
+    finals: &[BTreeSet<Value>],
+    is_part: bool,
+) -> bool {
+    writes.iter().enumerate().all(|(index, write)| {
+        let took_effect = write.took_effect(subset);
+        let is_seen = writes
+            .iter()
+            .any(|other| other.took_effect(subset) && other.seen.contains(&write.value));
+
+        // A write that was seen has taken effect.
+        if is_seen && !took_effect {
+            return false;
+        }
+        if is_seen || !took_effect {
+            return !finals.iter().all(|held| held.contains(&write.value));
+        }
+
+        // It must remain, unless an omitted write may have seen it.
+        let may_be_seen = is_part && index > 0 && write.unknown_index.is_none();
+        may_be_seen || finals.iter().any(|held| held.contains(&write.value))
+    })
 }
 
 /// Counts the adds of one before each read and between each two. `adds` must be all of the counter.
-fn counter(
+fn judge_counter(
     adds: &[&ParsedOperation],
     reads: &[&ParsedOperation],
     level: Option<&str>,
@@ -112,31 +164,45 @@ fn counter(
     {
         return Err(format!("undecided: expected adds of 1 and at most {OPERATIONS_MAX} reads"));
     }
-    let total = |read: &ParsedOperation| match read.reply() {
-        Some(Reply::Read(Some(total))) => i128::from(total.0),
-        _ => 0,
-    };
-    let count = |is_counted: &dyn Fn(&ParsedOperation) -> bool| {
-        adds.iter().filter(|add| is_counted(add)).count() as i128
-    };
-    let is_sent =
-        |read: &&ParsedOperation| (0..=count(&|add| !precedes(read, add))).contains(&total(read));
-    let greatest = final_state(reads).into_iter().map(total).max();
-    let is_eventual = reads.iter().all(is_sent)
-        && greatest.is_none_or(|greatest| greatest >= count(&|add| add.reply().is_some()));
+
+    // No read counts more adds than were sent, and the final state has all acknowledged ones.
+    let counts_only_sent = reads.iter().all(|read| {
+        let sent = count(adds, |add| !read.precedes(add));
+        (0..=sent).contains(&total(read))
+    });
+    let acknowledged = count(adds, |add| add.reply().is_some());
+    let final_total = final_state(reads).into_iter().map(total).max();
+    let is_eventual = counts_only_sent && final_total.is_none_or(|total| total >= acknowledged);
+
     let ordered = || reads.iter().filter(|read| !is_local(&read.op));
-    let is_regular = ordered().all(|read| total(read) >= count(&|add| precedes(add, read)));
-    let fits = |one: &ParsedOperation, other: &ParsedOperation| {
-        let grown = total(other) - total(one);
-        grown <= count(&|add| !precedes(add, one) && !precedes(other, add))
-            && (!precedes(one, other)
-                || grown >= count(&|add| precedes(one, add) && precedes(add, other)))
-    };
-    let is_linearizable = ordered().all(|one| ordered().all(|other| fits(one, other)));
+    let is_regular = ordered().all(|read| total(read) >= count(adds, |add| add.precedes(read)));
+    let is_linearizable = ordered().all(|from| ordered().all(|to| growth_fits(adds, from, to)));
+
     // The conflict rule after `=` does not concern counters.
     Ok(match level.and_then(|level| level.split('=').next()) {
         Some("eventual") => is_eventual,
         Some("regular") => is_eventual && is_regular,
         _ => is_eventual && is_regular && is_linearizable,
     })
+}
+
+/// Returns whether the counter grew from one read to another by at most the adds that can be between
+/// them, and by at least those that must be.
+fn growth_fits(adds: &[&ParsedOperation], from: &ParsedOperation, to: &ParsedOperation) -> bool {
+    let growth = total(to) - total(from);
+    let most = count(adds, |add| !add.precedes(from) && !to.precedes(add));
+    let least = count(adds, |add| from.precedes(add) && add.precedes(to));
+    growth <= most && (!from.precedes(to) || growth >= least)
+}
+
+/// Returns the value that a read of a counter saw.
+fn total(read: &ParsedOperation) -> i128 {
+    match read.reply() {
+        Some(Reply::Read(Some(total))) => i128::from(total.0),
+        _ => 0,
+    }
+}
+
+fn count(adds: &[&ParsedOperation], is_counted: impl Fn(&ParsedOperation) -> bool) -> i128 {
+    adds.iter().filter(|add| is_counted(add)).count() as i128
 }

@@ -1,6 +1,6 @@
 //! Keeps a sweep within its limits of memory and time.
 
-use super::{Search, SweepPoint, SweepStop};
+use super::{ExplainedPrefix, Search, SweepStop};
 use crate::checker::search::space::StateId;
 use crate::checker::search::{Progress, UndecidedReason};
 use crate::model::Model;
@@ -21,33 +21,50 @@ impl<M: Model + ?Sized> Search<'_, M> {
         if self.space.steps.len() > STEPS_MAX {
             self.space.steps.clear();
         }
-        if self.space.states.len()
-            <= STATES_MAX.max(STATES_PER_CONFIGURATION * self.at.frontier.len())
-        {
+
+        let limit = STATES_MAX.max(STATES_PER_CONFIGURATION * self.point.frontier.len());
+        if self.space.states.len() <= limit {
             return;
         }
-        let positions = || std::iter::once(&self.at).chain(&self.saved);
-        let states = |at: &SweepPoint| {
-            let certain = at.certain.map(|(_, state)| state);
-            at.frontier.iter().map(|entry| entry.state).chain(certain).collect::<Vec<StateId>>()
-        };
-        let mut kept: Vec<StateId> = positions().flat_map(states).collect();
-        kept.sort_unstable();
-        kept.dedup();
+
+        let kept = self.states_in_use();
         self.space.keep(&kept);
-        let new = |old: StateId| kept.partition_point(|kept| *kept < old) as StateId;
-        for at in std::iter::once(&mut self.at).chain(&mut self.saved) {
-            at.frontier.iter_mut().for_each(|entry| entry.state = new(entry.state));
-            if let Some((_, state)) = &mut at.certain {
-                *state = new(*state);
+
+        // The new number of a state is its position in `kept`.
+        let renumber = |old: StateId| kept.partition_point(|state| *state < old) as StateId;
+        for point in std::iter::once(&mut self.point).chain(&mut self.checkpoints) {
+            for configuration in &mut point.frontier {
+                configuration.state = renumber(configuration.state);
+            }
+            if let Some((_, state)) = &mut point.certain {
+                *state = renumber(*state);
             }
         }
     }
 
+    /// Returns the distinct states that the current point and the checkpoints refer to, sorted.
+    fn states_in_use(&self) -> Vec<StateId> {
+        let mut states: Vec<StateId> = Vec::new();
+        for point in std::iter::once(&self.point).chain(&self.checkpoints) {
+            states.extend(point.frontier.iter().map(|configuration| configuration.state));
+            states.extend(point.certain.map(|(_, state)| state));
+        }
+
+        states.sort_unstable();
+        states.dedup();
+        states
+    }
+
     /// Fails if the caller's time is over, or the work of the budget is done.
-    pub(super) fn may_go_on(&self) -> Result<(), SweepStop> {
-        let progress = Progress { explained: self.explained.1, of: self.ends.len() };
-        let why = if self.budget.report((!self.is_helper).then_some(progress)) {
+    pub(super) fn expect_budget_left(&self) -> Result<(), SweepStop> {
+        let progress = Progress { explained: self.explained.ended, of: self.ends.len() };
+        let is_time_over = if self.is_helper {
+            self.budget.is_time_over()
+        } else {
+            self.budget.report(Some(progress))
+        };
+
+        let why = if is_time_over {
             "its time was over".to_string()
         } else if self.visited - self.window_start >= self.budget.in_all {
             format!("more than {} configurations in all", self.budget.in_all)
@@ -59,22 +76,21 @@ impl<M: Model + ?Sized> Search<'_, M> {
 
     /// Fails if the states fill the memory, as they do if each order of many calls leads to another one.
     pub(super) fn expect_room_for_states(&self) -> Result<(), SweepStop> {
-        if self.space.states.len()
-            > STATES_MAX + (STATES_PER_CONFIGURATION + 1) * self.budget.at_once
-        {
-            return Err(SweepStop::Overrun(self.full()));
+        let limit = STATES_MAX + (STATES_PER_CONFIGURATION + 1) * self.budget.at_once;
+        if self.space.states.len() > limit {
+            return Err(SweepStop::Overrun(self.memory_overrun()));
         }
         Ok(())
     }
 
-    pub(super) fn full(&self) -> UndecidedReason {
+    pub(super) fn memory_overrun(&self) -> UndecidedReason {
         self.overrun(format!("more than {} configurations at once", self.budget.at_once))
     }
 
     /// Reports that the search gave up at the first completion that it has not explained.
     pub(super) fn overrun(&self, why: String) -> UndecidedReason {
-        let (from, ended) = self.explained;
-        let to = self.ends.get(ended).map_or(from, |(end, _)| *end);
+        let ExplainedPrefix { time: from, ended } = self.explained;
+        let to = self.ends.get(ended).map_or(from, |completion| completion.time);
         let why =
             format!("{why}; an order explains the first {ended} of {} answers", self.ends.len());
         UndecidedReason { from, to, why }

@@ -26,6 +26,7 @@
 //! it finds is still a proof. A dead end is not, but `counterexample` may find a proof among the
 //! nearby calls.
 
+mod expansion;
 mod limits;
 mod piggyback;
 
@@ -33,19 +34,20 @@ use std::collections::{BTreeSet, VecDeque};
 
 use rustc_hash::FxHashMap;
 
+use self::expansion::{Expansion, Successors};
 use self::piggyback::Piggyback;
-use super::configuration::{Configuration, Frontier, PathLog, Slots, UsedCalls, shared, without};
-use super::counterexample::is_impossible_near;
+use super::configuration::{
+    ClassId, Configuration, PathIndex, PathLog, Slots, UsedCalls, shared, without,
+};
+use super::counterexample::refute_near;
 use super::lookahead::{Lookahead, UpcomingRead};
+use super::space::{KindId, NOT_ALLOWED, StateId, StateSpace};
 use super::state_facts::StateFacts;
-
-use super::space::{KindId, NOT_ALLOWED, StateId, StateSpace, view};
-use super::{Budget, DeadEnd, Decision, LastState, OPEN_MAX, UndecidedReason};
+use super::{
+    Budget, Completion, DeadEnd, Decision, LastState, OPEN_MAX, UndecidedReason, completions,
+};
 use crate::checker::support::bugs::{Bug, is_seeded};
 use crate::model::{CallOf, Model};
-
-/// The number of configurations, well under a millisecond of work, between polls of the limits.
-const POLL_EVERY: u64 = 1024;
 
 /// The search stays exhaustive while it has visited fewer than `EASY * (completed calls +
 /// EASY_CALLS)` configurations. So one wide window among many narrow ones is searched in full.
@@ -65,10 +67,10 @@ const BEAM_SHRINK: usize = 8;
 const WIDENING: usize = 4;
 
 /// The number of completions between checkpoints.
-const SAVED_EVERY: usize = 32;
+const CHECKPOINT_EVERY: usize = 32;
 
 /// The limit on checkpoints, which take a few megabytes.
-const SAVED_MAX: usize = 128;
+const CHECKPOINTS_MAX: usize = 128;
 
 /// The number of dead ends at one point after which the search looks for a proof near it.
 const DEAD_ENDS_MAX: u32 = 2;
@@ -95,8 +97,10 @@ pub(super) fn order<M: Model + ?Sized>(
     let mut search = Search::new(model, calls, part, model.initial(), budget, PathLog::recording());
     search.precompute(part);
     search.judge()?;
-    let trail = search.at.frontier.first().map_or(0, |configuration| configuration.trail);
-    let mut order = search.steps.calls(trail);
+
+    let trail = search.point.frontier.first().map_or(0, |configuration| configuration.trail);
+    let mut order = search.paths.calls(trail);
+
     // The path has one representative per class. Substitute the actual calls in order of
     // invocation.
     let mut members: FxHashMap<KindId, VecDeque<usize>> = FxHashMap::default();
@@ -120,7 +124,7 @@ pub(super) fn refute<M: Model + ?Sized>(
 ) -> Option<DeadEnd> {
     let mut search = Search::new(model, calls, part, initial, budget, PathLog::default());
     search.precompute(part);
-    search.refuted()
+    search.refute_exhaustively()
 }
 
 /// Like [`refute`], but without pruning by later calls, so that the dead end lists every reachable
@@ -132,7 +136,7 @@ pub(super) fn refute_unpruned<M: Model + ?Sized>(
     initial: M::State,
     budget: Budget<'_>,
 ) -> Option<DeadEnd> {
-    Search::new(model, calls, part, initial, budget, PathLog::default()).refuted()
+    Search::new(model, calls, part, initial, budget, PathLog::default()).refute_exhaustively()
 }
 
 /// An answered call that has begun and has not ended.
@@ -171,48 +175,152 @@ struct SweepPoint {
     /// The open calls by slot.
     open: Vec<Option<OpenCall>>,
     classes: Vec<CallClass>,
-    class_of: FxHashMap<KindId, u32>,
+    class_of: FxHashMap<KindId, ClassId>,
     frontier: Vec<Configuration>,
     /// Whether `frontier` is exhaustive.
     is_exact: bool,
+    /// The last time at which no call was open and the state was certain, and that state.
     certain: Option<(u64, StateId)>,
-    /// The completion and the index of the last upcoming call that has pruned a configuration.
-    ruled_out_by: Option<(u64, usize)>,
+    /// The completion of the last upcoming call that has pruned a configuration.
+    ruled_out_by: Option<Completion>,
+}
+
+impl SweepPoint {
+    /// Returns the slots of the open read-only calls.
+    fn open_reads(&self) -> Slots {
+        let mut reads: Slots = 0;
+        for (slot, open) in self.open.iter().enumerate() {
+            if open.is_some_and(|open| open.is_read_only) {
+                reads |= 1 << slot;
+            }
+        }
+        reads
+    }
+
+    /// Returns whether `call` is open in one of `slots`.
+    #[inline]
+    fn is_in_slots(&self, call: usize, slots: Slots) -> bool {
+        self.open.iter().enumerate().any(|(slot, open)| {
+            slots & (1 << slot) != 0 && open.is_some_and(|open| open.call == call)
+        })
+    }
+
+    /// Returns whether a hazard is open that is not among the calls in `done`.
+    #[inline]
+    fn has_pending_hazard(&self, done: Slots) -> bool {
+        self.open
+            .iter()
+            .enumerate()
+            .any(|(slot, open)| done & (1 << slot) == 0 && open.is_some_and(|open| open.is_hazard))
+    }
+
+    /// Extends the path `trail` by the open calls in `slots`, in order of their slots.
+    #[inline]
+    fn extend_path(
+        &self,
+        paths: &mut PathLog,
+        mut trail: PathIndex,
+        mut slots: Slots,
+    ) -> PathIndex {
+        while slots != 0 {
+            let slot = slots.trailing_zeros() as usize;
+            slots &= slots - 1;
+            if let Some(open) = self.open[slot] {
+                trail = paths.push(trail, open.call);
+            }
+        }
+        trail
+    }
+
+    /// Puts a call into a free slot, which may be a new last one.
+    fn occupy_slot(&mut self, slot: usize, mut new: OpenCall) {
+        if !new.is_read_only {
+            self.order_twins(slot, &mut new);
+        }
+        match self.open.get_mut(slot) {
+            Some(free) => *free = Some(new),
+            None => self.open.push(Some(new)),
+        }
+    }
+
+    /// Orders the update `new`, which gets `slot`, among the equal open calls: the one that ends
+    /// first must take effect first. The slot breaks a tie.
+    fn order_twins(&mut self, slot: usize, new: &mut OpenCall) {
+        for (twin_slot, open) in self.open.iter_mut().enumerate() {
+            let Some(twin) = open.as_mut().filter(|open| open.kind == new.kind) else { continue };
+            if (twin.end, twin_slot) < (new.end, slot) || is_seeded(Bug::TwinsWait) {
+                new.earlier_twins |= 1 << twin_slot;
+            }
+            if (twin.end, twin_slot) > (new.end, slot) || is_seeded(Bug::TwinsWait) {
+                twin.earlier_twins |= 1 << slot;
+            }
+        }
+    }
+
+    /// Frees the slot of a call that has ended, so that its twins no longer wait for it.
+    fn free_slot(&mut self, slot: usize) {
+        self.open[slot] = None;
+        while self.open.last().is_some_and(Option::is_none) {
+            self.open.pop();
+        }
+
+        for open in self.open.iter_mut().flatten() {
+            open.earlier_twins &= !(1 << slot);
+        }
+    }
+
+    /// Removes the unanswered calls that all configurations have used, both from the
+    /// configurations and from their classes. This keeps the lists of used calls short.
+    fn forget_shared_calls(&mut self) {
+        let shared = shared(&self.frontier);
+        if shared.is_empty() {
+            return;
+        }
+
+        for configuration in &mut self.frontier {
+            configuration.used = without(&configuration.used, &shared);
+        }
+        for class in &shared {
+            self.classes[*class as usize].available -= 1;
+        }
+    }
 }
 
 /// The width of the beam after a dead end.
 #[derive(Clone, Copy)]
 struct Beam {
-    held: usize,
+    width: usize,
     /// The number of completions after which the initial width applies again.
     until: usize,
     /// Whether the width is the whole budget, starting from an exhaustive checkpoint.
-    is_all: bool,
+    is_whole_budget: bool,
 }
 
-/// The calls that can take effect in one state, at the current completion.
-#[derive(Default)]
-struct Successors {
-    /// The open read-only calls whose outputs are correct in this state.
-    reads: Slots,
-    /// The slots of the other open calls that may take effect, each with the state after it.
-    open: Vec<(usize, StateId)>,
+/// The longest prefix of the history for which an order was found.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct ExplainedPrefix {
+    /// The time of its last completion.
+    time: u64,
+    /// The number of calls that have ended by then.
+    ended: usize,
 }
 
+/// The search of one partition.
 struct Search<'c, M: Model + ?Sized> {
     calls: &'c [CallOf<M>],
     /// The calls in order of invocation.
     begins: &'c [usize],
     /// The answered calls in order of completion.
-    ends: Vec<(u64, usize)>,
+    ends: Vec<Completion>,
     budget: Budget<'c>,
     space: StateSpace<'c, M>,
-    steps: PathLog,
+    paths: PathLog,
     facts: StateFacts<M>,
     lookahead: Lookahead,
-    at: SweepPoint,
-    /// The checkpoints. The first is the last exhaustive one.
-    saved: Vec<SweepPoint>,
+    /// The point that the sweep has reached.
+    point: SweepPoint,
+    /// The points to which the beam can backtrack. The first is the last exhaustive one.
+    checkpoints: Vec<SweepPoint>,
     beam: Beam,
     /// Whether this search serves another one. It then reports no progress and must stay
     /// exhaustive.
@@ -220,12 +328,11 @@ struct Search<'c, M: Model + ?Sized> {
     /// The number of visited configurations, now and at the start of the current window.
     visited: u64,
     window_start: u64,
-    /// The latest completion up to which an order was found, and the number of calls ended by then.
-    explained: (u64, usize),
+    explained: ExplainedPrefix,
     /// The writes that can piggyback at the current completion.
     piggyback: Vec<Piggyback>,
     /// A cache for the current completion, by state.
-    next: FxHashMap<StateId, Successors>,
+    successors: FxHashMap<StateId, Successors>,
     /// The upcoming reads, in order of completion.
     upcoming: Vec<UpcomingRead>,
     /// The states that were pruned at the current completion.
@@ -236,6 +343,7 @@ struct Search<'c, M: Model + ?Sized> {
 enum SweepStop {
     /// No configuration can continue.
     Refused(DeadEnd),
+    /// A limit on memory, work or time was exceeded.
     Overrun(UndecidedReason),
 }
 
@@ -246,32 +354,33 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         part: &'c [usize],
         initial: M::State,
         budget: Budget<'c>,
-        steps: PathLog,
+        paths: PathLog,
     ) -> Self {
         let mut space = StateSpace::new(model, calls, part);
-        let state = space.state(initial);
-        let initial = Configuration { state, done: 0, used: UsedCalls::from([]), trail: 0 };
-        let mut ends: Vec<(u64, usize)> =
-            part.iter().filter_map(|index| Some((calls[*index].ended?, *index))).collect();
+        let state = space.intern(initial);
+        let start = Configuration { state, done: 0, used: UsedCalls::from([]), trail: 0 };
+
+        let mut ends = completions(calls, part);
         ends.sort_unstable();
+
         Search {
             calls,
             begins: part,
             ends,
             budget,
             space,
-            steps,
+            paths,
             facts: StateFacts::default(),
             lookahead: Lookahead::default(),
-            at: SweepPoint { frontier: vec![initial], is_exact: true, ..SweepPoint::default() },
-            saved: Vec::new(),
-            beam: Beam { held: BEAM_WIDTH, until: 0, is_all: false },
+            point: SweepPoint { frontier: vec![start], is_exact: true, ..SweepPoint::default() },
+            checkpoints: Vec::new(),
+            beam: Beam { width: BEAM_WIDTH, until: 0, is_whole_budget: false },
             is_helper: false,
             visited: 0,
             window_start: 0,
-            explained: (0, 0),
+            explained: ExplainedPrefix::default(),
             piggyback: Vec::new(),
-            next: FxHashMap::default(),
+            successors: FxHashMap::default(),
             upcoming: Vec::new(),
             pruned: BTreeSet::new(),
         }
@@ -279,17 +388,17 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
 
     /// Precomputes the facts for pruning.
     fn precompute(&mut self, part: &[usize]) {
-        let initial = self.space.states[self.at.frontier[0].state as usize].clone();
-        self.facts = StateFacts::of(self.space.model, self.calls, part, initial);
+        let initial = self.space.states[self.point.frontier[0].state as usize].clone();
+        self.facts = StateFacts::new(self.space.model, self.calls, part, initial);
         self.lookahead = Lookahead::new(self.space.model, self.calls, part);
     }
 
     /// Returns a dead end if one exhaustive sweep proves that no order exists.
-    fn refuted(&mut self) -> Option<DeadEnd> {
+    fn refute_exhaustively(&mut self) -> Option<DeadEnd> {
         self.is_helper = true;
-        self.beam = Beam { held: self.budget.at_once, until: usize::MAX, is_all: true };
-        match self.walk() {
-            Err(SweepStop::Refused(dead_end)) if self.at.is_exact => Some(dead_end),
+        self.beam = Beam { width: self.budget.at_once, until: usize::MAX, is_whole_budget: true };
+        match self.sweep() {
+            Err(SweepStop::Refused(dead_end)) if self.point.is_exact => Some(dead_end),
             _ => None,
         }
     }
@@ -298,431 +407,223 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     /// a dead end of the beam it backtracks, further and with a wider beam each time, and also
     /// looks for a proof near that point.
     fn judge(&mut self) -> Result<(), Box<Decision>> {
-        let (model, calls, part) = (self.space.model, self.calls, self.begins);
         // The number of dead ends near the same point.
-        let mut times = 0;
+        let mut dead_ends = 0;
         loop {
-            let dead_end = match self.walk() {
+            let dead_end = match self.sweep() {
                 Ok(()) => return Ok(()),
                 Err(SweepStop::Refused(dead_end)) => dead_end,
                 Err(SweepStop::Overrun(overrun)) => {
                     return Err(Box::new(Decision::Undecided(overrun)));
                 }
             };
-            if self.at.is_exact {
+            if self.point.is_exact {
                 return Err(Box::new(Decision::Impossible(dead_end)));
             }
-            times = if self.at.ended > self.beam.until { 1 } else { times + 1 };
-            if times == DEAD_ENDS_MAX
-                && let Some(dead_end) =
-                    is_impossible_near(model, calls, part, dead_end.refused, self.budget)
+
+            // The beam has dropped configurations, so its dead end proves nothing.
+            let is_new_point = self.point.ended > self.beam.until;
+            dead_ends = if is_new_point { 1 } else { dead_ends + 1 };
+            if dead_ends == DEAD_ENDS_MAX
+                && let Some(proven) = self.refute_near(dead_end.refused)
             {
-                return Err(Box::new(Decision::Impossible(dead_end)));
+                return Err(Box::new(Decision::Impossible(proven)));
             }
-            self.go_back(times);
+            self.backtrack(dead_ends);
         }
     }
 
-    /// Returns to a checkpoint with a wider beam.
-    fn go_back(&mut self, times: u32) {
-        let factor = WIDENING.saturating_pow(times);
-        let distance = SAVED_EVERY.saturating_mul(factor);
-        let until = self.beam.until.max(self.at.ended.saturating_add(distance));
-        let back_to = self.at.ended.saturating_sub(distance);
-        let saved = self.saved.partition_point(|saved| saved.ended <= back_to).max(1);
-        self.saved.truncate(saved);
-        let held = BEAM_WIDTH.saturating_mul(factor).min(self.budget.at_once);
-        let is_all = saved == 1 && held == self.budget.at_once;
-        self.beam = Beam { held, until, is_all };
-        self.at = self.saved[saved - 1].clone();
+    /// Tries to prove a violation from the calls shortly before `refused`.
+    fn refute_near(&self, refused: usize) -> Option<DeadEnd> {
+        refute_near(self.space.model, self.calls, self.begins, refused, self.budget)
+    }
+
+    /// Returns to a checkpoint with a wider beam, after this many dead ends near the same point.
+    fn backtrack(&mut self, dead_ends: u32) {
+        let factor = WIDENING.saturating_pow(dead_ends);
+        let distance = CHECKPOINT_EVERY.saturating_mul(factor);
+
+        let back_to = self.point.ended.saturating_sub(distance);
+        let kept = self.checkpoints.partition_point(|point| point.ended <= back_to).max(1);
+        self.checkpoints.truncate(kept);
+
+        let width = BEAM_WIDTH.saturating_mul(factor).min(self.budget.at_once);
+        self.beam = Beam {
+            width,
+            until: self.beam.until.max(self.point.ended.saturating_add(distance)),
+            is_whole_budget: kept == 1 && width == self.budget.at_once,
+        };
+        self.point = self.checkpoints[kept - 1].clone();
     }
 
     /// Returns the current limit on configurations.
-    fn room(&self) -> usize {
-        let held = if self.at.ended <= self.beam.until { self.beam.held } else { BEAM_WIDTH };
-        let is_easy = self.visited < EASY * (self.at.ended as u64 + EASY_CALLS);
-        let held = match self.at.is_exact {
-            true if is_easy => self.budget.at_once,
-            true => held.max(EXHAUSTIVE_MAX),
-            false => held,
+    fn capacity(&self) -> usize {
+        let width = if self.point.ended <= self.beam.until { self.beam.width } else { BEAM_WIDTH };
+        let is_easy = self.visited < EASY * (self.point.ended as u64 + EASY_CALLS);
+
+        let wanted = if !self.point.is_exact {
+            width
+        } else if is_easy {
+            self.budget.at_once
+        } else {
+            width.max(EXHAUSTIVE_MAX)
         };
-        held.min(self.budget.at_once)
+        wanted.min(self.budget.at_once)
     }
 
-    fn walk(&mut self) -> Result<(), SweepStop> {
-        while let Some((end, index)) = self.ends.get(self.at.ended).copied() {
+    /// Processes all events from the current point on.
+    fn sweep(&mut self) -> Result<(), SweepStop> {
+        while let Some(completion) = self.ends.get(self.point.ended).copied() {
             // At equal times invocations come first, so the calls overlap.
-            while let Some(next) = self.begins.get(self.at.begun).copied()
-                && self.calls[next].began <= end
+            while let Some(next) = self.begins.get(self.point.begun).copied()
+                && self.calls[next].began <= completion.time
             {
-                self.begin(next)?;
-                self.at.begun += 1;
-            }
-            self.upcoming = self.lookahead.from(self.space.model, self.calls, (end, index));
-            self.end(index, end)?;
-            self.at.ended += 1;
-            self.explained = self.explained.max((end, self.at.ended));
-            let is_due =
-                self.at.ended.is_multiple_of(SAVED_EVERY) && self.at.ended > self.beam.until;
-            if is_due && !self.at.is_exact {
-                self.window_start = self.visited;
-                if self.saved.len() > SAVED_MAX {
-                    self.saved.remove(1);
+                match self.calls[next].ended {
+                    Some(end) => self.begin_answered(next, end)?,
+                    None => self.begin_unanswered(next),
                 }
-                self.saved.push(self.at.clone());
+                self.point.begun += 1;
             }
+
+            self.upcoming = self.lookahead.upcoming_reads(self.space.model, self.calls, completion);
+            self.complete(completion)?;
+            self.point.ended += 1;
+
+            let prefix = ExplainedPrefix { time: completion.time, ended: self.point.ended };
+            self.explained = self.explained.max(prefix);
+            self.save_checkpoint_if_due();
         }
         Ok(())
     }
 
-    fn begin(&mut self, index: usize) -> Result<(), SweepStop> {
-        let call = &self.calls[index];
-        let kind = self.space.kind_of(index);
-        let at = &mut self.at;
-        let Some(end) = call.ended else {
-            if self.space.is_relevant[kind as usize] {
-                let (classes, facts) = (&mut at.classes, &self.facts);
-                let model = self.space.model;
-                let class = *at.class_of.entry(kind).or_insert_with(|| {
-                    let made = model.written_state(&call.input, None);
-                    let is_unread = made.as_ref().is_some_and(|state| facts.is_unread(state));
-                    let is_plain = model.required_state(&call.input, None).is_none();
-                    let is_free = is_plain && made.is_some_and(|state| !facts.is_avoided(&state));
-                    classes.push(CallClass { kind, available: 0, is_unread, is_free });
-                    classes.len() as u32 - 1
-                });
-                at.classes[class as usize].available += 1;
-            }
-            return Ok(());
-        };
-        let is_read_only = self.space.model.is_read_only(&call.input, call.output.as_ref());
-        let is_hazard = self.facts.is_hazard(index);
-        let slot = at.open.iter().position(Option::is_none).unwrap_or(at.open.len());
+    /// Saves the point of a beam search at regular intervals, but not while the beam is widened.
+    fn save_checkpoint_if_due(&mut self) {
+        let ended = self.point.ended;
+        let is_due = ended.is_multiple_of(CHECKPOINT_EVERY) && ended > self.beam.until;
+        if self.point.is_exact || !is_due {
+            return;
+        }
+
+        self.window_start = self.visited;
+        if self.checkpoints.len() > CHECKPOINTS_MAX {
+            // The first is the only exhaustive one, so it stays.
+            self.checkpoints.remove(1);
+        }
+        self.checkpoints.push(self.point.clone());
+    }
+
+    /// Processes the invocation of a call that ends at `end`: gives it the first free slot.
+    fn begin_answered(&mut self, index: usize, end: u64) -> Result<(), SweepStop> {
+        let open = &self.point.open;
+        let slot = open.iter().position(Option::is_none).unwrap_or(open.len());
         if slot == OPEN_MAX {
             let why = format!("more than {OPEN_MAX} calls are open at once");
             return Err(SweepStop::Overrun(self.overrun(why)));
         }
-        let mut new =
-            OpenCall { call: index, kind, end, is_read_only, is_hazard, earlier_twins: 0 };
-        for (other, open) in at.open.iter_mut().enumerate() {
-            let Some(twin) = open.as_mut().filter(|open| open.kind == kind && !is_read_only) else {
-                continue;
-            };
-            if (twin.end, other) < (end, slot) || is_seeded(Bug::TwinsWait) {
-                new.earlier_twins |= 1 << other;
-            }
-            if (twin.end, other) > (end, slot) || is_seeded(Bug::TwinsWait) {
-                twin.earlier_twins |= 1 << slot;
-            }
-        }
-        match at.open.get_mut(slot) {
-            Some(free) => *free = Some(new),
-            None => at.open.push(Some(new)),
-        }
+
+        let call = &self.calls[index];
+        let new = OpenCall {
+            call: index,
+            kind: self.space.kind_of(index),
+            end,
+            is_read_only: self.space.model.is_read_only(&call.input, call.output.as_ref()),
+            is_hazard: self.facts.is_hazard(index),
+            earlier_twins: 0,
+        };
+        self.point.occupy_slot(slot, new);
         Ok(())
+    }
+
+    /// Processes the invocation of a call that never ends: counts it in its class, if it can matter.
+    fn begin_unanswered(&mut self, index: usize) {
+        let kind = self.space.kind_of(index);
+        if !self.space.is_relevant[kind as usize] {
+            return;
+        }
+
+        let class = match self.point.class_of.get(&kind).copied() {
+            Some(class) => class,
+            None => self.add_class(kind, index),
+        };
+        self.point.classes[class as usize].available += 1;
+    }
+
+    /// Adds an empty class for the unanswered calls of `kind`, of which `index` is the first.
+    fn add_class(&mut self, kind: KindId, index: usize) -> ClassId {
+        let model = self.space.model;
+        let input = &self.calls[index].input;
+        let written = model.written_state(input, None);
+        let is_unread = written.as_ref().is_some_and(|state| self.facts.is_unread(state));
+        let is_unconditional = model.required_state(input, None).is_none();
+        let is_free =
+            is_unconditional && written.is_some_and(|state| !self.facts.is_avoided(&state));
+
+        let class = self.point.classes.len() as ClassId;
+        self.point.classes.push(CallClass { kind, available: 0, is_unread, is_free });
+        self.point.class_of.insert(kind, class);
+        class
     }
 
     /// Processes a completion: keeps the configurations in which the call has taken effect, and
     /// frees its slot.
-    fn end(&mut self, index: usize, time: u64) -> Result<(), SweepStop> {
-        let is_ending = |open: &Option<OpenCall>| open.is_some_and(|open| open.call == index);
-        let slot = self.at.open.iter().position(is_ending).expect("a call begins before it ends");
-        self.next.clear();
+    fn complete(&mut self, Completion { time, call }: Completion) -> Result<(), SweepStop> {
+        let is_ending = |open: &Option<OpenCall>| open.is_some_and(|open| open.call == call);
+        let slot =
+            self.point.open.iter().position(is_ending).expect("a call begins before it ends");
+
+        self.successors.clear();
         self.piggyback = self.piggyback_at(time);
-        let (seen, found) = self.expand(slot, time)?;
-        let room = self.room();
-        if found.len() == 0 {
-            let refused = self.at.ruled_out_by.map_or(index, |(_, read)| read);
+        let Expansion { seen, found, .. } = self.expand(slot, time)?;
+
+        let pruned = std::mem::take(&mut self.pruned);
+        if found.is_empty() {
+            // If a later call has pruned configurations, that call is blamed.
+            let refused = self.point.ruled_out_by.map_or(call, |later| later.call);
             let mut states = seen.states();
-            states.extend(&self.pruned);
-            self.pruned.clear();
+            states.extend(pruned);
             return Err(SweepStop::Refused(self.dead_end(refused, &states)));
         }
-        self.pruned.clear();
-        let at = &mut self.at;
-        at.ruled_out_by = at.ruled_out_by.filter(|(end, _)| *end > time);
-        at.open[slot] = None;
-        while at.open.last().is_some_and(Option::is_none) {
-            at.open.pop();
-        }
-        at.open.iter_mut().flatten().for_each(|open| open.earlier_twins &= !(1 << slot));
-        let mut found = found.into_configurations();
-        if !at.is_exact {
-            found.truncate(room.div_ceil(BEAM_SHRINK));
-        }
-        let shared = shared(&found);
-        if !shared.is_empty() {
-            for configuration in &mut found {
-                configuration.used = without(&configuration.used, &shared);
-            }
-            for class in &shared {
-                at.classes[*class as usize].available -= 1;
-            }
-        }
-        if let [only] = found.as_slice()
-            && at.is_exact
-        {
-            self.window_start = self.visited;
-            if at.open.is_empty() {
-                at.certain = Some((time, only.state));
-            }
-        }
-        at.frontier = found;
+
+        self.point.ruled_out_by = self.point.ruled_out_by.filter(|later| later.time > time);
+        self.point.free_slot(slot);
+        self.replace_frontier(found.into_configurations(), time);
         self.free_states();
         Ok(())
     }
 
-    /// Applies open and unanswered calls until the call in `slot` has taken effect. Returns the
-    /// configurations reached without it, and those with it.
-    ///
-    /// Unanswered calls are tried only after the open ones, so that configurations that use the
-    /// fewest come first.
-    fn expand(&mut self, slot: usize, time: u64) -> Result<(Frontier, Frontier), SweepStop> {
-        let target: Slots = 1 << slot;
-        let open = self.at.open.iter().enumerate();
-        let reads = open.filter(|(_, open)| open.is_some_and(|open| open.is_read_only));
-        let reads = reads.fold(0, |reads, (slot, _)| reads | 1 << slot);
-        let (mut seen, mut found) = (Frontier::new(reads), Frontier::new(reads & !target));
-        let starts = std::mem::take(&mut self.at.frontier);
-        let mut queue: VecDeque<Configuration> = VecDeque::with_capacity(starts.len());
-        let mut reached = starts.clone();
-        self.enqueue(&mut reached, target, &mut seen, &mut found, &mut queue);
-        let mut visited: Vec<Configuration> = Vec::new();
-        loop {
-            if self.at.is_exact && seen.len() + found.len() > self.room() {
-                if self.beam.is_all && self.at.ended <= self.beam.until {
-                    return Err(SweepStop::Overrun(self.full()));
-                }
-                self.saved = vec![SweepPoint { frontier: starts.clone(), ..self.at.clone() }];
-                self.at.is_exact = false;
-            }
-            if !self.at.is_exact {
-                let (room, held) = (self.room(), seen.len() + found.len());
-                let is_enough = found.len() > 0 && (queue.is_empty() || held > room / 2);
-                if is_enough || found.len() >= room.div_ceil(BEAM_SHRINK) || held > room {
-                    break;
-                }
-            }
-            let Some(configuration) = queue.pop_front() else {
-                if visited.is_empty() {
-                    break;
-                }
-                for configuration in visited.drain(..).filter(|candidate| seen.contains(candidate))
-                {
-                    self.follow_unanswered(&configuration, time, &mut reached);
-                    self.expect_room_for_states()?;
-                }
-                self.enqueue(&mut reached, target, &mut seen, &mut found, &mut queue);
-                continue;
-            };
-            if !seen.contains(&configuration) {
-                continue;
-            }
-            self.visited += 1;
-            if self.visited.is_multiple_of(POLL_EVERY) {
-                self.may_go_on()?;
-            }
-            self.follow(&configuration, (slot, time), &mut reached);
-            self.enqueue(&mut reached, target, &mut seen, &mut found, &mut queue);
-            visited.push(configuration);
+    /// Continues with the configurations that are left after the completion at `time`. A beam
+    /// search keeps only the first ones.
+    fn replace_frontier(&mut self, mut frontier: Vec<Configuration>, time: u64) {
+        if !self.point.is_exact {
+            frontier.truncate(self.capacity().div_ceil(BEAM_SHRINK));
         }
-        Ok((seen, found))
-    }
+        self.point.frontier = frontier;
+        self.point.forget_shared_calls();
 
-    fn enqueue(
-        &mut self,
-        reached: &mut Vec<Configuration>,
-        target: Slots,
-        seen: &mut Frontier,
-        found: &mut Frontier,
-        queue: &mut VecDeque<Configuration>,
-    ) {
-        for mut configuration in reached.drain(..) {
-            self.apply_reads(&mut configuration);
-            if !self.passes_lookahead(&configuration) {
-                continue;
-            }
-            if configuration.done & target != 0 {
-                configuration.done &= !target;
-                if is_seeded(Bug::ForgetsOpen) {
-                    configuration.done = 0;
-                }
-                found.insert(&configuration);
-            } else if seen.insert(&configuration) {
-                queue.push_back(configuration);
+        // A single possible configuration starts a new window of the budget.
+        if self.point.is_exact && self.point.frontier.len() == 1 {
+            self.window_start = self.visited;
+            if self.point.open.is_empty() {
+                self.point.certain = Some((time, self.point.frontier[0].state));
             }
         }
     }
 
-    /// Applies every open read-only call whose output is correct in the current state.
-    fn apply_reads(&mut self, configuration: &mut Configuration) {
-        let mut new = self.next(configuration.state).reads & !configuration.done;
-        configuration.done |= new;
-        while new != 0 {
-            let slot = new.trailing_zeros() as usize;
-            new &= new - 1;
-            if let Some(open) = self.at.open[slot] {
-                configuration.trail = self.steps.push(configuration.trail, open.call);
-            }
-        }
-    }
-
-    /// Returns the calls that can take effect in a state.
-    fn next(&mut self, state: StateId) -> &Successors {
-        let Search { next, space, at, .. } = self;
-        next.entry(state).or_insert_with(|| {
-            let mut next = Successors::default();
-            for (slot, open) in at.open.iter().enumerate() {
-                let Some(open) = open else { continue };
-                match (space.step(state, open.kind), open.is_read_only) {
-                    (NOT_ALLOWED, true) if is_seeded(Bug::AllowsAnyRead) => next.reads |= 1 << slot,
-                    (NOT_ALLOWED, _) => {}
-                    (_, true) => next.reads |= 1 << slot,
-                    (after, false) => next.open.push((slot, after)),
-                }
-            }
-            next
-        })
-    }
-
-    /// Returns whether the state can still become what each upcoming read returns.
-    fn passes_lookahead(&mut self, configuration: &Configuration) -> bool {
-        if self.upcoming.is_empty() {
-            return true;
-        }
-        let is_done = |call: usize| {
-            let mut open = self.at.open.iter().enumerate();
-            open.any(|(slot, open)| {
-                configuration.done & (1 << slot) != 0 && open.is_some_and(|open| open.call == call)
-            })
-        };
-        let state = &self.space.states[configuration.state as usize];
-        let refusing = self.upcoming.iter().find(|read| {
-            !self.space.model.may_become(state, view::<M>(&self.calls[read.call]))
-                && (read.unless.iter().all(|reset| is_done(*reset))
-                    || is_seeded(Bug::IgnoresResets))
-                && !is_done(read.call)
-        });
-        let refusing = refusing.map(|read| (read.end, read.call));
-        if refusing.is_some() {
-            self.pruned.insert(configuration.state);
-            self.at.ruled_out_by = self.at.ruled_out_by.max(refusing);
-        }
-        refusing.is_none()
-    }
-
-    /// Returns whether the state may change to `to`, or is pinned by a pending call. `by` is the
-    /// slot of the call that changes it, if that is an open one.
-    fn may_leave(&mut self, from: &Configuration, by: Slots, to: StateId, time: u64) -> bool {
-        let is_done = |call: usize| {
-            let mut open = self.at.open.iter().enumerate();
-            open.any(|(slot, open)| {
-                (from.done | by) & (1 << slot) != 0 && open.is_some_and(|open| open.call == call)
-            })
-        };
-        let state = &self.space.states[from.state as usize];
-        let pinned_by = self.facts.pinned_by(state, time, is_done);
-        if pinned_by.is_some() {
-            self.pruned.insert(to);
-            self.at.ruled_out_by = self.at.ruled_out_by.max(pinned_by);
-            return false;
-        }
-        true
-    }
-
-    /// Adds the configurations that follow if one open update takes effect, at the completion of
-    /// the call in `target`.
-    fn follow(
-        &mut self,
-        from: &Configuration,
-        (target, time): (usize, u64),
-        reached: &mut Vec<Configuration>,
-    ) {
-        // Reinserted at the end of this function.
-        let next = self.next.remove(&from.state).unwrap_or_default();
-        for (slot, state) in next.open.iter().copied() {
-            let Some(open) = self.at.open[slot] else { continue };
-            let bit: Slots = 1 << slot;
-            if from.done & bit != 0 || open.earlier_twins & !from.done != 0 {
-                continue;
-            }
-            let piggybacks =
-                |write: &Piggyback| write.slot == slot && write.reads & (1 << target) == 0;
-            if slot != target && self.piggyback.iter().any(piggybacks) {
-                continue;
-            }
-            if state != from.state && !self.may_leave(from, bit, state, time) {
-                continue;
-            }
-            let mut after = from.clone();
-            self.apply_piggyback(&mut after, open.kind, Some(slot));
-            after.done |= bit;
-            after.state = state;
-            after.trail = self.steps.push(after.trail, open.call);
-            reached.push(after);
-        }
-        self.next.insert(from.state, next);
-    }
-
-    /// Adds the configurations that follow if one unanswered call takes effect.
-    fn follow_unanswered(
-        &mut self,
-        from: &Configuration,
-        time: u64,
-        reached: &mut Vec<Configuration>,
-    ) {
-        let has_hazard = self.at.open.iter().enumerate().any(|(slot, open)| {
-            from.done & (1 << slot) == 0 && open.is_some_and(|open| open.is_hazard)
-        });
-        let mut has_free = false;
-        for index in 0..self.at.classes.len() {
-            let CallClass { kind, available, is_unread, is_free } = self.at.classes[index];
-            if is_unread
-                && (!has_hazard || has_free && is_free || is_seeded(Bug::SkipsUnreadWrites))
-            {
-                continue;
-            }
-            let class = index as u32;
-            let at = from.used.partition_point(|used| *used <= class);
-            let taken = at - from.used[..at].partition_point(|used| *used < class);
-            let beam = usize::from(is_seeded(Bug::AppliesTwice) && available > 0);
-            if taken >= available + beam {
-                continue;
-            }
-            has_free |= is_unread && is_free;
-            let state = self.space.step(from.state, kind);
-            if state == NOT_ALLOWED || state != from.state && !self.may_leave(from, 0, state, time)
-            {
-                continue;
-            }
-            let mut after = from.clone();
-            self.apply_piggyback(&mut after, kind, None);
-            // A call that changes nothing may still let others piggyback.
-            if state == from.state && after.done == from.done {
-                continue;
-            }
-            after.state = state;
-            let (before, later) = from.used.split_at(at);
-            after.used = before.iter().chain([&class]).chain(later).copied().collect();
-            // Record a representative of the class; `order` substitutes the actual call.
-            after.trail = self.steps.push(after.trail, self.space.kinds[kind as usize]);
-            reached.push(after);
-        }
-    }
-
+    /// Describes the current point, at which `refused` is impossible in all of `states`.
     fn dead_end(&mut self, refused: usize, states: &[StateId]) -> DeadEnd {
-        let open: Vec<OpenCall> = self.at.open.iter().flatten().copied().collect();
         let mut last = Vec::new();
         for state in states.iter().copied().take(DeadEnd::STATES_MAX) {
-            let mut refuses: Vec<usize> = open
-                .iter()
-                .filter(|open| self.space.step(state, open.kind) == NOT_ALLOWED)
-                .map(|open| open.call)
-                .collect();
+            let mut refuses = Vec::new();
+            for open in self.point.open.iter().flatten() {
+                if self.space.step(state, open.kind) == NOT_ALLOWED {
+                    refuses.push(open.call);
+                }
+            }
             refuses.sort_unstable();
             last.push(LastState { state: self.space.show(state), refuses });
         }
-        let since = self.at.certain.map(|(time, state)| (time, self.space.show(state)));
+
+        let since = self.point.certain.map(|(time, state)| (time, self.space.show(state)));
         DeadEnd { refused, since, last, states: states.len() }
     }
 }

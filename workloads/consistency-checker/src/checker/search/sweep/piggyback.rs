@@ -1,75 +1,87 @@
 //! Piggybacking: open writes that take effect, with their readers, right before an unconditional
 //! write. The parent module explains why this is sound.
 
-use super::{Configuration, KindId, NOT_ALLOWED, Search, Slots, view};
+use super::Search;
+use crate::checker::search::configuration::{Configuration, Slots};
+use crate::checker::search::space::{KindId, NOT_ALLOWED, StateId, view};
 use crate::model::Model;
 
 /// An open write that can take effect right before another one.
 pub(super) struct Piggyback {
-    pub(super) slot: usize,
+    slot: usize,
     /// The open read-only calls whose outputs are correct in its state.
-    pub(super) reads: Slots,
+    reads: Slots,
 }
 
 impl<M: Model + ?Sized> Search<'_, M> {
     /// Returns the open writes that can piggyback at the completion at `time`.
     pub(super) fn piggyback_at(&mut self, time: u64) -> Vec<Piggyback> {
+        let model = self.space.model;
         let mut piggyback = Vec::new();
-        for slot in 0..self.at.open.len() {
-            let Some(open) = self.at.open[slot].filter(|open| !open.is_read_only) else { continue };
-            let (input, output) = view::<M>(&self.calls[open.call]);
-            let model = self.space.model;
-            let Some(state) = model.written_state(input, output) else { continue };
-            if model.required_state(input, output).is_some()
-                || !self.facts.may_piggyback(&state, time, open.end)
-            {
+        for slot in 0..self.point.open.len() {
+            let Some(open) = self.point.open[slot].filter(|open| !open.is_read_only) else {
                 continue;
+            };
+            let (input, output) = view::<M>(&self.calls[open.call]);
+            let Some(written) = model.written_state(input, output) else { continue };
+
+            let is_unconditional = model.required_state(input, output).is_none();
+            if is_unconditional && self.facts.may_piggyback(&written, time, open.end) {
+                let state = self.space.intern(written);
+                piggyback.push(Piggyback { slot, reads: self.correct_reads(state) });
             }
-            let state = self.space.state(state);
-            let mut reads = 0;
-            for (other, call) in self.at.open.iter().enumerate() {
-                let Some(call) = call.filter(|call| call.is_read_only) else { continue };
-                if self.space.step(state, call.kind) != NOT_ALLOWED {
-                    reads |= 1 << other;
-                }
-            }
-            piggyback.push(Piggyback { slot, reads });
         }
         piggyback
     }
 
-    /// Applies all piggybacking writes right before a call of the kind `before`. `of` is that
-    /// call's slot, if it is an open one.
+    /// Returns the open read-only calls whose outputs are correct in a state.
+    fn correct_reads(&mut self, state: StateId) -> Slots {
+        let mut reads: Slots = 0;
+        for (slot, open) in self.point.open.iter().enumerate() {
+            let Some(read) = open.filter(|open| open.is_read_only) else { continue };
+            if self.space.step(state, read.kind) != NOT_ALLOWED {
+                reads |= 1 << slot;
+            }
+        }
+        reads
+    }
+
+    /// Returns whether the write in `slot` needs no branch of its own: it can piggyback, and the
+    /// ending call, in `target`, is neither that write nor one of its readers.
+    pub(super) fn only_piggybacks(&self, slot: usize, target: usize) -> bool {
+        let piggybacks = |write: &Piggyback| write.slot == slot && write.reads & (1 << target) == 0;
+        slot != target && self.piggyback.iter().any(piggybacks)
+    }
+
+    /// Applies all piggybacking writes right before a call of the kind `next_kind`. `next_slot` is
+    /// that call's slot, if it is an open one.
     pub(super) fn apply_piggyback(
         &mut self,
         configuration: &mut Configuration,
-        before: KindId,
-        of: Option<usize>,
+        next_kind: KindId,
+        next_slot: Option<usize>,
     ) {
         if self.piggyback.is_empty() {
             return;
         }
+
         // A conditional call must find its required state.
-        let (input, output) = view::<M>(&self.calls[self.space.kinds[before as usize]]);
+        let (input, output) = view::<M>(&self.calls[self.space.kinds[next_kind as usize]]);
         if self.space.model.required_state(input, output).is_some() {
             return;
         }
+
         for piggyback in &self.piggyback {
-            let bit: Slots = 1 << piggyback.slot;
-            if configuration.done & bit != 0 || of == Some(piggyback.slot) {
+            let write: Slots = 1 << piggyback.slot;
+            if configuration.done & write != 0 || next_slot == Some(piggyback.slot) {
                 continue;
             }
-            let mut new = bit | piggyback.reads & !configuration.done;
-            configuration.done |= new;
+
+            let readers = piggyback.reads & !configuration.done;
+            configuration.done |= write | readers;
             // Record the write first, then its readers.
-            let mut slot = piggyback.slot;
-            while new != 0 {
-                if let Some(open) = self.at.open[slot] {
-                    configuration.trail = self.steps.push(configuration.trail, open.call);
-                }
-                new &= !(1 << slot);
-                slot = new.trailing_zeros() as usize;
-            }
+            let after_write = self.point.extend_path(&mut self.paths, configuration.trail, write);
+            configuration.trail = self.point.extend_path(&mut self.paths, after_write, readers);
         }
     }
 }

@@ -24,24 +24,25 @@ pub fn check_bounds(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
-    let requested = |operation: &Operation| match operation.op {
-        Op::Read { consistency: Consistency::Bounded(ms), .. } => {
-            Lookback::By(Micros(u64::from(ms) * 1000))
-        }
-        _ => Lookback::None,
-    };
-    let mut judgement = judge_backdated(NAME, backdate_reads(history, requested), budget);
+
+    let mut judgement = judge_backdated(NAME, backdate_reads(history, requested_lookback), budget);
     if judgement.verdict == Verdict::Pass {
         judgement.summary = "no read is older than its bound".to_string();
     }
+
+    let sentence =
+        "Even if reads can be as old as their bounds allow, no order explains these operations.";
+    annotate_stale_reads(&mut judgement, sentence);
+    judgement
+}
+
+/// Adds a sentence to the explanation of each anomaly that a greater bound might allow.
+fn annotate_stale_reads(judgement: &mut Judgement, sentence: &str) {
     for anomaly in &mut judgement.anomalies {
         if matches!(anomaly.kind, AnomalyKind::StaleRead | AnomalyKind::FlipFlop) {
-            let sentence = "Even if reads can be as old as their bounds allow, no order explains these \
-                        operations.";
             anomaly.explanation.push(sentence.to_string());
         }
     }
-    judgement
 }
 
 /// Judges a backdated history, and reports the operation IDs of the original one.
@@ -70,21 +71,19 @@ pub(crate) fn check(
         }
         return judgement;
     };
+
     match judgement.verdict {
         Verdict::Pass => {
             judgement.summary = format!("no read is older than {}", format_bound(bound))
         }
         Verdict::Unknown => {}
         Verdict::Fail => {
-            for anomaly in &mut judgement.anomalies {
-                if matches!(anomaly.kind, AnomalyKind::StaleRead | AnomalyKind::FlipFlop) {
-                    let sentence = format!(
-                        "Even if reads can be {} old, no order explains these operations.",
-                        format_bound(bound)
-                    );
-                    anomaly.explanation.push(sentence);
-                }
-            }
+            let sentence = format!(
+                "Even if reads can be {} old, no order explains these operations.",
+                format_bound(bound)
+            );
+            annotate_stale_reads(&mut judgement, &sentence);
+
             if let Some(smallest) = smallest_bound(history, bound, budget) {
                 judgement.counts.insert("holds-from-ms".to_string(), smallest.0.div_ceil(1000));
             }
@@ -105,25 +104,30 @@ fn check_linearizable(history: &History, budget: Budget<'_>) -> Judgement {
 /// the time limit has passed.
 fn smallest_bound(history: &History, too_small: Micros, budget: Budget<'_>) -> Option<Micros> {
     let holds = |bound| {
-        check_linearizable(&backdate_reads(history, all_reads(bound)).0, budget).verdict
-            == Verdict::Pass
+        let (backdated, _) = backdate_reads(history, all_reads(bound));
+        check_linearizable(&backdated, budget).verdict == Verdict::Pass
     };
     if !holds(None) {
         return None;
     }
+
+    // A bound as long as the whole history is as good as none.
     let ends = history
         .operations
         .iter()
         .map(|operation| operation.completed.unwrap_or(operation.invoked).at.0);
-    let (mut low, mut high) = (too_small.0, ends.max().unwrap_or(0).max(too_small.0 + 1));
+    let mut low = too_small.0;
+    let mut high = ends.max().unwrap_or(0).max(low + 1);
+
     while high - low > 1000 {
         if budget.is_time_over() {
             return None;
         }
         let middle = low + (high - low) / 2;
-        match holds(Some(Micros(middle))) {
-            true => high = middle,
-            false => low = middle,
+        if holds(Some(Micros(middle))) {
+            high = middle;
+        } else {
+            low = middle;
         }
     }
     Some(Micros(high))
@@ -135,6 +139,16 @@ enum Lookback {
     None,
     By(Micros),
     Unbounded,
+}
+
+/// Allows a read the staleness that it requested.
+fn requested_lookback(operation: &Operation) -> Lookback {
+    match operation.op {
+        Op::Read { consistency: Consistency::Bounded(ms), .. } => {
+            Lookback::By(Micros(u64::from(ms) * 1000))
+        }
+        _ => Lookback::None,
+    }
 }
 
 /// Allows every read the same staleness.
@@ -152,60 +166,117 @@ fn backdate_reads(
     history: &History,
     lookback: impl Fn(&Operation) -> Lookback,
 ) -> (History, Vec<OperationId>) {
-    let mut events: Vec<(u64, Micros)> = Vec::with_capacity(2 * history.operations.len());
-    for operation in &history.operations {
-        events.push((operation.invoked.seq, operation.invoked.at));
-        events.extend(operation.completed.map(|stamp| (stamp.seq, stamp.at)));
-    }
-    events.sort_unstable();
-    // Make the clock times monotonic.
-    let mut last = Micros(0);
-    for (_, at) in &mut events {
-        last = last.max(*at);
-        *at = last;
-    }
-    // The sort key of an invocation: `(seq, true)` is an event, and `(seq, false)` is just before
-    // it.
-    let begin = |operation: &Operation| {
-        let own = operation.invoked.seq;
-        let bound = match lookback(operation) {
-            _ if operation.reply().is_none() => return (own, true),
-            Lookback::None => return (own, true),
-            Lookback::By(bound) => Some(bound),
-            Lookback::Unbounded => None,
-        };
-        let index = events.partition_point(|event| event.0 < own);
-        let since = bound.and_then(|bound| events[index].1.0.checked_sub(bound.0));
-        let Some(since) = since else { return (0, false) };
-        let first = events.partition_point(|event| event.1.0 < since);
-        (events[first.min(index)].0, false)
-    };
-    // Invocations and completions in their new order.
-    let mut reordered: Vec<((u64, bool), usize, bool)> = Vec::with_capacity(events.len());
+    let timeline = Timeline::new(history);
+    let mut events: Vec<MovedEvent> = Vec::with_capacity(2 * history.operations.len());
     for (index, operation) in history.operations.iter().enumerate() {
-        reordered.push((begin(operation), index, false));
-        reordered.extend(operation.completed.map(|stamp| ((stamp.seq, true), index, true)));
+        let allowed =
+            if operation.reply().is_some() { lookback(operation) } else { Lookback::None };
+        let position = timeline.backdate(operation.invoked.seq, allowed);
+        events.push(MovedEvent { position, index, is_completion: false });
+
+        if let Some(completed) = operation.completed {
+            let position = Position::at(completed.seq);
+            events.push(MovedEvent { position, index, is_completion: true });
+        }
     }
-    reordered.sort_unstable();
-    let (mut operations, mut ids) = (Vec::with_capacity(history.operations.len()), Vec::new());
-    let mut number = vec![0; history.operations.len()];
-    for (seq, (_, index, is_end)) in (0..).zip(reordered) {
-        if is_end {
-            let operation: &mut Operation = &mut operations[number[index]];
-            if let Some(completed) = &mut operation.completed {
+
+    events.sort_unstable();
+    renumber(history, &events)
+}
+
+/// A place in the order of the original events.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    seq: u64,
+    /// Whether this is the place of the event `seq` itself, rather than just before it.
+    is_exact: bool,
+}
+
+impl Position {
+    fn at(seq: u64) -> Position {
+        Position { seq, is_exact: true }
+    }
+
+    fn before(seq: u64) -> Position {
+        Position { seq, is_exact: false }
+    }
+}
+
+/// An invocation or a completion at its new place.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct MovedEvent {
+    position: Position,
+    /// The index of its operation in the original history.
+    index: usize,
+    is_completion: bool,
+}
+
+/// The sequence numbers and the clock times of all events, in their order.
+struct Timeline(Vec<(u64, Micros)>);
+
+impl Timeline {
+    fn new(history: &History) -> Timeline {
+        let mut events: Vec<(u64, Micros)> = Vec::with_capacity(2 * history.operations.len());
+        for operation in &history.operations {
+            events.push((operation.invoked.seq, operation.invoked.at));
+            events.extend(operation.completed.map(|stamp| (stamp.seq, stamp.at)));
+        }
+        events.sort_unstable();
+
+        // Make the clock times monotonic.
+        let mut last = Micros(0);
+        for (_, at) in &mut events {
+            last = last.max(*at);
+            *at = last;
+        }
+        Timeline(events)
+    }
+
+    /// Returns the place to which `lookback` moves the event with the sequence number `own`.
+    fn backdate(&self, own: u64, lookback: Lookback) -> Position {
+        let bound = match lookback {
+            Lookback::None => return Position::at(own),
+            Lookback::By(bound) => bound,
+            Lookback::Unbounded => return Position::before(0),
+        };
+
+        let events = &self.0;
+        let index = events.partition_point(|(seq, _)| *seq < own);
+        let (_, invoked) = events[index];
+        let Some(since) = invoked.0.checked_sub(bound.0) else { return Position::before(0) };
+
+        let first = events.partition_point(|(_, at)| at.0 < since);
+        let (seq, _) = events[first.min(index)];
+        Position::before(seq)
+    }
+}
+
+/// Returns the history whose events are in the order of `events`, and the original ID of each of its
+/// operations.
+fn renumber(history: &History, events: &[MovedEvent]) -> (History, Vec<OperationId>) {
+    let mut operations: Vec<Operation> = Vec::with_capacity(history.operations.len());
+    let mut original_ids = Vec::new();
+    let mut new_index: Vec<usize> = vec![0; history.operations.len()];
+
+    for (seq, event) in (0..).zip(events) {
+        if event.is_completion {
+            if let Some(completed) = &mut operations[new_index[event.index]].completed {
                 completed.seq = seq;
             }
             continue;
         }
-        let mut operation = history.operations[index].clone();
-        number[index] = operations.len();
+
+        let mut operation = history.operations[event.index].clone();
+        original_ids.push(operation.id);
+        new_index[event.index] = operations.len();
+        operation.id = OperationId(operations.len() as u32);
         operation.invoked.seq = seq;
-        ids.push(std::mem::replace(&mut operation.id, OperationId(operations.len() as u32)));
         operations.push(operation);
     }
+
     let header = history.header.clone();
     let operations = Operations::in_order(operations);
-    (History { header, operations, complete: history.complete }, ids)
+    (History { header, operations, complete: history.complete }, original_ids)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use std::fmt;
 use rustc_hash::FxHashMap;
 
 use crate::checker::observation::{Observation, numbered, outcome};
-use crate::checker::support::findings::{Candidate, Findings};
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::history::OperationId;
 use crate::names::counted;
 use crate::operation::{Key, Value};
@@ -90,102 +90,172 @@ enum JobViolation {
 /// Judges all jobs. The verdict is `unknown` if no job is known to have run, or if the fate of one
 /// is open.
 pub fn check(operations: &[Operation]) -> Judgement {
-    let mut jobs = added_jobs(operations);
-    let are_added = !jobs.is_empty();
-    let is_read =
-        |operation: &Operation| matches!(operation.what, Action::Read(_)) && operation.is_done();
-    let last = operations.iter().rposition(is_read);
-    let mut findings = Findings::new();
-    let mut push = |kind, culprit, job, proof: JobViolation| {
-        let operations = 1 + u64::from(proof.other().is_some());
-        findings.add(kind, culprit, (operations, 0), (job, proof));
-    };
-    for operation in operations.iter().filter(|operation| operation.is_unknown()) {
-        if let Action::Run(job) = operation.what {
-            jobs.entry(job).or_default().is_in_doubt = true;
-        }
-    }
+    let mut checker = JobChecker::new(operations);
     for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
         let done = match &operation.what {
             Action::Add(_) => continue,
             Action::Run(job) => std::slice::from_ref(job),
             Action::Read(jobs) => jobs,
         };
-        for value in done.iter().copied() {
-            let job = jobs.entry(value).or_default();
-            let added = job.added.map(|id| (id, &operations[id.0 as usize]));
-            match added {
-                _ if !are_added => {}
-                None => {
-                    push(AnomalyKind::Phantom, id, value, JobViolation::NotAdded { failed: None })
-                }
-                Some((failed, add)) if add.is_failed => {
-                    let proof = JobViolation::NotAdded { failed: Some(failed) };
-                    push(AnomalyKind::AbortedRead, id, value, proof);
-                }
-                Some((added, add)) if operation.is_before(add) => {
-                    push(AnomalyKind::FutureRead, id, value, JobViolation::RunBeforeAdd { added });
-                }
-                Some(_) => {}
-            }
-            if is_read(operation) {
-                if job.seen.replace(id) == Some(id) {
-                    push(AnomalyKind::Duplicate, id, value, JobViolation::ListedTwice);
-                }
-            } else if let Some(first) = job.done.filter(|_| last.is_none()) {
-                // If there is a read, it decides whether the second run repeated the work.
-                push(AnomalyKind::Duplicate, id, value, JobViolation::RunTwice { first });
-            }
-            if job.done.is_none_or(|done| operations[done.0 as usize].ended > operation.ended) {
-                job.done = Some(id);
-            }
+        for job in done {
+            checker.record_done(*job, id);
         }
     }
-    let last = last.map(|last| (OperationId(last as u32), &operations[last]));
-    let is_over = last.is_some_and(|(_, last)| {
-        let ended_before =
-            |operation: &Operation| operation.ended.is_none_or(|ended| ended < last.began);
-        let is_before =
-            |operation: &Operation| operation.began < last.began && ended_before(operation);
-        operations
-            .iter()
-            .all(|operation| matches!(operation.what, Action::Read(_)) || is_before(operation))
-    });
-    let mut undone = 0;
-    for (value, job) in &jobs {
-        let was_added = job.added.filter(|id| operations[id.0 as usize].is_done());
-        let Some((last, read)) = last else {
-            undone += u64::from(match job.done {
-                Some(_) => job.is_in_doubt,
-                None => was_added.is_some(),
-            });
-            continue;
-        };
-        if job.seen == Some(last) {
-            continue;
-        }
-        // The last read must list every job that ran before it and, if all work had ended, every
-        // job that was added.
-        let must = [job.done, was_added.filter(|_| is_over)].into_iter().flatten();
-        match must.into_iter().find(|id| operations[id.0 as usize].is_before(read)) {
-            Some(id) => push(AnomalyKind::LostWrite, id, *value, JobViolation::NeverRun { last }),
-            None => undone += u64::from(was_added.is_some() || job.done.is_some()),
-        }
-    }
-    let number = counted(jobs.len() as u64, "job");
-    let (verdict, summary) = if jobs.values().all(|job| job.done.is_none()) {
-        (Verdict::Unknown, "no job was said to be done, so nothing can be checked".to_string())
-    } else if undone > 0 {
-        (
-            Verdict::Unknown,
-            format!(
-                "{undone} of {number} may be undone or done twice: no client read the runs afterwards"
-            ),
-        )
-    } else {
-        (Verdict::Pass, format!("{number}, each done once"))
+
+    let undecided = match checker.last_read {
+        Some(last_read) => checker.check_last_read(last_read),
+        None => checker.count_undecided_without_read(),
     };
-    findings.judge(NAME, verdict, summary, |candidate| explain(operations, candidate))
+
+    let (verdict, summary) = summarize(&checker.jobs, undecided);
+    checker.findings.judge(NAME, verdict, summary, |candidate| explain(operations, candidate))
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(jobs: &FxHashMap<Value, Job>, undecided: u64) -> (Verdict, String) {
+    if jobs.values().all(|job| job.done.is_none()) {
+        let why = "no job was said to be done, so nothing can be checked";
+        return (Verdict::Unknown, why.to_string());
+    }
+
+    let number = counted(jobs.len() as u64, "job");
+    if undecided > 0 {
+        let why = format!(
+            "{undecided} of {number} may be undone or done twice: no client read the runs afterwards"
+        );
+        return (Verdict::Unknown, why);
+    }
+    (Verdict::Pass, format!("{number}, each done once"))
+}
+
+/// Collects the evidence about all jobs, and the anomalies.
+struct JobChecker<'o> {
+    operations: &'o [Operation],
+    jobs: FxHashMap<Value, Job>,
+    /// Whether the history records adds. If not, any job may run.
+    has_adds: bool,
+    /// The last read that was answered.
+    last_read: Option<OperationId>,
+    findings: Findings<(Value, JobViolation)>,
+}
+
+impl<'o> JobChecker<'o> {
+    fn new(operations: &'o [Operation]) -> Self {
+        let mut jobs = added_jobs(operations);
+        let has_adds = !jobs.is_empty();
+        for operation in operations.iter().filter(|operation| operation.is_unknown()) {
+            if let Action::Run(job) = operation.what {
+                jobs.entry(job).or_default().is_in_doubt = true;
+            }
+        }
+
+        let last_read = operations
+            .iter()
+            .rposition(|operation| is_read(operation) && operation.is_done())
+            .map(|index| OperationId(index as u32));
+        JobChecker { operations, jobs, has_adds, last_read, findings: Findings::new() }
+    }
+
+    /// Records that the acknowledged operation `id` ran a job, or listed a run of it.
+    fn record_done(&mut self, value: Value, id: OperationId) {
+        let operations = self.operations;
+        let operation = &operations[id.0 as usize];
+        let job = self.jobs.entry(value).or_default();
+
+        if self.has_adds
+            && let Some(violation) = job.check_added_before(operation, operations)
+        {
+            report(&mut self.findings, id, value, violation);
+        }
+
+        if is_read(operation) {
+            if job.seen.replace(id) == Some(id) {
+                report(&mut self.findings, id, value, JobViolation::ListedTwice);
+            }
+        } else if let Some(first) = job.done
+            && self.last_read.is_none()
+        {
+            // If there is a read, it decides whether the second run repeated the work.
+            report(&mut self.findings, id, value, JobViolation::RunTwice { first });
+        }
+
+        if job.done.is_none_or(|done| operations[done.0 as usize].ended > operation.ended) {
+            job.done = Some(id);
+        }
+    }
+
+    /// Reports the jobs that the read `last` lacks, although it must list them. Returns the number of
+    /// jobs that it lacks, but that may have run later.
+    fn check_last_read(&mut self, last: OperationId) -> u64 {
+        let operations = self.operations;
+        let read = &operations[last.0 as usize];
+        let is_earlier = |operation: &Operation| {
+            operation.began < read.began && operation.ended.is_none_or(|ended| ended < read.began)
+        };
+        let has_work_ended = operations.iter().all(|other| is_read(other) || is_earlier(other));
+
+        let mut undecided = 0;
+        for (value, job) in self.jobs.iter().filter(|(_, job)| job.seen != Some(last)) {
+            // The last read must list every job that ran before it and, if all work had ended, every
+            // job that was added.
+            let added = job.acknowledged_add(operations);
+            let binding_add = if has_work_ended { added } else { None };
+            let mut reasons = job.done.into_iter().chain(binding_add);
+
+            match reasons.find(|id| operations[id.0 as usize].is_before(read)) {
+                Some(id) => report(&mut self.findings, id, *value, JobViolation::NeverRun { last }),
+                None => undecided += u64::from(added.is_some() || job.done.is_some()),
+            }
+        }
+        undecided
+    }
+
+    /// Counts the jobs that may have run twice or not at all, in a history without a read.
+    fn count_undecided_without_read(&self) -> u64 {
+        let undecided = self.jobs.values().filter(|job| match job.done {
+            Some(_) => job.is_in_doubt,
+            None => job.acknowledged_add(self.operations).is_some(),
+        });
+        undecided.count() as u64
+    }
+}
+
+impl Job {
+    fn acknowledged_add(&self, operations: &[Operation]) -> Option<OperationId> {
+        self.added.filter(|id| operations[id.0 as usize].is_done())
+    }
+
+    /// Returns the violation if this job cannot have been added before `run` ended.
+    fn check_added_before(
+        &self,
+        run: &Operation,
+        operations: &[Operation],
+    ) -> Option<JobViolation> {
+        let Some(added) = self.added else { return Some(JobViolation::NotAdded { failed: None }) };
+
+        let add = &operations[added.0 as usize];
+        if add.is_failed {
+            Some(JobViolation::NotAdded { failed: Some(added) })
+        } else if run.is_before(add) {
+            Some(JobViolation::RunBeforeAdd { added })
+        } else {
+            None
+        }
+    }
+}
+
+fn is_read(operation: &Operation) -> bool {
+    matches!(operation.what, Action::Read(_))
+}
+
+fn report(
+    findings: &mut Findings<(Value, JobViolation)>,
+    culprit: OperationId,
+    job: Value,
+    violation: JobViolation,
+) {
+    let rank = Rank::operations(1 + u64::from(violation.other().is_some()));
+    findings.add(violation.kind(), culprit, rank, (job, violation));
 }
 
 /// Returns the jobs that a client tried to add.
@@ -203,6 +273,17 @@ fn added_jobs(operations: &[Operation]) -> FxHashMap<Value, Job> {
 }
 
 impl JobViolation {
+    fn kind(self) -> AnomalyKind {
+        match self {
+            JobViolation::RunTwice { .. } | JobViolation::ListedTwice => AnomalyKind::Duplicate,
+            JobViolation::NotAdded { failed: None } => AnomalyKind::Phantom,
+            JobViolation::NotAdded { failed: Some(_) } => AnomalyKind::AbortedRead,
+            JobViolation::RunBeforeAdd { .. } => AnomalyKind::FutureRead,
+            JobViolation::NeverRun { .. } => AnomalyKind::LostWrite,
+        }
+    }
+
+    /// Returns the operation that proves the violation together with the culprit.
     fn other(self) -> Option<OperationId> {
         match self {
             JobViolation::RunTwice { first } => Some(first),
@@ -215,11 +296,16 @@ impl JobViolation {
 }
 
 fn explain(operations: &[Operation], candidate: &Candidate<(Value, JobViolation)>) -> Anomaly {
-    let (culprit, (job, proof)) = (candidate.culprit, candidate.proof);
+    let (job, proof) = candidate.proof;
     let client = |id: OperationId| operations[id.0 as usize].client;
-    let actor = client(culprit);
-    let is_read = matches!(operations[culprit.0 as usize].what, Action::Read(_));
-    let did = if is_read { "read a run of" } else { "ran" };
+    let culprit = &operations[candidate.culprit.0 as usize];
+    let actor = culprit.client;
+    let did = match culprit.what {
+        Action::Add(_) => "added",
+        Action::Run(_) => "ran",
+        Action::Read(_) => "read a run of",
+    };
+
     let sentence = match proof {
         JobViolation::RunTwice { first } => {
             format!("{} ran job {job}, and {actor} ran it again: it was done twice.", client(first))
@@ -237,21 +323,18 @@ fn explain(operations: &[Operation], candidate: &Candidate<(Value, JobViolation)
         JobViolation::RunBeforeAdd { added } => {
             format!("{actor} {did} job {job} before {} began to add it.", client(added))
         }
-        JobViolation::NeverRun { last } => {
-            let before = match &operations[culprit.0 as usize].what {
-                Action::Add(_) => "added",
-                Action::Run(_) => "ran",
-                Action::Read(_) => "read a run of",
-            };
-            format!(
-                "{actor} {before} job {job}, but when {} looked at the end, it had not been done.",
-                client(last)
-            )
-        }
+        JobViolation::NeverRun { last } => format!(
+            "{actor} {did} job {job}, but when {} looked at the end, it had not been done.",
+            client(last)
+        ),
     };
-    // The runs show who repeated the job, and when.
-    let is_run = |operation: &Operation| operation.what == Action::Run(job) && !operation.is_failed;
-    let runs = numbered(operations).filter(|(_, operation)| is_run(operation)).map(|(id, _)| id);
-    let runs = runs.take(if matches!(proof, JobViolation::ListedTwice) { 2 } else { 0 });
-    candidate.anomaly(&Key::new(job.to_string()), runs.chain(proof.other()), vec![sentence])
+
+    let mut shown: Vec<OperationId> = proof.other().into_iter().collect();
+    if matches!(proof, JobViolation::ListedTwice) {
+        // The runs show who repeated the job, and when.
+        let runs = numbered(operations)
+            .filter(|(_, operation)| operation.what == Action::Run(job) && !operation.is_failed);
+        shown.extend(runs.map(|(id, _)| id).take(2));
+    }
+    candidate.anomaly(&Key::new(job.to_string()), shown, vec![sentence])
 }

@@ -9,7 +9,7 @@ use super::{Action, NAME, Operation};
 use crate::checker::observation::observe;
 use crate::checker::support::findings::{restore_ids, with_anomalies};
 use crate::checker::unjudged;
-use crate::history::{History, Micros, OperationId};
+use crate::history::{self, History, Micros, OperationId};
 use crate::names::counted;
 use crate::operation::{ClientId, Key, Op, Reply, Token, Value};
 use crate::verdict::{Judgement, Verdict};
@@ -30,55 +30,90 @@ struct Attempts {
     is_stuck: bool,
 }
 
+impl Attempts {
+    /// Records a request for the job's lease with this time to live.
+    fn record_acquire(&mut self, acquire: &history::Operation, ttl_ms: u32) {
+        match acquire.reply() {
+            Some(&Reply::Denied { token, .. }) => {
+                let now = acquire.invoked.at;
+                let since = match self.denied {
+                    Some((last_token, since)) if last_token == token => since,
+                    _ => now,
+                };
+                self.denied = Some((token, since));
+
+                let held_for = now.0.saturating_sub(since.0);
+                self.is_stuck = held_for > u64::from(ttl_ms) * 1000 * STUCK_AFTER_TTLS;
+            }
+            Some(_) => self.is_stuck = false,
+            None => {}
+        }
+    }
+
+    fn record_run(&mut self, run: &history::Operation) {
+        let is_acknowledged = run.reply().is_some();
+        if is_acknowledged || run.ended().is_none() {
+            let first = *self.worker.get_or_insert(run.client);
+            self.is_repeated |= is_acknowledged && first != run.client;
+        }
+    }
+}
+
+/// What a history shows about its jobs, besides the operations for the checker.
+#[derive(Default)]
+struct JobProgress {
+    jobs: BTreeMap<Value, Attempts>,
+    /// The jobs that a final read listed.
+    done: BTreeSet<Value>,
+}
+
+impl JobProgress {
+    /// Records an operation, and returns what it is to the checker, if anything.
+    fn convert(&mut self, operation: &history::Operation) -> Option<Action> {
+        match (&operation.op, operation.reply()) {
+            (Op::Acquire { lock, ttl_ms, .. }, _) => {
+                let id = Value(lock.as_str().strip_prefix('j')?.parse().ok()?);
+                let is_new = !self.jobs.contains_key(&id);
+                self.jobs.entry(id).or_default().record_acquire(operation, *ttl_ms);
+                if is_new { Some(Action::Add(id)) } else { None }
+            }
+            (Op::Once { op, .. }, _) => {
+                let Op::Append { value, .. } = **op else { return None };
+                if let Some(job) = self.jobs.get_mut(&value) {
+                    job.record_run(operation);
+                }
+                Some(Action::Run(value))
+            }
+            (op, Some(Reply::Listed(values))) if operation.is_final && !op.is_local() => {
+                self.done.extend(values);
+                Some(Action::Read(values.clone()))
+            }
+            _ => None,
+        }
+    }
+}
+
 /// Judges the history of a run. A pass needs a final read, and a job that a successor ran again.
 pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
 
-    let mut jobs = BTreeMap::<Value, Attempts>::new();
-    let mut done = BTreeSet::<Value>::new();
-    let (mut operations, original) =
-        observe(history, |operation| match (&operation.op, operation.reply()) {
-            (Op::Acquire { lock, ttl_ms, .. }, reply) => {
-                let id = Value(lock.as_str().strip_prefix('j')?.parse().ok()?);
-                let is_new = !jobs.contains_key(&id);
-                let (job, now) = (jobs.entry(id).or_default(), operation.invoked.at);
-                if let Some(&Reply::Denied { token, .. }) = reply {
-                    let since =
-                        job.denied.filter(|(last, _)| *last == token).map_or(now, |(_, at)| at);
-                    job.denied = Some((token, since));
-                    job.is_stuck = now.0.saturating_sub(since.0)
-                        > u64::from(*ttl_ms) * 1000 * STUCK_AFTER_TTLS;
-                } else if reply.is_some() {
-                    job.is_stuck = false;
-                }
-                is_new.then_some(Action::Add(id))
-            }
-            (Op::Once { op, .. }, reply) => {
-                let Op::Append { value, .. } = **op else { return None };
-                if let Some(job) =
-                    jobs.get_mut(&value).filter(|_| reply.is_some() || operation.ended().is_none())
-                {
-                    let first = *job.worker.get_or_insert(operation.client);
-                    job.is_repeated |= first != operation.client && reply.is_some();
-                }
-                Some(Action::Run(value))
-            }
-            (op, Some(Reply::Listed(values))) if operation.is_final && !op.is_local() => {
-                done.extend(values);
-                Some(Action::Read(values.clone()))
-            }
-            _ => None,
-        });
+    let mut progress = JobProgress::default();
+    let (mut operations, original) = observe(history, |operation| progress.convert(operation));
+    let JobProgress { jobs, done } = progress;
+
+    // A job whose add has an unknown outcome may run, but need not.
     for add in operations.iter_mut().filter(|operation| matches!(operation.what, Action::Add(_))) {
-        (add.ended, add.is_failed) = (None, false);
+        add.ended = None;
+        add.is_failed = false;
     }
 
     let judgement = check_each_list(history, &operations, &original);
     if judgement.verdict != Verdict::Pass {
         return judgement;
     }
+
     if let Some((job, _)) = jobs.iter().find(|(id, job)| job.is_stuck && !done.contains(id)) {
         let why = format!(
             "job {job} may never be done: its lease was still held after {STUCK_AFTER_TTLS} times its \
@@ -86,10 +121,12 @@ pub fn check_run(history: &History) -> Judgement {
         );
         return Judgement::unknown(NAME, why);
     }
+
     let repeated = jobs.values().filter(|job| job.is_repeated).count();
     if repeated == 0 {
         return Judgement::unknown(NAME, "no successor ran a job again, so that was not tested");
     }
+
     let summary = format!(
         "{} done once, although successors ran {repeated} again; {} still open at the end",
         counted(done.len() as u64, "job"),
@@ -105,16 +142,23 @@ fn check_each_list(
     operations: &[Operation],
     original: &[OperationId],
 ) -> Judgement {
-    let mut adds = BTreeMap::new();
+    // Indices into `operations`: the add of each job, and the operations that concern each list.
+    let mut adds: BTreeMap<&Value, usize> = BTreeMap::new();
     let mut lists: BTreeMap<&Key, BTreeSet<usize>> = BTreeMap::new();
     for (index, operation) in operations.iter().enumerate() {
         let list = history.operation(original[index]).op.key();
         match &operation.what {
-            Action::Add(job) => drop(adds.insert(job, index)),
-            Action::Run(job) => {
-                lists.entry(list).or_default().extend(adds.get(job).into_iter().chain([&index]));
+            Action::Add(job) => {
+                adds.insert(job, index);
             }
-            Action::Read(_) => drop(lists.entry(list).or_default().insert(index)),
+            Action::Run(job) => {
+                let indices = lists.entry(list).or_default();
+                indices.extend(adds.get(job).copied());
+                indices.insert(index);
+            }
+            Action::Read(_) => {
+                lists.entry(list).or_default().insert(index);
+            }
         }
     }
 

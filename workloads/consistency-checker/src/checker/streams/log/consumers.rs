@@ -5,12 +5,13 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::offsets::OffsetIndex;
 use super::{
-    Action, AssignMode, Gap, GapStart, History, LogId, LogViolation, Message, Operation, Step, push,
+    Action, AssignMode, Gap, GapStart, History, LogId, LogViolation, Message, Operation, Step,
+    report,
 };
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
-use crate::operation::ClientId;
+use crate::operation::{ClientId, Value};
 use crate::verdict::AnomalyKind;
 
 /// Counts of observations that prove neither a violation nor its absence.
@@ -37,46 +38,32 @@ pub(super) fn check(
         is_certain: !history.operations.iter().any(is_unanswered_poll),
         skips: Vec::new(),
         starts: Vec::new(),
+        ends: FxHashMap::default(),
         repeated: 0,
     };
+
     let mut consumers: FxHashMap<ClientId, Consumer> = FxHashMap::default();
-    let mut ends = FxHashMap::default();
     for (id, operation) in numbered(&history.operations) {
         let consumer = consumers.entry(operation.client).or_default();
         match &operation.what {
             Action::Assign { .. } if operation.is_failed => {}
-            Action::Assign { logs, mode } => {
-                consumer.assign(logs, *mode);
-                let ended = operation.ended.filter(|_| !logs.is_empty());
-                consumer.assignment = ended.map(|ended| (id, ended));
-            }
+            Action::Assign { logs, mode } => consumer.assign(logs, *mode, id, operation.ended),
             Action::Transaction { steps, rebalanced } => {
                 // A transaction that was not committed leaves the consumer's position unchanged.
-                let kept = (!operation.is_done()).then(|| consumer.positions.clone());
-                for step in steps {
-                    match step {
-                        Step::Poll(messages) => {
-                            for message in messages {
-                                let is_moved = rebalanced.contains(&message.log);
-                                checker.record(consumer, *message, id, is_moved, findings);
-                            }
-                        }
-                        Step::Seek { log, offset } => drop(consumer.seeks.insert(*log, *offset)),
-                        Step::End { log, offset, since } => {
-                            ends.insert(*log, (id, *offset, *since));
-                        }
-                        Step::Send { .. } => {}
-                    }
-                }
+                let kept =
+                    if operation.is_done() { None } else { Some(consumer.positions.clone()) };
+                checker.replay_steps(consumer, id, steps, rebalanced, findings);
                 if let Some(kept) = kept {
                     consumer.positions = kept;
                 }
             }
         }
     }
-    find_missing_at_end(history, &ends, findings);
-    let counts =
-        find_lost(history, offsets, furthest(checker.skips), furthest(checker.starts), findings);
+
+    find_missing_at_end(history, &checker.ends, findings);
+    let skips = furthest(checker.skips);
+    let starts = furthest(checker.starts);
+    let counts = find_lost(history, offsets, &skips, &starts, findings);
     UndecidedCounts { repeated: checker.repeated, ..counts }
 }
 
@@ -131,8 +118,11 @@ struct Position {
 }
 
 impl Consumer {
-    fn assign(&mut self, logs: &[LogId], mode: AssignMode) {
+    /// Applies the assignment `id`, which completed at `ended`.
+    fn assign(&mut self, logs: &[LogId], mode: AssignMode, id: OperationId, ended: Option<u64>) {
         self.mode = Some(mode);
+        self.assignment = if logs.is_empty() { None } else { ended.map(|ended| (id, ended)) };
+
         if mode == AssignMode::AssignedFromBeginning {
             self.positions.clear();
         }
@@ -142,17 +132,40 @@ impl Consumer {
 
 /// The messages of a log that a consumer skipped, up to but excluding the slot `to`.
 struct Skip {
-    /// The log, and the first skipped slot. In `starts` the time of the assignment replaces the
-    /// slot.
-    from: (LogId, u64),
+    log: LogId,
+    /// The first skipped slot. In `starts` the time of the assignment replaces the slot.
+    from: u64,
     to: u32,
     gap: Gap,
+}
+
+/// A message that the poll `by` returned.
+#[derive(Clone, Copy)]
+struct Delivery {
+    at: Message,
+    slot: u32,
+    by: OperationId,
+}
+
+impl Delivery {
+    /// Returns the skip that starts at `from`, and ends with this delivery.
+    fn skip_from(self, from: u64, before: GapStart) -> Skip {
+        let gap = Gap { before, poll: self.by, after: self.at.offset };
+        Skip { log: self.at.log, from, to: self.slot, gap }
+    }
+}
+
+/// The last operation that found the end of a log, with the fields of its [`Step::End`].
+struct LogEnd {
+    by: OperationId,
+    offset: u64,
+    since: u64,
 }
 
 /// Sorts skips and extends each to the furthest end among those before it. Later logs have greater
 /// slots, so no skip extends into another log.
 fn furthest(mut skips: Vec<Skip>) -> Vec<Skip> {
-    skips.sort_by_key(|skip| skip.from);
+    skips.sort_by_key(|skip| (skip.log, skip.from));
     for index in 1..skips.len() {
         let Skip { to, gap, .. } = skips[index - 1];
         if to > skips[index].to {
@@ -164,13 +177,15 @@ fn furthest(mut skips: Vec<Skip>) -> Vec<Skip> {
 }
 
 /// Returns a gap that covers `slot` and starts at or before `from`.
-fn find_gap(skips: &[Skip], from: (LogId, u64), slot: u32) -> Option<Gap> {
-    let before = skips.partition_point(|skip| skip.from <= from);
+fn find_gap(skips: &[Skip], log: LogId, from: u64, slot: u32) -> Option<Gap> {
+    let before = skips.partition_point(|skip| (skip.log, skip.from) <= (log, from));
     skips[..before].last().filter(|skip| slot < skip.to).map(|skip| skip.gap)
 }
 
+/// Follows the positions of all consumers, and collects what they skipped.
 struct ConsumerChecker<'s> {
     offsets: &'s OffsetIndex,
+    /// For each slot, the first polled slot at or after it.
     next_read: Vec<u32>,
     /// Whether several consumers share logs and the history does not record rebalances.
     is_shared: bool,
@@ -181,113 +196,188 @@ struct ConsumerChecker<'s> {
     skips: Vec<Skip>,
     /// Skips of the messages that were sent after an assignment.
     starts: Vec<Skip>,
+    ends: FxHashMap<LogId, LogEnd>,
+    /// See [`UndecidedCounts::repeated`].
     repeated: u64,
 }
 
 impl ConsumerChecker<'_> {
-    fn record(
+    /// Replays the steps of the transaction `id`, during which the logs `rebalanced` were moved.
+    fn replay_steps(
+        &mut self,
+        consumer: &mut Consumer,
+        id: OperationId,
+        steps: &[Step],
+        rebalanced: &[LogId],
+        findings: &mut Findings<LogViolation>,
+    ) {
+        for step in steps {
+            match step {
+                Step::Poll(messages) => {
+                    for message in messages {
+                        let is_moved = rebalanced.contains(&message.log);
+                        self.record_message(consumer, *message, id, is_moved, findings);
+                    }
+                }
+                Step::Seek { log, offset } => {
+                    consumer.seeks.insert(*log, *offset);
+                }
+                Step::End { log, offset, since } => {
+                    self.ends.insert(*log, LogEnd { by: id, offset: *offset, since: *since });
+                }
+                Step::Send { .. } => {}
+            }
+        }
+    }
+
+    /// Moves a consumer to a message that it polled, and checks the way there. `is_moved` says whether
+    /// a rebalance has invalidated its previous position.
+    fn record_message(
         &mut self,
         consumer: &mut Consumer,
         at: Message,
-        id: OperationId,
+        by: OperationId,
         is_moved: bool,
         findings: &mut Findings<LogViolation>,
     ) {
         let Some(slot) = self.offsets.slot(at.log, at.offset) else { return };
-        let last = consumer.positions.get(&at.log).copied().filter(|_| !is_moved);
-        let is_shared = self.is_shared && consumer.mode == Some(AssignMode::Subscribed);
-        let after = (id, at.offset);
-        let skip =
-            |from, before| Skip { from: (at.log, from), to: slot, gap: Gap { before, after } };
+        let delivery = Delivery { at, slot, by };
+        let previous = consumer.positions.insert(at.log, Position { slot, by });
+
         if let Some(from) = consumer.seeks.remove(&at.log) {
-            if at.offset < from {
-                push(
-                    findings,
-                    AnomalyKind::NonmonotonicPoll,
-                    id,
-                    LogViolation::BeforeSeek { at, from },
-                );
-            }
-            let first = self.offsets.first_from(at.log, from);
-            self.passed_over(skip(u64::from(first), GapStart::Seek(from)), findings);
-            consumer.positions.insert(at.log, Position { slot, by: id });
+            self.check_after_seek(delivery, from, findings);
+        } else if !is_moved && let Some(previous) = previous {
+            self.check_after_previous(consumer, delivery, previous, findings);
+        } else {
+            self.record_first_delivery(consumer, delivery, is_moved);
+        }
+    }
+
+    /// Checks the first delivery after a seek to the offset `from`.
+    fn check_after_seek(
+        &mut self,
+        delivery: Delivery,
+        from: u64,
+        findings: &mut Findings<LogViolation>,
+    ) {
+        let Delivery { at, by, .. } = delivery;
+        if at.offset < from {
+            let proof = LogViolation::BeforeSeek { at, from };
+            report(findings, AnomalyKind::NonmonotonicPoll, by, proof);
+        }
+
+        let first = u64::from(self.offsets.first_from(at.log, from));
+        self.record_skip(delivery.skip_from(first, GapStart::Seek(from)), findings);
+    }
+
+    /// Checks that a delivery directly follows the consumer's previous one from the same log.
+    fn check_after_previous(
+        &mut self,
+        consumer: &Consumer,
+        delivery: Delivery,
+        previous: Position,
+        findings: &mut Findings<LogViolation>,
+    ) {
+        let went_back = delivery.slot <= previous.slot;
+
+        // A rebalance between two operations may have revoked the log and assigned it again.
+        let is_shared = self.is_shared && consumer.mode == Some(AssignMode::Subscribed);
+        if is_shared && previous.by != delivery.by {
+            self.repeated += u64::from(went_back);
             return;
         }
-        match (last, consumer.mode, consumer.assignment) {
-            (None, Some(AssignMode::AssignedFromBeginning), _) => {
-                self.skips.push(skip(u64::from(self.offsets.first(at.log)), GapStart::Beginning));
-            }
-            (None, ..) if is_moved || !self.is_certain => {}
-            (None, None, _) => {
-                self.skips.push(skip(u64::from(self.offsets.first(at.log)), GapStart::Beginning));
-            }
-            (None, Some(_), Some((by, ended))) => {
-                self.starts.push(skip(ended, GapStart::Assignment(by)))
-            }
-            (None, Some(_), None) => {}
-            // A rebalance between two operations may have revoked the log and assigned it again.
-            (Some(last), ..) if is_shared && last.by != id => {
-                self.repeated += u64::from(slot <= last.slot);
-            }
-            (Some(last), ..) => {
-                let offset = self.offsets.slots[last.slot as usize].at.offset;
-                if slot <= last.slot {
-                    let proof = LogViolation::WentBack { at, by: last.by, offset };
-                    push(findings, AnomalyKind::NonmonotonicPoll, id, proof);
-                }
-                let first = u64::from(last.slot) + 1;
-                self.passed_over(skip(first, GapStart::Message(last.by, offset)), findings);
-            }
+
+        let offset = self.offsets.slots[previous.slot as usize].at.offset;
+        if went_back {
+            let proof = LogViolation::WentBack { at: delivery.at, by: previous.by, offset };
+            report(findings, AnomalyKind::NonmonotonicPoll, delivery.by, proof);
         }
-        consumer.positions.insert(at.log, Position { slot, by: id });
+
+        let first = u64::from(previous.slot) + 1;
+        self.record_skip(
+            delivery.skip_from(first, GapStart::Message(previous.by, offset)),
+            findings,
+        );
+    }
+
+    /// Records what a consumer without a position skipped, if it is known where it had to start.
+    fn record_first_delivery(&mut self, consumer: &Consumer, delivery: Delivery, is_moved: bool) {
+        let is_start_known = self.is_certain && !is_moved;
+        let starts_at_beginning = match consumer.mode {
+            Some(mode) => mode == AssignMode::AssignedFromBeginning,
+            None => is_start_known,
+        };
+
+        if starts_at_beginning {
+            let first = u64::from(self.offsets.first(delivery.at.log));
+            self.skips.push(delivery.skip_from(first, GapStart::Beginning));
+        } else if is_start_known && let Some((assignment, ended)) = consumer.assignment {
+            self.starts.push(delivery.skip_from(ended, GapStart::Assignment(assignment)));
+        }
     }
 
     /// Records a skip unless it is empty, and reports its first message that another poll got.
-    fn passed_over(&mut self, skip: Skip, findings: &mut Findings<LogViolation>) {
-        if skip.from.1 >= u64::from(skip.to) {
+    fn record_skip(&mut self, skip: Skip, findings: &mut Findings<LogViolation>) {
+        if skip.from >= u64::from(skip.to) {
             return;
         }
-        let missed = self.next_read[skip.from.1 as usize];
+
+        let missed = self.next_read[skip.from as usize];
         let read = &self.offsets.slots[missed as usize];
-        if let Some(reader) = read.reader.filter(|_| missed < skip.to) {
+        if missed < skip.to
+            && let Some(reader) = read.reader
+        {
             let proof = LogViolation::Skipped { at: read.at, gap: skip.gap, reader };
-            push(findings, AnomalyKind::PollSkip, skip.gap.after.0, proof);
+            report(findings, AnomalyKind::PollSkip, skip.gap.poll, proof);
         }
         self.skips.push(skip);
     }
 }
 
 /// Reports the messages that were acknowledged or polled before a consumer reached the end of their log
-/// without them. `ends` has the last such operation of each log, with the fields of its [`Step::End`].
+/// without them.
 fn find_missing_at_end(
     history: &History,
-    ends: &FxHashMap<LogId, (OperationId, u64, u64)>,
+    ends: &FxHashMap<LogId, LogEnd>,
     findings: &mut Findings<LogViolation>,
 ) {
-    let end = |log| ends.get(&log).map(|(id, ..)| (*id, &history.operations[id.0 as usize]));
     // The messages that are in the final log or already reported.
-    let mut settled = FxHashSet::default();
-    for operation in &history.operations {
-        let is_final = |at: &Message| {
-            ends.get(&at.log).is_some_and(|&(end, offset, since)| {
-                history.operations[end.0 as usize].client == operation.client
-                    || operation.began >= since && at.offset < offset
-            })
-        };
-        settled.extend(operation.what.polled().filter(is_final).map(|at| (at.log, at.value)));
-    }
-    for (id, operation) in numbered(&history.operations).filter(|(_, one)| one.is_done()) {
-        let sent = operation.what.sent();
-        let sent =
-            sent.filter_map(|(log, value, offset)| Some(Message { log, offset: offset?, value }));
+    let mut settled = final_messages(history, ends);
+
+    for (id, operation) in
+        numbered(&history.operations).filter(|(_, operation)| operation.is_done())
+    {
+        let sent = operation
+            .what
+            .sent()
+            .filter_map(|(log, value, offset)| Some(Message { log, offset: offset?, value }));
+
         for at in sent.chain(operation.what.polled()) {
-            if let Some((by, _)) = end(at.log).filter(|(_, end)| operation.is_before(end))
+            if let Some(end) = ends.get(&at.log)
+                && operation.is_before(&history.operations[end.by.0 as usize])
                 && settled.insert((at.log, at.value))
             {
-                push(findings, AnomalyKind::LostWrite, id, LogViolation::MissingAtEnd { at, by });
+                let proof = LogViolation::MissingAtEnd { at, by: end.by };
+                report(findings, AnomalyKind::LostWrite, id, proof);
             }
         }
     }
+}
+
+/// Returns the messages that count as being in the final logs: those that the client who found the
+/// end polled, and those before the end that any client polled after the final polls had begun.
+fn final_messages(history: &History, ends: &FxHashMap<LogId, LogEnd>) -> FxHashSet<(LogId, Value)> {
+    let mut messages = FxHashSet::default();
+    for operation in &history.operations {
+        for at in operation.what.polled() {
+            let Some(end) = ends.get(&at.log) else { continue };
+            let is_same_client = history.operations[end.by.0 as usize].client == operation.client;
+            if is_same_client || (operation.began >= end.since && at.offset < end.offset) {
+                messages.insert((at.log, at.value));
+            }
+        }
+    }
+    messages
 }
 
 /// Reports the messages that a consumer skipped and none got. Counts the committed messages that
@@ -295,8 +385,8 @@ fn find_missing_at_end(
 fn find_lost(
     history: &History,
     offsets: &OffsetIndex,
-    skips: Vec<Skip>,
-    starts: Vec<Skip>,
+    skips: &[Skip],
+    starts: &[Skip],
     findings: &mut Findings<LogViolation>,
 ) -> UndecidedCounts {
     let mut counts = UndecidedCounts::default();
@@ -304,21 +394,26 @@ fn find_lost(
         if !offsets.is_done(history, id) {
             continue;
         }
+
         for (step, (log, value, offset)) in operation.what.sent().enumerate() {
             if offsets.is_read(log, value, offset) {
                 continue;
             }
+
             let slot = offset.and_then(|offset| offsets.slot(log, offset));
-            let over = slot.and_then(|slot| {
-                let by_slot = find_gap(&skips, (log, u64::from(slot)), slot);
-                by_slot.or_else(|| find_gap(&starts, (log, operation.began), slot))
+            let gap = slot.and_then(|slot| {
+                let by_slot = find_gap(skips, log, u64::from(slot), slot);
+                by_slot.or_else(|| find_gap(starts, log, operation.began, slot))
             });
+
+            // A poll of a later message of the transaction proves that this one was sent.
             let mut later = operation.what.sent().skip(step);
             let was_sent = later.any(|(log, value, offset)| offsets.is_read(log, value, offset));
-            match over {
+
+            match gap {
                 Some(gap) => {
                     let at = Message { log, offset: offset.unwrap_or_default(), value };
-                    push(findings, AnomalyKind::LostWrite, id, LogViolation::Lost { at, gap });
+                    report(findings, AnomalyKind::LostWrite, id, LogViolation::Lost { at, gap });
                 }
                 None if operation.is_done() => counts.unread += 1,
                 // The transaction may have been aborted before this message was sent.

@@ -33,11 +33,12 @@ mod producers;
 mod run;
 
 use crate::checker::observation::Observation;
-use crate::checker::support::findings::Findings;
+use crate::checker::support::findings::{Findings, Rank};
 use crate::history::OperationId;
 use crate::names::counted;
 use crate::operation::{Key, Value};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
+use consumers::UndecidedCounts;
 use offsets::OffsetIndex;
 pub use run::check_run;
 
@@ -169,47 +170,66 @@ impl Action {
 /// reached an acknowledged message, which may then still exist.
 pub fn check(history: &History) -> Judgement {
     let mut findings = Findings::new();
-    let offsets = OffsetIndex::of(history, &mut findings);
+    let offsets = OffsetIndex::new(history, &mut findings);
     producers::check(history, &offsets, &mut findings);
     let cycles = commits::check(history, &offsets, &mut findings);
+
     if history.reads_uncommitted {
         findings.retain(|found| found.kind != AnomalyKind::G1c && !is_indirect(found.proof));
     }
+
     let undecided = consumers::check(history, &offsets, &mut findings);
-    let polled = offsets.slots.iter().filter(|slot| slot.reader.is_some()).count() as u64;
-    let messages = |number| counted(number, "acknowledged message");
-    let (verdict, summary) = if polled == 0 {
-        (Verdict::Unknown, "no client polled a message, so nothing can be checked".to_string())
-    } else if undecided.unread > 0 {
-        let what = format!(
-            "no client got {}, and no client is known to have passed over them: they may be lost",
-            messages(undecided.unread)
-        );
-        (Verdict::Unknown, what)
-    } else if undecided.torn > 0 {
-        let what = format!(
-            "a transaction without an answer was delivered in part: no client got {} of it, which may be lost",
-            counted(undecided.torn, "message")
-        );
-        (Verdict::Unknown, what)
-    } else if undecided.repeated > 0 {
-        let what = format!(
-            "consumers that share their logs got messages again, {}: that is allowed after a \
-             rebalance, and the file does not say when there was one",
-            counted(undecided.repeated, "time")
-        );
-        (Verdict::Unknown, what)
-    } else {
-        let logs = counted(history.logs.len() as u64, "log");
-        let what = counted(polled, "message");
-        let twice = match offsets.duplicated() {
-            0 => "none twice".to_string(),
-            number => format!("{number} stored more than once as allowed"),
-        };
-        (Verdict::Pass, format!("{what} in {logs}: none lost, {twice}, all in their order"))
-    };
+
+    let (verdict, summary) = summarize(history, &offsets, &undecided);
     findings
         .judge(NAME, verdict, summary, |candidate| explain::anomaly(history, &cycles, candidate))
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly.
+fn summarize(
+    history: &History,
+    offsets: &OffsetIndex,
+    undecided: &UndecidedCounts,
+) -> (Verdict, String) {
+    let polled = offsets.slots.iter().filter(|slot| slot.reader.is_some()).count() as u64;
+    if polled == 0 {
+        let why = "no client polled a message, so nothing can be checked";
+        return (Verdict::Unknown, why.to_string());
+    }
+    if let Some(why) = why_undecided(undecided) {
+        return (Verdict::Unknown, why);
+    }
+
+    let logs = counted(history.logs.len() as u64, "log");
+    let messages = counted(polled, "message");
+    let twice = match offsets.duplicated() {
+        0 => "none twice".to_string(),
+        number => format!("{number} stored more than once as allowed"),
+    };
+    (Verdict::Pass, format!("{messages} in {logs}: none lost, {twice}, all in their order"))
+}
+
+/// Returns the reason for `unknown`, unless all counts are zero.
+fn why_undecided(counts: &UndecidedCounts) -> Option<String> {
+    if counts.unread > 0 {
+        Some(format!(
+            "no client got {}, and no client is known to have passed over them: they may be lost",
+            counted(counts.unread, "acknowledged message")
+        ))
+    } else if counts.torn > 0 {
+        Some(format!(
+            "a transaction without an answer was delivered in part: no client got {} of it, which may be lost",
+            counted(counts.torn, "message")
+        ))
+    } else if counts.repeated > 0 {
+        Some(format!(
+            "consumers that share their logs got messages again, {}: that is allowed after a \
+             rebalance, and the file does not say when there was one",
+            counted(counts.repeated, "time")
+        ))
+    } else {
+        None
+    }
 }
 
 /// The proof of an anomaly, apart from its culprit.
@@ -245,8 +265,10 @@ enum LogViolation {
 #[derive(Clone, Copy, Debug)]
 struct Gap {
     before: GapStart,
-    /// The poll and the offset that follow the gap.
-    after: (OperationId, u64),
+    /// The poll that follows the gap.
+    poll: OperationId,
+    /// The offset that follows the gap.
+    after: u64,
 }
 
 /// The position from which a consumer should have got all messages.
@@ -267,7 +289,7 @@ fn is_indirect(proof: LogViolation) -> bool {
     matches!(proof, LogViolation::FutureRead { sender, since, .. } if sender != since)
 }
 
-fn push(
+fn report(
     findings: &mut Findings<LogViolation>,
     kind: AnomalyKind,
     culprit: OperationId,
@@ -275,5 +297,6 @@ fn push(
 ) {
     let operations = explain::operations(proof, culprit);
     let span = operations.iter().map(|id| u64::from(id.0.abs_diff(culprit.0))).max();
-    findings.add(kind, culprit, (operations.len() as u64, span.unwrap_or(0)), proof);
+    let rank = Rank { operations: operations.len() as u64, span: span.unwrap_or(0) };
+    findings.add(kind, culprit, rank, proof);
 }

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{History, LogId, LogViolation, Message, push};
+use super::{History, LogId, LogViolation, Message, report};
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
@@ -50,85 +50,105 @@ struct OffsetClaim {
     by: OperationId,
 }
 
+impl OffsetClaim {
+    fn message(&self) -> Message {
+        Message { log: self.log, offset: self.offset, value: self.value }
+    }
+}
+
 impl OffsetIndex {
     /// Builds the index, and reports claims that contradict each other.
-    pub(super) fn of(history: &History, findings: &mut Findings<LogViolation>) -> Self {
+    pub(super) fn new(history: &History, findings: &mut Findings<LogViolation>) -> Self {
         let mut offsets = OffsetIndex {
             slots: Vec::new(),
             firsts: Vec::with_capacity(history.logs.len() + 1),
             sends: sends(history),
             proven: vec![false; history.operations.len()],
         };
-        let mut all = Vec::new();
+
+        // The polls come first, because they prove that unanswered sends were committed.
+        let mut claims = Vec::new();
         for (by, operation) in numbered(&history.operations) {
             for Message { log, offset, value } in operation.what.polled() {
-                all.push(OffsetClaim { log, offset, value, is_sent: false, by });
-                if let Some(sends) = offsets.sends.get_mut(&(log, value)) {
-                    sends.is_read = true;
-                    offsets.proven[sends.by.0 as usize] |= sends.possible == 1;
-                }
+                claims.push(OffsetClaim { log, offset, value, is_sent: false, by });
+                offsets.mark_read(log, value);
             }
         }
-        for (by, _) in numbered(&history.operations).filter(|(by, _)| offsets.is_done(history, *by))
-        {
-            for (log, value, offset) in history.operations[by.0 as usize].what.sent() {
-                let claims = |offset| OffsetClaim { log, offset, value, is_sent: true, by };
-                all.extend(offset.map(claims));
+        for (by, operation) in numbered(&history.operations) {
+            if !offsets.is_done(history, by) {
+                continue;
+            }
+            for (log, value, offset) in operation.what.sent() {
+                let Some(offset) = offset else { continue };
+                claims.push(OffsetClaim { log, offset, value, is_sent: true, by });
             }
         }
-        all.sort_unstable();
-        for same in all.chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset)) {
-            offsets.record(same, history.allows_duplicates, findings);
+
+        claims.sort_unstable();
+        for same_offset in claims.chunk_by(|a, b| (a.log, a.offset) == (b.log, b.offset)) {
+            offsets.record_offset(same_offset, history.allows_duplicates, findings);
         }
         offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
         offsets
     }
 
-    /// Records all claims about one offset.
-    fn record(
+    /// Records that a message was polled.
+    fn mark_read(&mut self, log: LogId, value: Value) {
+        if let Some(sends) = self.sends.get_mut(&(log, value)) {
+            sends.is_read = true;
+            self.proven[sends.by.0 as usize] |= sends.possible == 1;
+        }
+    }
+
+    /// Records all claims about one offset, which are sorted by message.
+    fn record_offset(
         &mut self,
         claims: &[OffsetClaim],
         allows_duplicates: bool,
         findings: &mut Findings<LogViolation>,
     ) {
-        let message = |claim: &OffsetClaim| Message {
-            log: claim.log,
-            offset: claim.offset,
-            value: claim.value,
-        };
+        // The offset holds what its first poll returned, or else what a send was told.
         let read = claims.iter().filter(|claim| !claim.is_sent).min_by_key(|claim| claim.by);
         let first = read.unwrap_or(&claims[0]);
         self.firsts.resize(first.log as usize + 1, self.slots.len() as u32);
-        self.slots.push(OffsetEntry { at: message(first), reader: read.map(|claim| claim.by) });
-        for same in claims.chunk_by(|a, b| a.value == b.value) {
-            let claim = &same[0];
+        self.slots.push(OffsetEntry { at: first.message(), reader: read.map(|claim| claim.by) });
+
+        for same_message in claims.chunk_by(|a, b| a.value == b.value) {
+            let claim = &same_message[0];
             if claim.value != first.value {
-                let proof = LogViolation::OtherMessage {
-                    at: message(claim),
-                    other: first.value,
-                    by: first.by,
-                };
-                push(findings, AnomalyKind::InconsistentOffsets, claim.by, proof);
+                let at = claim.message();
+                let proof = LogViolation::OtherMessage { at, other: first.value, by: first.by };
+                report(findings, AnomalyKind::InconsistentOffsets, claim.by, proof);
             }
-            let sends = self.sends.get_mut(&(claim.log, claim.value));
-            let Some(sends) = sends.filter(|sends| sends.possible > 0) else {
-                let failed = self.sends.get(&(claim.log, claim.value)).map(|sends| sends.by);
-                let kind = match failed {
-                    None => AnomalyKind::Phantom,
-                    Some(_) => AnomalyKind::AbortedRead,
-                };
-                push(findings, kind, claim.by, LogViolation::Unsent { at: message(claim), failed });
-                continue;
-            };
-            sends.offsets += 1;
-            match sends.found {
-                None => sends.found = Some((claim.offset, claim.by)),
-                Some((also, by)) if sends.offsets > sends.possible && !allows_duplicates => {
-                    let proof = LogViolation::StoredTwice { at: message(claim), also, by };
-                    push(findings, AnomalyKind::Duplicate, claim.by, proof);
-                }
-                Some(_) => {}
+            self.record_copy(claim, allows_duplicates, findings);
+        }
+    }
+
+    /// Counts one more offset of a message, and reports it if no send is left to explain it.
+    fn record_copy(
+        &mut self,
+        claim: &OffsetClaim,
+        allows_duplicates: bool,
+        findings: &mut Findings<LogViolation>,
+    ) {
+        let at = claim.message();
+        let Some(sends) = self.sends.get_mut(&(claim.log, claim.value)) else {
+            let proof = LogViolation::Unsent { at, failed: None };
+            return report(findings, AnomalyKind::Phantom, claim.by, proof);
+        };
+        if sends.possible == 0 {
+            let proof = LogViolation::Unsent { at, failed: Some(sends.by) };
+            return report(findings, AnomalyKind::AbortedRead, claim.by, proof);
+        }
+
+        sends.offsets += 1;
+        match sends.found {
+            None => sends.found = Some((claim.offset, claim.by)),
+            Some((also, by)) if sends.offsets > sends.possible && !allows_duplicates => {
+                let proof = LogViolation::StoredTwice { at, also, by };
+                report(findings, AnomalyKind::Duplicate, claim.by, proof);
             }
+            Some(_) => {}
         }
     }
 
@@ -146,10 +166,13 @@ impl OffsetIndex {
 
     /// Returns the slot of an offset that was polled or acknowledged.
     pub(super) fn slot(&self, log: LogId, offset: u64) -> Option<u32> {
-        let first = self.firsts[log as usize];
-        let slots = &self.slots[first as usize..self.firsts[log as usize + 1] as usize];
-        let found = slots.binary_search_by_key(&offset, |slot| slot.at.offset);
-        found.ok().map(|index| first + index as u32)
+        let found = self.slots_of(log).binary_search_by_key(&offset, |slot| slot.at.offset);
+        found.ok().map(|index| self.first(log) + index as u32)
+    }
+
+    fn slots_of(&self, log: LogId) -> &[OffsetEntry] {
+        let log = log as usize;
+        &self.slots[self.firsts[log] as usize..self.firsts[log + 1] as usize]
     }
 
     /// Returns the first slot of a log.
@@ -159,9 +182,7 @@ impl OffsetIndex {
 
     /// Returns the first slot of a log at or after an offset.
     pub(super) fn first_from(&self, log: LogId, offset: u64) -> u32 {
-        let (first, end) = (self.firsts[log as usize], self.firsts[log as usize + 1]);
-        let slots = &self.slots[first as usize..end as usize];
-        first + slots.partition_point(|slot| slot.at.offset < offset) as u32
+        self.first(log) + self.slots_of(log).partition_point(|slot| slot.at.offset < offset) as u32
     }
 
     /// Returns the sender of a message, if only one operation can have sent it.

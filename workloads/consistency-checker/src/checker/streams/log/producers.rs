@@ -1,7 +1,7 @@
 //! Checks that a message whose send ended before another's began has the smaller offset.
 
 use super::offsets::OffsetIndex;
-use super::{History, LogId, LogViolation, Message, push};
+use super::{History, LogId, LogViolation, Message, Operation, report};
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
 use crate::history::OperationId;
@@ -21,51 +21,88 @@ pub(super) fn check(
     offsets: &OffsetIndex,
     findings: &mut Findings<LogViolation>,
 ) {
-    let is_done = |id: &OperationId| offsets.is_done(history, *id);
-    let operations = || numbered(&history.operations).filter(|(id, _)| is_done(id));
-    let mut all: Vec<AcknowledgedSend> = Vec::new();
-    let mut own: Vec<(LogId, u64)> = Vec::new();
-    for (by, operation) in operations() {
-        own.clear();
-        for (log, value, offset) in operation.what.sent() {
-            let Some(offset) = offset.or_else(|| offsets.offset(log, value)) else { continue };
-            all.extend(operation.ended.map(|ended| AcknowledgedSend { log, ended, offset, by }));
-            // The steps of one operation follow each other.
-            match own.iter_mut().find(|(of, _)| *of == log) {
-                None => own.push((log, offset)),
-                Some((_, last)) => {
-                    if *last > offset {
-                        let at = Message { log, offset, value };
-                        let proof = LogViolation::SentBefore { at, by, offset: *last };
-                        push(findings, AnomalyKind::OutOfOrder, by, proof);
-                    }
-                    *last = offset;
-                }
+    let committed =
+        || numbered(&history.operations).filter(|(id, _)| offsets.is_done(history, *id));
+
+    let mut sends: Vec<AcknowledgedSend> = Vec::new();
+    let mut last_offsets = Vec::new();
+    for (by, operation) in committed() {
+        last_offsets.clear();
+        for at in stored_messages(operation, offsets) {
+            if let Some(ended) = operation.ended {
+                sends.push(AcknowledgedSend { log: at.log, ended, offset: at.offset, by });
+            }
+            check_step(at, by, &mut last_offsets, findings);
+        }
+    }
+
+    let sends = SendIndex::new(sends);
+    for (id, operation) in committed() {
+        for at in stored_messages(operation, offsets) {
+            if let Some(earlier) = sends.greatest_before(at.log, operation.began)
+                && earlier.offset > at.offset
+            {
+                let proof = LogViolation::SentBefore { at, by: earlier.by, offset: earlier.offset };
+                report(findings, AnomalyKind::OutOfOrder, id, proof);
             }
         }
     }
-    all.sort_unstable_by_key(|send| (send.log, send.ended));
-    // For each prefix within a log, the send with the greatest offset.
-    let mut greatest: Vec<usize> = (0..all.len()).collect();
-    for index in 1..all.len() {
-        let before = &all[greatest[index - 1]];
-        if before.log == all[index].log && before.offset > all[index].offset {
-            greatest[index] = greatest[index - 1];
-        }
+}
+
+/// Returns the messages that an operation sent, and whose offsets are known.
+fn stored_messages(operation: &Operation, offsets: &OffsetIndex) -> impl Iterator<Item = Message> {
+    operation.what.sent().filter_map(move |(log, value, reported)| {
+        let offset = reported.or_else(|| offsets.offset(log, value))?;
+        Some(Message { log, offset, value })
+    })
+}
+
+/// Compares a send with the previous one of the operation `by` to the same log, because the steps of
+/// one operation follow each other. `last_offsets` has the offset of that send for each log.
+fn check_step(
+    at: Message,
+    by: OperationId,
+    last_offsets: &mut Vec<(LogId, u64)>,
+    findings: &mut Findings<LogViolation>,
+) {
+    let Some((_, last)) = last_offsets.iter_mut().find(|(log, _)| *log == at.log) else {
+        last_offsets.push((at.log, at.offset));
+        return;
+    };
+
+    if *last > at.offset {
+        let proof = LogViolation::SentBefore { at, by, offset: *last };
+        report(findings, AnomalyKind::OutOfOrder, by, proof);
     }
-    for (id, operation) in operations() {
-        for (log, value, offset) in operation.what.sent() {
-            let Some(offset) = offset.or_else(|| offsets.offset(log, value)) else { continue };
-            let before =
-                all.partition_point(|send| (send.log, send.ended) < (log, operation.began));
-            let Some(last) = before.checked_sub(1).map(|index| &all[greatest[index]]) else {
-                continue;
-            };
-            if last.log == log && last.offset > offset {
-                let at = Message { log, offset, value };
-                let proof = LogViolation::SentBefore { at, by: last.by, offset: last.offset };
-                push(findings, AnomalyKind::OutOfOrder, id, proof);
+    *last = at.offset;
+}
+
+/// Finds the greatest offset of a log that had been acknowledged at a given time.
+struct SendIndex {
+    /// Sorted by log and completion.
+    sends: Vec<AcknowledgedSend>,
+    /// For each prefix within a log, the index of the send with the greatest offset.
+    greatest: Vec<usize>,
+}
+
+impl SendIndex {
+    fn new(mut sends: Vec<AcknowledgedSend>) -> SendIndex {
+        sends.sort_unstable_by_key(|send| (send.log, send.ended));
+
+        let mut greatest: Vec<usize> = (0..sends.len()).collect();
+        for index in 1..sends.len() {
+            let before = &sends[greatest[index - 1]];
+            if before.log == sends[index].log && before.offset > sends[index].offset {
+                greatest[index] = greatest[index - 1];
             }
         }
+        SendIndex { sends, greatest }
+    }
+
+    /// Of the sends to `log` that ended before the event `time`, returns that with the greatest offset.
+    fn greatest_before(&self, log: LogId, time: u64) -> Option<&AcknowledgedSend> {
+        let before = self.sends.partition_point(|send| (send.log, send.ended) < (log, time));
+        let send = &self.sends[self.greatest[before.checked_sub(1)?]];
+        if send.log == log { Some(send) } else { None }
     }
 }

@@ -7,7 +7,7 @@ use crate::checker::final_state::tally;
 use crate::checker::observation::observe;
 use crate::checker::support::findings::restore_ids;
 use crate::checker::unjudged;
-use crate::history::{History, Kind};
+use crate::history::{History, Kind, Operation};
 use crate::operation::{Key, Op, Reply, stream};
 use crate::verdict::{Judgement, Verdict};
 
@@ -16,47 +16,19 @@ pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
+
     // A description with a wrong pointer would look like the loss of every message.
     let has_messages =
         |reply: &Reply| matches!(reply, Reply::Polled(messages) if !messages.is_empty());
     if !history.operations.iter().filter_map(|operation| operation.reply()).any(has_messages) {
         return Judgement::unknown(NAME, "no poll returned a message, so nothing can be checked");
     }
-    let (mut ids, mut logs, mut has_end) = (BTreeMap::<Key, LogId>::new(), Vec::new(), Vec::new());
-    let mut first_finals = BTreeMap::<LogId, u64>::new();
-    let (operations, original) = observe(history, |operation| {
-        let (Op::Send { log, .. } | Op::Poll { log, .. }) = &operation.op else { return None };
-        let log = *ids.entry(log.clone()).or_insert_with(|| {
-            logs.push(log.clone());
-            has_end.push(false);
-            logs.len() as LogId - 1
-        });
-        if operation.is_final {
-            first_finals.entry(log).or_insert(operation.invoked.seq);
-        }
-        let steps = match (&operation.op, operation.reply()) {
-            (&Op::Send { value, .. }, Some(&Reply::Sent { offset })) => {
-                vec![Step::Send { log, value, offset: Some(offset) }]
-            }
-            (&Op::Send { value, .. }, _) => vec![Step::Send { log, value, offset: None }],
-            (&Op::Poll { from, .. }, Some(Reply::Polled(messages)))
-                if messages.is_empty() && operation.is_final =>
-            {
-                has_end[log as usize] = true;
-                vec![Step::End { log, offset: from, since: first_finals[&log] }]
-            }
-            (&Op::Poll { from, .. }, Some(Reply::Polled(messages))) => {
-                let message = |&stream::Message { offset, value }| Message { log, offset, value };
-                vec![
-                    Step::Seek { log, offset: from },
-                    Step::Poll(messages.iter().map(message).collect()),
-                ]
-            }
-            _ => return None,
-        };
-        Some(Action::Transaction { steps, rebalanced: Vec::new() })
-    });
+
+    let mut converter = Converter::default();
+    let (operations, original) = observe(history, |operation| converter.convert(operation));
+    let Converter { logs, has_end, .. } = converter;
     let unfinished = has_end.iter().position(|has_end| !has_end).map(|log| logs[log].clone());
+
     let judgement = super::check(&super::History {
         logs,
         operations,
@@ -69,5 +41,65 @@ pub fn check_run(history: &History) -> Judgement {
             Judgement::unknown(NAME, format!("no final poll reached the end of {log}"))
         }
         _ => tally::count_messages(history, restore_ids(judgement, &original)),
+    }
+}
+
+/// Converts sends and polls in order of invocation, and numbers their logs.
+#[derive(Default)]
+struct Converter {
+    ids: BTreeMap<Key, LogId>,
+    /// The name of each log.
+    logs: Vec<Key>,
+    /// For each log, whether a final poll found its end.
+    has_end: Vec<bool>,
+    /// The invocation of the first final operation on each log.
+    first_finals: BTreeMap<LogId, u64>,
+}
+
+impl Converter {
+    /// Returns `None` for an unanswered poll, and for an operation that is not on a log.
+    fn convert(&mut self, operation: &Operation) -> Option<Action> {
+        let (Op::Send { log: name, .. } | Op::Poll { log: name, .. }) = &operation.op else {
+            return None;
+        };
+        let log = self.log_id(name);
+        if operation.is_final {
+            self.first_finals.entry(log).or_insert(operation.invoked.seq);
+        }
+
+        let steps = match (&operation.op, operation.reply()) {
+            (&Op::Send { value, .. }, Some(&Reply::Sent { offset })) => {
+                vec![Step::Send { log, value, offset: Some(offset) }]
+            }
+            (&Op::Send { value, .. }, _) => vec![Step::Send { log, value, offset: None }],
+            (&Op::Poll { from, .. }, Some(Reply::Polled(messages)))
+                if messages.is_empty() && operation.is_final =>
+            {
+                self.has_end[log as usize] = true;
+                vec![Step::End { log, offset: from, since: self.first_finals[&log] }]
+            }
+            (&Op::Poll { from, .. }, Some(Reply::Polled(messages))) => {
+                let message = |&stream::Message { offset, value }| Message { log, offset, value };
+                vec![
+                    Step::Seek { log, offset: from },
+                    Step::Poll(messages.iter().map(message).collect()),
+                ]
+            }
+            _ => return None,
+        };
+        Some(Action::Transaction { steps, rebalanced: Vec::new() })
+    }
+
+    /// Returns the ID of a log, which it gets on its first use.
+    fn log_id(&mut self, name: &Key) -> LogId {
+        if let Some(id) = self.ids.get(name) {
+            return *id;
+        }
+
+        let id = self.logs.len() as LogId;
+        self.ids.insert(name.clone(), id);
+        self.logs.push(name.clone());
+        self.has_end.push(false);
+        id
     }
 }

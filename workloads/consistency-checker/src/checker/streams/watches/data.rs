@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 
 use crate::checker::final_state::final_reads::FinalReads;
 use crate::checker::support::explanation;
-use crate::checker::support::findings::Findings;
+use crate::checker::support::findings::{Candidate, Findings, Rank};
 use crate::checker::support::time::{begin, end};
 use crate::history::{History, Operation};
 use crate::names::counted;
 use crate::operation::{Key, Op, Outcome, Reply, Value};
-use crate::verdict::{AnomalyKind, Judgement, Verdict};
+use crate::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
 pub(crate) const NAME: &str = "watched-data";
 
@@ -34,23 +34,25 @@ pub(crate) fn check(history: &History) -> Judgement {
     let mut unwatched = None;
 
     for (key, WatchedKey { writes, events }) in watched_keys(history) {
-        let Ok([read, ..]) = finals.of_key(key.as_str(), false) else { continue };
+        let Ok(&[read, ..]) = finals.reads_of(key.as_str()) else { continue };
         let Some(Reply::Read(held)) = read.reply() else { continue };
 
+        // A final value that no event showed cannot be compared, unless it is the initial absence.
         let is_initial = held.is_none() && (events.is_empty() || !writes.contains_key(held));
         if !is_initial && events.values().all(|(value, _)| value != held) {
             unwatched.get_or_insert(key);
             continue;
         }
 
-        let Some((revision, (last, watch))) = events.last_key_value() else { continue };
+        let Some((&revision, &(last, watch))) = events.last_key_value() else { continue };
         compared += 1;
         // A write of unknown outcome can take effect between the final read and the final watch.
-        if let Some(write) = writes.get(last)
-            && last != held
+        if let Some(write) = writes.get(&last)
+            && last != *held
             && end(write).min(end(watch)) < begin(read)
         {
-            findings.add(AnomalyKind::LostWrite, write.id, (3, 0), (*revision, *watch, *read));
+            let proof = LostEvent { revision, watch, final_read: read };
+            findings.add(AnomalyKind::LostWrite, write.id, Rank::operations(3), proof);
         }
     }
 
@@ -64,16 +66,27 @@ pub(crate) fn check(history: &History) -> Judgement {
             format!("{} ended with the value of the last event", counted(compared, "key")),
         ),
     };
-    findings.judge(NAME, verdict, summary, |found| {
-        let (revision, watch, read) = found.proof;
-        let sentence = format!(
-            "{}, and {} saw that at revision {revision}, the last of this key. But at the end {}.",
-            explanation::changed(history.operation(found.culprit)),
-            watch.client,
-            explanation::saw(read),
-        );
-        found.anomaly(read.op.key(), [watch.id, read.id], vec![sentence])
-    })
+    findings.judge(NAME, verdict, summary, |found| explain(history, found))
+}
+
+/// The proof that the last event of a key is not in the data.
+#[derive(Clone, Copy)]
+struct LostEvent<'h> {
+    revision: u64,
+    /// The first watch that showed the event.
+    watch: &'h Operation,
+    final_read: &'h Operation,
+}
+
+fn explain(history: &History, found: &Candidate<LostEvent<'_>>) -> Anomaly {
+    let LostEvent { revision, watch, final_read } = found.proof;
+    let sentence = format!(
+        "{}, and {} saw that at revision {revision}, the last of this key. But at the end {}.",
+        explanation::changed(history.operation(found.culprit)),
+        watch.client,
+        explanation::saw(final_read),
+    );
+    found.anomaly(final_read.op.key(), [watch.id, final_read.id], vec![sentence])
 }
 
 fn watched_keys(history: &History) -> BTreeMap<&Key, WatchedKey<'_>> {

@@ -64,10 +64,10 @@ pub(super) fn anomaly(
     operations: &[Operation],
     candidate: &Candidate<WatchViolation<'_>>,
 ) -> Anomaly {
-    let (culprit, proof) = (candidate.culprit, candidate.proof);
     let client = |id: OperationId| operations[id.0 as usize].client;
-    let actor = client(culprit);
-    let sentence = match proof {
+    let actor = client(candidate.culprit);
+
+    let sentence = match candidate.proof {
         WatchViolation::Backwards => {
             format!("{actor} was shown a change whose revision is not greater than the last one.")
         }
@@ -109,22 +109,24 @@ pub(super) fn anomaly(
         ),
         WatchViolation::Diverged { event, other, before } => {
             let seen = format!("{} saw {other} and {actor} saw {event}", client(other.by));
-            let position =
-                before.map_or("First".to_string(), |before| format!("Directly after {before}"));
-            match candidate.kind {
-                AnomalyKind::InconsistentOffsets => {
-                    format!("{seen}: one revision has two changes.")
-                }
-                AnomalyKind::IncompatibleOrder => {
-                    format!("{position}, {seen}. Later each saw the other change as well.")
-                }
-                _ => format!("{position}, {seen}. So one of them missed a change."),
-            }
+            explain_divergence(candidate.kind, &seen, before)
         }
         WatchViolation::MissingAtRevision { unseen, revision } => format!(
             "{actor} had watched up to revision {revision}, like {}, but had not seen {unseen}.",
             client(unseen.by)
         ),
     };
-    candidate.anomaly(&Key::new("watch"), proof.others(), vec![sentence])
+    candidate.anomaly(&Key::new("watch"), candidate.proof.others(), vec![sentence])
+}
+
+/// Explains that two watchers have `seen` different changes directly after the change `before`.
+fn explain_divergence(kind: AnomalyKind, seen: &str, before: Option<&Change>) -> String {
+    let position = before.map_or("First".to_string(), |before| format!("Directly after {before}"));
+    match kind {
+        AnomalyKind::InconsistentOffsets => format!("{seen}: one revision has two changes."),
+        AnomalyKind::IncompatibleOrder => {
+            format!("{position}, {seen}. Later each saw the other change as well.")
+        }
+        _ => format!("{position}, {seen}. So one of them missed a change."),
+    }
 }

@@ -19,9 +19,9 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use crate::checker::observation::{Observation, numbered, observe};
-use crate::checker::support::findings::{Findings, restore_ids};
+use crate::checker::support::findings::{Findings, Rank, restore_ids};
 use crate::checker::unjudged;
-use crate::history::{History, OperationId};
+use crate::history::{self, History, OperationId};
 use crate::operation::stream::Event;
 use crate::operation::{Key, NodeId, Op, Reply, Value};
 use crate::verdict::{AnomalyKind, Judgement, Verdict};
@@ -128,77 +128,93 @@ pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
+
+    let (operations, original) = observe(history, convert);
+    let judgement = restore_ids(check(&operations), &original);
+    if judgement.verdict == Verdict::Pass
+        && let Some(node) = find_silent_node(history)
+    {
+        return Judgement::unknown(NAME, format!("{node} did not answer its final watch"));
+    }
+    judgement
+}
+
+/// Converts a write, a delete or an answered watch of a run.
+fn convert(operation: &history::Operation) -> Option<Action> {
     let change = |Event { key, value, .. }: &Event| match value {
         Some(value) => Change::Write(key.clone(), *value),
         None => Change::Delete(key.clone()),
     };
-    let (operations, original) =
-        observe(history, |operation| match (&operation.op, operation.reply()) {
-            (Op::Write { key, value }, _) => {
-                Some(Action::Write(Change::Write(key.clone(), *value)))
-            }
-            (Op::Delete { key }, _) => Some(Action::Write(Change::Delete(key.clone()))),
-            (Op::Watch { from, .. }, Some(Reply::Watched(watched))) => {
-                let revisions = watched.events.iter().map(|event| event.revision).collect();
-                let (from, compacted, node) = (*from, watched.compacted, operation.node);
-                Some(Action::Watch {
-                    seen: watched.events.iter().map(change).collect(),
-                    span: Span::Revisions { from, revisions, compacted, node },
-                    is_final: operation.is_final,
-                })
-            }
-            _ => None,
-        });
-    let judgement = restore_ids(check(&operations), &original);
-    // A node may refuse watches, but one that leaves them unanswered may have stopped delivering.
-    let finals = history
+
+    match (&operation.op, operation.reply()) {
+        (Op::Write { key, value }, _) => Some(Action::Write(Change::Write(key.clone(), *value))),
+        (Op::Delete { key }, _) => Some(Action::Write(Change::Delete(key.clone()))),
+        (Op::Watch { from, .. }, Some(Reply::Watched(watched))) => {
+            let span = Span::Revisions {
+                from: *from,
+                revisions: watched.events.iter().map(|event| event.revision).collect(),
+                compacted: watched.compacted,
+                node: operation.node,
+            };
+            let seen = watched.events.iter().map(change).collect();
+            Some(Action::Watch { seen, span, is_final: operation.is_final })
+        }
+        _ => None,
+    }
+}
+
+/// Returns a node that left its last final watch unanswered. A node may refuse watches, but one that
+/// leaves them unanswered may have stopped delivering.
+fn find_silent_node(history: &History) -> Option<NodeId> {
+    let last_watches: BTreeMap<NodeId, &history::Operation> = history
         .operations
         .iter()
-        .filter(|watch| watch.is_final && matches!(watch.op, Op::Watch { .. }));
-    let last: BTreeMap<_, _> = finals.filter_map(|watch| Some((watch.node?, watch))).collect();
-    match last.iter().find(|(_, watch)| watch.reply().is_none() && !watch.outcome.is_refusal()) {
-        Some((node, _)) if judgement.verdict == Verdict::Pass => {
-            Judgement::unknown(NAME, format!("{node} did not answer its final watch"))
-        }
-        _ => judgement,
-    }
+        .filter(|watch| watch.is_final && matches!(watch.op, Op::Watch { .. }))
+        .filter_map(|watch| Some((watch.node?, watch)))
+        .collect();
+
+    let (node, _) = last_watches
+        .iter()
+        .find(|(_, watch)| watch.reply().is_none() && !watch.outcome.is_refusal())?;
+    Some(*node)
 }
 
 /// Judges all watchers. The verdict is `unknown` if some changes may not have been delivered yet.
 pub fn check(operations: &[Operation]) -> Judgement {
-    let (writes, twice) = writes(operations);
-    if let Some(change) = twice {
-        let why = format!("{change} was made more than once, so its events look alike");
-        return Judgement::unknown(NAME, why);
-    }
+    let writes = match index_writes(operations) {
+        Ok(writes) => writes,
+        Err(why) => return Judgement::unknown(NAME, why),
+    };
+
     let has_revisions = |operation: &Operation| {
         matches!(operation.what, Action::Watch { span: Span::Revisions { .. }, .. })
     };
     let mut findings = Findings::new();
-    let (verdict, summary) = match operations.iter().any(has_revisions) {
-        true => revisions::check(operations, &writes, &mut findings),
-        false => prefixes::check(operations, &writes, &mut findings),
+    let (verdict, summary) = if operations.iter().any(has_revisions) {
+        revisions::check(operations, &writes, &mut findings)
+    } else {
+        prefixes::check(operations, &writes, &mut findings)
     };
     findings.judge(NAME, verdict, summary, |candidate| explain::anomaly(operations, candidate))
 }
 
 const NOTHING_SEEN: &str = "no watch showed a change, so nothing can be checked";
 
-/// Returns the write of each change, and a change that several writes may have made.
-fn writes(operations: &[Operation]) -> (Writes<'_>, Option<&Change>) {
-    let (mut writes, mut twice) = (Writes::default(), None);
+/// Returns the write of each change: the one that did not fail, if there is one. Fails if several
+/// writes may have made a change.
+fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
+    let mut writes: Writes<'_> = FxHashMap::default();
     for (id, operation) in numbered(operations) {
         let Action::Write(change) = &operation.what else { continue };
-        let before = writes.insert(change, id);
-        let Some(before) = before.filter(|id| !operations[id.0 as usize].is_failed) else {
-            continue;
-        };
-        match operation.is_failed {
-            true => drop(writes.insert(change, before)),
-            false => twice = twice.or(Some(change)),
+
+        let earlier = writes.get(change).copied();
+        if earlier.is_none_or(|earlier| operations[earlier.0 as usize].is_failed) {
+            writes.insert(change, id);
+        } else if !operation.is_failed {
+            return Err(format!("{change} was made more than once, so its events look alike"));
         }
     }
-    (writes, twice)
+    Ok(writes)
 }
 
 /// Compares a sequence of events with the writes.
@@ -211,30 +227,35 @@ fn check_against_writes<'h>(
     let mut seen: FxHashMap<&Change, WatchEvent<'h>> = FxHashMap::default();
     // The event whose write began last, and that write.
     let mut latest: Option<(WatchEvent<'h>, OperationId)> = None;
+
     for &event in events {
         let WatchEvent { change, by, .. } = event;
-        let write = writes.get(change).copied();
-        let Some(write) = write.filter(|write| !operations[write.0 as usize].is_failed) else {
-            let kind = match write {
-                None => AnomalyKind::Phantom,
-                Some(_) => AnomalyKind::AbortedRead,
-            };
-            push(findings, kind, by, WatchViolation::Unwritten { event, failed: write });
+        let Some(&write) = writes.get(change) else {
+            let proof = WatchViolation::Unwritten { event, failed: None };
+            report(findings, AnomalyKind::Phantom, by, proof);
             continue;
         };
-        if let Some(first) = seen.insert(change, event) {
-            push(findings, AnomalyKind::Duplicate, by, WatchViolation::Duplicate { event, first });
+        let written = &operations[write.0 as usize];
+        if written.is_failed {
+            let proof = WatchViolation::Unwritten { event, failed: Some(write) };
+            report(findings, AnomalyKind::AbortedRead, by, proof);
             continue;
         }
-        let written = &operations[write.0 as usize];
+
+        if let Some(first) = seen.insert(change, event) {
+            let proof = WatchViolation::Duplicate { event, first };
+            report(findings, AnomalyKind::Duplicate, by, proof);
+            continue;
+        }
         if operations[by.0 as usize].is_before(written) {
             let proof = WatchViolation::FutureRead { event, write };
-            push(findings, AnomalyKind::FutureRead, by, proof);
+            report(findings, AnomalyKind::FutureRead, by, proof);
         }
+
         match latest {
             Some((after, later)) if written.is_before(&operations[later.0 as usize]) => {
                 let proof = WatchViolation::OutOfOrder { event, write, after, later };
-                push(findings, AnomalyKind::OutOfOrder, by, proof);
+                report(findings, AnomalyKind::OutOfOrder, by, proof);
             }
             // IDs are in order of invocation.
             Some((_, later)) if later > write => {}
@@ -244,6 +265,7 @@ fn check_against_writes<'h>(
 }
 
 impl WatchViolation<'_> {
+    /// Returns the operations that prove the violation together with the culprit.
     fn others(self) -> Vec<OperationId> {
         match self {
             WatchViolation::Backwards | WatchViolation::BeforeStart { .. } => Vec::new(),
@@ -259,7 +281,7 @@ impl WatchViolation<'_> {
     }
 }
 
-fn push<'h>(
+fn report<'h>(
     findings: &mut Findings<WatchViolation<'h>>,
     kind: AnomalyKind,
     culprit: OperationId,
@@ -267,5 +289,6 @@ fn push<'h>(
 ) {
     let others = proof.others();
     let span = others.iter().map(|id| u64::from(id.0.abs_diff(culprit.0))).max();
-    findings.add(kind, culprit, (1 + others.len() as u64, span.unwrap_or(0)), proof);
+    let rank = Rank { operations: 1 + others.len() as u64, span: span.unwrap_or(0) };
+    findings.add(kind, culprit, rank, proof);
 }

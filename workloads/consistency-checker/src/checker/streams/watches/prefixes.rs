@@ -5,7 +5,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     Action, Change, NOTHING_SEEN, Operation, Span, WatchEvent, WatchViolation, Writes,
-    check_against_writes, push,
+    check_against_writes, report,
 };
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
@@ -27,6 +27,34 @@ pub(super) fn check<'h>(
     writes: &Writes<'_>,
     findings: &mut Findings<WatchViolation<'h>>,
 ) -> (Verdict, String) {
+    let logs = collect_logs(operations, findings);
+    for log in &logs {
+        check_against_writes(operations, writes, &log.events, findings);
+    }
+    let Some(longest) = logs.first().filter(|log| !log.events.is_empty()) else {
+        return (Verdict::Unknown, NOTHING_SEEN.to_string());
+    };
+
+    // A log that is invalid by itself would also differ from all others, so compare only valid
+    // logs.
+    let mut unseen = 0;
+    if findings.is_empty() {
+        let seen: FxHashSet<&Change> = longest.events.iter().map(|event| event.change).collect();
+        for log in &logs[1..] {
+            compare(longest, &seen, log, findings);
+        }
+        unseen = find_missed_writes(operations, writes, longest, &seen, findings);
+    }
+
+    summarize(&logs, longest.events.len(), unseen)
+}
+
+/// Returns the log of each client, the longest first. Reports the watches in which the client saw
+/// the revisions go backwards.
+fn collect_logs<'h>(
+    operations: &'h [Operation],
+    findings: &mut Findings<WatchViolation<'h>>,
+) -> Vec<WatcherLog<'h>> {
     let mut logs: FxHashMap<ClientId, WatcherLog<'h>> = FxHashMap::default();
     for (by, operation) in numbered(operations) {
         let Action::Watch { seen, span: Span::Resumed { revision, is_backwards }, is_final } =
@@ -35,8 +63,9 @@ pub(super) fn check<'h>(
             continue;
         };
         if *is_backwards {
-            push(findings, AnomalyKind::OutOfOrder, by, WatchViolation::Backwards);
+            report(findings, AnomalyKind::OutOfOrder, by, WatchViolation::Backwards);
         }
+
         // After a failed watch the client resumes from its earlier position.
         if operation.is_done() {
             let log = logs.entry(operation.client).or_default();
@@ -45,28 +74,16 @@ pub(super) fn check<'h>(
             log.is_final |= is_final;
         }
     }
-    let mut logs: Vec<(ClientId, WatcherLog<'h>)> = logs.into_iter().collect();
-    logs.sort_by_key(|(client, log)| (std::cmp::Reverse(log.events.len()), *client));
-    for (_, log) in &logs {
-        check_against_writes(operations, writes, &log.events, findings);
-    }
-    let Some(((_, longest), others)) =
-        logs.split_first().filter(|((_, log), _)| !log.events.is_empty())
-    else {
-        return (Verdict::Unknown, NOTHING_SEEN.to_string());
-    };
-    // A log that is invalid by itself would also differ from all others, so compare only valid
-    // logs.
-    let mut unseen = 0;
-    if findings.is_empty() {
-        let seen: FxHashSet<&Change> = longest.events.iter().map(|event| event.change).collect();
-        for (_, log) in others {
-            compare(longest, &seen, log, findings);
-        }
-        unseen = find_missed_writes(operations, writes, longest, &seen, findings);
-    }
-    let is_behind = |log: &WatcherLog<'_>| log.is_final && log.events.len() < longest.events.len();
-    let behind = others.iter().filter(|(_, log)| is_behind(log)).count();
+
+    let mut sorted: Vec<(ClientId, WatcherLog<'h>)> = logs.into_iter().collect();
+    sorted.sort_by_key(|(client, log)| (std::cmp::Reverse(log.events.len()), *client));
+    sorted.into_iter().map(|(_, log)| log).collect()
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly. The longest log has
+/// `changes` changes, and lacks `unseen` acknowledged writes.
+fn summarize(logs: &[WatcherLog<'_>], changes: usize, unseen: u64) -> (Verdict, String) {
+    let behind = logs.iter().filter(|log| log.is_final && log.events.len() < changes).count();
     if unseen > 0 {
         let writes = counted(unseen, "acknowledged write");
         (Verdict::Unknown, format!("no watcher saw {writes}: the watches may have ended before"))
@@ -75,7 +92,7 @@ pub(super) fn check<'h>(
         (Verdict::Unknown, format!("{clients} had not seen all changes when the last watch ended"))
     } else {
         let clients = counted(logs.len() as u64, "client");
-        let changes = counted(longest.events.len() as u64, "change");
+        let changes = counted(changes as u64, "change");
         let summary = format!("{clients} saw {changes}: none missed, none twice, in one order");
         (Verdict::Pass, summary)
     }
@@ -89,28 +106,38 @@ fn compare<'h>(
     findings: &mut Findings<WatchViolation<'h>>,
 ) {
     let mut pairs = longest.events.iter().zip(&log.events);
-    let Some(position) = pairs.position(|(one, other)| one.change != other.change) else {
-        if let Some(&unseen) = longest.events.get(log.events.len())
-            && let Some(revision) = log.revision.filter(|_| log.revision == longest.revision)
-        {
-            let last = log.events.last().map_or(unseen.by, |event| event.by);
-            push(
-                findings,
-                AnomalyKind::PollSkip,
-                last,
-                WatchViolation::MissingAtRevision { unseen, revision },
-            );
-        }
-        return;
+    let Some(position) = pairs.position(|(expected, event)| expected.change != event.change) else {
+        return check_complete(longest, log, findings);
     };
-    let (other, event) = (longest.events[position], log.events[position]);
+    let other = longest.events[position];
+    let event = log.events[position];
+
+    // If each watcher saw the other's change as well, only their orders differ.
     let is_later = log.events[position..].iter().any(|event| event.change == other.change);
-    let kind = match seen.contains(event.change) && is_later {
-        true => AnomalyKind::IncompatibleOrder,
-        false => AnomalyKind::PollSkip,
+    let kind = if seen.contains(event.change) && is_later {
+        AnomalyKind::IncompatibleOrder
+    } else {
+        AnomalyKind::PollSkip
     };
+
     let before = position.checked_sub(1).map(|position| log.events[position].change);
-    push(findings, kind, event.by, WatchViolation::Diverged { event, other, before });
+    report(findings, kind, event.by, WatchViolation::Diverged { event, other, before });
+}
+
+/// Reports a proper prefix of `longest` whose watcher had reached the same revision.
+fn check_complete<'h>(
+    longest: &WatcherLog<'h>,
+    log: &WatcherLog<'h>,
+    findings: &mut Findings<WatchViolation<'h>>,
+) {
+    if let Some(&unseen) = longest.events.get(log.events.len())
+        && let Some(revision) = log.revision
+        && longest.revision == Some(revision)
+    {
+        let last = log.events.last().map_or(unseen.by, |event| event.by);
+        let proof = WatchViolation::MissingAtRevision { unseen, revision };
+        report(findings, AnomalyKind::PollSkip, last, proof);
+    }
 }
 
 /// Reports the acknowledged writes that the longest log skipped. Returns the number of writes that
@@ -122,20 +149,22 @@ fn find_missed_writes<'h>(
     seen: &FxHashSet<&Change>,
     findings: &mut Findings<WatchViolation<'h>>,
 ) -> u64 {
+    // The event whose write began last. IDs are in order of invocation.
     let written = longest.events.iter().map(|event| (writes[event.change], *event));
     let Some((later, after)) = written.max_by_key(|(write, _)| *write) else { return 0 };
+
     let mut unseen = 0;
     for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
-        match &operation.what {
-            Action::Write(change) if !seen.contains(change) => {
-                if operation.is_before(&operations[later.0 as usize]) {
-                    let proof = WatchViolation::Missed { change, after, later };
-                    push(findings, AnomalyKind::PollSkip, id, proof);
-                } else {
-                    unseen += 1;
-                }
-            }
-            _ => {}
+        let Action::Write(change) = &operation.what else { continue };
+        if seen.contains(change) {
+            continue;
+        }
+
+        if operation.is_before(&operations[later.0 as usize]) {
+            let proof = WatchViolation::Missed { change, after, later };
+            report(findings, AnomalyKind::PollSkip, id, proof);
+        } else {
+            unseen += 1;
         }
     }
     unseen

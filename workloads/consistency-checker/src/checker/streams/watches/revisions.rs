@@ -10,7 +10,7 @@ use rustc_hash::FxHashSet;
 
 use super::{
     Action, Change, NOTHING_SEEN, Operation, Span, WatchEvent, WatchViolation, Writes,
-    check_against_writes, push,
+    check_against_writes, report,
 };
 use crate::checker::observation::numbered;
 use crate::checker::support::findings::Findings;
@@ -47,58 +47,96 @@ pub(super) fn check<'h>(
     findings: &mut Findings<WatchViolation<'h>>,
 ) -> (Verdict, String) {
     let watches = valid_watches(operations, writes, findings);
-    let mut changes = Changes::new();
-    for &(revision, event) in watches.iter().flat_map(|watch| &watch.events) {
-        let other = *changes.entry(revision).or_insert(event);
-        if other.change != event.change {
-            let proof = WatchViolation::Diverged { event, other, before: None };
-            push(findings, AnomalyKind::InconsistentOffsets, event.by, proof);
-        }
-    }
+    let changes = merge_watches(&watches, findings);
+
     let merged: Vec<WatchEvent<'h>> = changes.values().copied().collect();
     check_against_writes(operations, writes, &merged, findings);
-    for Watch { from, events, .. } in &watches {
-        let mut pairs = changes.range(from..).zip(events);
-        if let Some(((_, &missed), &(_, next))) = pairs.find(|((due, _), (got, _))| *due != got) {
-            let proof =
-                WatchViolation::Skipped { missed, write: writes[missed.change], next, from: *from };
-            push(findings, AnomalyKind::PollSkip, next.by, proof);
-        }
+    for watch in &watches {
+        report_skip(watch, &changes, writes, findings);
     }
     let unseen = find_missed_writes(operations, writes, &watches, &changes, findings);
 
     let is_acknowledged =
         |event: &WatchEvent<'_>| operations[writes[event.change].0 as usize].is_done();
-    let Some((&last, _)) = changes.iter().rfind(|(_, event)| is_acknowledged(event)) else {
-        return (Verdict::Unknown, NOTHING_SEEN.to_string());
-    };
+    match changes.iter().rfind(|(_, event)| is_acknowledged(event)) {
+        Some((&last, _)) => summarize(&watches, changes.len() as u64, last, &unseen),
+        None => (Verdict::Unknown, NOTHING_SEEN.to_string()),
+    }
+}
+
+/// Returns the change at each revision, and reports the watches that saw another one there.
+fn merge_watches<'h>(
+    watches: &[Watch<'h>],
+    findings: &mut Findings<WatchViolation<'h>>,
+) -> Changes<'h> {
+    let mut changes = Changes::new();
+    for &(revision, event) in watches.iter().flat_map(|watch| &watch.events) {
+        let other = *changes.entry(revision).or_insert(event);
+        if other.change != event.change {
+            let proof = WatchViolation::Diverged { event, other, before: None };
+            report(findings, AnomalyKind::InconsistentOffsets, event.by, proof);
+        }
+    }
+    changes
+}
+
+/// Reports the first known change that a watch passed over.
+fn report_skip<'h>(
+    watch: &Watch<'h>,
+    changes: &Changes<'h>,
+    writes: &Writes<'_>,
+    findings: &mut Findings<WatchViolation<'h>>,
+) {
+    let from = watch.from;
+    for ((&due, &missed), &(revision, next)) in changes.range(from..).zip(&watch.events) {
+        if revision != due {
+            let proof =
+                WatchViolation::Skipped { missed, write: writes[missed.change], next, from };
+            report(findings, AnomalyKind::PollSkip, next.by, proof);
+            return;
+        }
+    }
+}
+
+/// Returns the verdict and the summary for the case that there is no anomaly. The watches saw this
+/// many `changes`, and `last` is the greatest revision of an acknowledged one.
+fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) -> (Verdict, String) {
+    // For each node, whether one of its final watches reached that revision, or found it compacted.
     let mut has_finished: BTreeMap<Option<NodeId>, bool> = BTreeMap::new();
     for watch in watches.iter().filter(|watch| watch.is_final) {
         *has_finished.entry(watch.node).or_default() |= watch.compacted > Some(last)
             || watch.events.last().is_some_and(|(revision, _)| *revision >= last);
     }
+
     let writes = |number| counted(number, "acknowledged write");
-    let seen = counted(changes.len() as u64, "change");
-    let why = if has_finished.is_empty() {
-        "no final watch was answered".to_string()
-    } else if unseen.late > 0 {
-        format!("no watcher saw {}: the watches may have ended before", writes(unseen.late))
-    } else if let Some((node, _)) = has_finished.iter().find(|(_, has_finished)| !**has_finished) {
+    let seen = counted(changes, "change");
+    let undecided = |why: String| (Verdict::Unknown, why);
+
+    if has_finished.is_empty() {
+        return undecided("no final watch was answered".to_string());
+    }
+    if unseen.late > 0 {
+        let late = writes(unseen.late);
+        return undecided(format!("no watcher saw {late}: the watches may have ended before"));
+    }
+    if let Some((node, _)) = has_finished.iter().find(|(_, has_finished)| !**has_finished) {
         let node = node.map_or(String::new(), |node| format!(" at {node}"));
-        format!("the final watch{node} did not reach revision {last}, which other watches saw")
-    } else if unseen.compacted > changes.len() as u64 {
-        format!(
-            "watchers saw only {seen}; {} may have been compacted first",
-            writes(unseen.compacted)
-        )
-    } else {
-        let mut summary = format!("{seen} watched: none missed, none twice, in one order");
-        if unseen.compacted > 0 {
-            summary += &format!("; {} not checked because of compaction", writes(unseen.compacted));
-        }
-        return (Verdict::Pass, summary);
-    };
-    (Verdict::Unknown, why)
+        return undecided(format!(
+            "the final watch{node} did not reach revision {last}, which other watches saw"
+        ));
+    }
+    if unseen.compacted > changes {
+        let compacted = writes(unseen.compacted);
+        return undecided(format!(
+            "watchers saw only {seen}; {compacted} may have been compacted first"
+        ));
+    }
+
+    let mut summary = format!("{seen} watched: none missed, none twice, in one order");
+    if unseen.compacted > 0 {
+        summary += &format!("; {} not checked because of compaction", writes(unseen.compacted));
+    }
+    (Verdict::Pass, summary)
 }
 
 /// Checks each watch by itself. An invalid one would also differ from all others, so it is left out.
@@ -111,26 +149,27 @@ fn valid_watches<'h>(
     for (by, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
         let Action::Watch { seen, span, is_final } = &operation.what else { continue };
         let &Span::Revisions { from, ref revisions, compacted, node } = span else { continue };
-        let event =
-            |(change, revision): (_, &u64)| WatchEvent { change, revision: Some(*revision), by };
-        let events: Vec<WatchEvent<'h>> = seen.iter().zip(revisions).map(event).collect();
-        let found = findings.count();
+        let events: Vec<WatchEvent<'h>> = seen
+            .iter()
+            .zip(revisions)
+            .map(|(change, revision)| WatchEvent { change, revision: Some(*revision), by })
+            .collect();
+
+        let found_before = findings.count();
         if let Some(&event) = events.iter().find(|event| event.revision < Some(from)) {
-            push(
-                findings,
-                AnomalyKind::NonmonotonicPoll,
-                by,
-                WatchViolation::BeforeStart { event, from },
-            );
+            let proof = WatchViolation::BeforeStart { event, from };
+            report(findings, AnomalyKind::NonmonotonicPoll, by, proof);
         }
         check_against_writes(operations, writes, &events, findings);
-        if findings.count() > found {
+        if findings.count() > found_before {
             continue;
         }
-        if !revisions.is_sorted_by(|one, next| one < next) {
-            push(findings, AnomalyKind::OutOfOrder, by, WatchViolation::Backwards);
+
+        if !revisions.is_sorted_by(|previous, next| previous < next) {
+            report(findings, AnomalyKind::OutOfOrder, by, WatchViolation::Backwards);
             continue;
         }
+
         let events = revisions.iter().copied().zip(events).collect();
         watches.push(Watch { from, events, compacted, node, is_final: *is_final });
     }
@@ -147,39 +186,33 @@ fn find_missed_writes<'h>(
     findings: &mut Findings<WatchViolation<'h>>,
 ) -> Unseen {
     // A change that only an invalid watch showed was seen too.
-    let seen = operations.iter().flat_map(|operation| match &operation.what {
-        Action::Watch { seen, .. } => &seen[..],
-        Action::Write(_) => &[],
-    });
-    let seen: FxHashSet<&Change> = seen.collect();
-    let changes: Vec<(u64, WatchEvent<'h>)> =
-        changes.iter().map(|(at, event)| (*at, *event)).collect();
-    let write = |(_, event): &(u64, WatchEvent<'_>)| &operations[writes[event.change].0 as usize];
-    // The latest invocation up to each change, and the earliest completion from each change on.
-    let mut began: Vec<u64> = changes.iter().map(|change| write(change).began).collect();
-    let mut ended: Vec<u64> =
-        changes.iter().map(|change| write(change).ended.unwrap_or(u64::MAX)).collect();
-    for index in 1..changes.len() {
-        began[index] = began[index].max(began[index - 1]);
-        let back = changes.len() - 1 - index;
-        ended[back] = ended[back].min(ended[back + 1]);
+    let mut seen: FxHashSet<&Change> = FxHashSet::default();
+    for operation in operations {
+        if let Action::Watch { seen: shown, .. } = &operation.what {
+            seen.extend(shown);
+        }
     }
+
+    let timeline = ChangeTimeline::new(operations, writes, changes);
     let covered = covered(watches);
     let compacted = watches.iter().filter_map(|watch| watch.compacted).max();
+
     let mut unseen = Unseen::default();
     for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
         let Action::Write(change) = &operation.what else { continue };
         if seen.contains(change) {
             continue;
         }
-        let earlier = &changes[..ended.partition_point(|ended| *ended < operation.began)];
-        let lowest = earlier.last().map_or(1, |(revision, _)| revision.saturating_add(1));
+
+        // Find the lowest revision that the write can have without a watch covering it.
+        let lowest = timeline.lowest_revision(operation);
         let range = covered[..covered.partition_point(|(from, _)| *from <= lowest)].last();
         let uncovered = range.map_or(lowest, |(_, to)| lowest.max(*to));
-        match changes.get(began.partition_point(|began| Some(*began) < operation.ended)) {
-            Some(&(revision, after)) if uncovered >= revision => {
+
+        match timeline.first_change_after(operation) {
+            Some((revision, after)) if uncovered >= revision => {
                 let proof = WatchViolation::Missed { change, after, later: writes[after.change] };
-                push(findings, AnomalyKind::PollSkip, id, proof);
+                report(findings, AnomalyKind::PollSkip, id, proof);
             }
             _ if Some(uncovered) < compacted => unseen.compacted += 1,
             _ => unseen.late += 1,
@@ -188,11 +221,55 @@ fn find_missed_writes<'h>(
     unseen
 }
 
+/// Places a write among the known changes by real time.
+struct ChangeTimeline<'h> {
+    /// In the order of their revisions.
+    changes: Vec<(u64, WatchEvent<'h>)>,
+    /// The latest invocation of a write up to each change.
+    began: Vec<u64>,
+    /// The earliest completion of a write from each change on.
+    ended: Vec<u64>,
+}
+
+impl<'h> ChangeTimeline<'h> {
+    fn new(operations: &[Operation], writes: &Writes<'_>, changes: &Changes<'h>) -> Self {
+        let mut began: Vec<u64> = Vec::with_capacity(changes.len());
+        let mut ended: Vec<u64> = Vec::with_capacity(changes.len());
+        for event in changes.values() {
+            let write = &operations[writes[event.change].0 as usize];
+            began.push(write.began);
+            ended.push(write.ended.unwrap_or(u64::MAX));
+        }
+
+        for index in 1..changes.len() {
+            began[index] = began[index].max(began[index - 1]);
+            let back = changes.len() - 1 - index;
+            ended[back] = ended[back].min(ended[back + 1]);
+        }
+
+        let changes = changes.iter().map(|(revision, event)| (*revision, *event)).collect();
+        ChangeTimeline { changes, began, ended }
+    }
+
+    /// Returns the lowest revision that follows all changes that ended before `write` began.
+    fn lowest_revision(&self, write: &Operation) -> u64 {
+        let earlier = self.ended.partition_point(|ended| *ended < write.began);
+        self.changes[..earlier].last().map_or(1, |(revision, _)| revision.saturating_add(1))
+    }
+
+    /// Returns the first change that began after `write` ended, with its revision.
+    fn first_change_after(&self, write: &Operation) -> Option<(u64, WatchEvent<'h>)> {
+        let index = self.began.partition_point(|began| Some(*began) < write.ended);
+        self.changes.get(index).copied()
+    }
+}
+
 /// Returns the revisions that the watches cover, as sorted and maximal ranges that exclude their ends.
 fn covered(watches: &[Watch<'_>]) -> Vec<(u64, u64)> {
     let range = |watch: &Watch<'_>| Some((watch.from, watch.events.last()?.0.saturating_add(1)));
     let mut ranges: Vec<(u64, u64)> = watches.iter().filter_map(range).collect();
     ranges.sort_unstable();
+
     ranges.dedup_by(|next, kept| {
         let is_adjacent = next.0 <= kept.1;
         if is_adjacent {

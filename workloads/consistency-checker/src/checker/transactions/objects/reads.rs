@@ -1,265 +1,466 @@
 //! Finds the version that a read saw, and the anomalies that a single read shows under any order.
 
-use super::{MicroOp, Node, Object, OwnSteps, Reader, TxnEvidence, Version, VersionInfo, Writer};
+use rustc_hash::FxHashSet;
+
+use super::{LongestRead, MicroOp, Node, Object, Overwrite, OwnSteps, Parser};
+use super::{TxnEvidence, Version, VersionInfo};
 use crate::checker::support::findings::{Candidate, Findings, Rank};
-use crate::history::{Operation, OperationId};
-use crate::operation::{Op, Value};
+use crate::history::{History, OperationId};
+use crate::operation::{Op, Outcome, Value};
 use crate::verdict::AnomalyKind;
 
-impl<'h> Reader<'h> {
-    /// Checks a read of a list, and returns the version that it saw.
-    pub(super) fn list(
+/// A step that reads an object.
+#[derive(Clone, Copy)]
+struct ReadStep {
+    reader: OperationId,
+    /// The index of the step within its transaction.
+    index: usize,
+    object: u32,
+    /// Whether the request has an idempotency key, so that this may be a retry.
+    may_be_retry: bool,
+}
+
+impl Parser<'_> {
+    /// Checks every read, and returns the versions that each transaction read from others.
+    pub(super) fn check_reads(
         &mut self,
-        operation: &Operation,
-        at: usize,
-        object: u32,
-        values: &'h [Value],
+        history: &History,
+        findings: &mut Findings<TxnEvidence>,
+    ) -> Vec<(Node, Version)> {
+        self.own.fill(OwnSteps::NONE);
+        let mut reads = Vec::new();
+
+        for operation in &history.operations {
+            let node = operation.id.0;
+            if !self.is_included[node as usize] {
+                continue;
+            }
+            self.answered += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
+
+            let may_be_retry = matches!(operation.op, Op::Once { .. });
+            let first = self.starts[node as usize];
+            for index in 0..self.steps_of(node).len() {
+                let (object, step) = self.steps[first + index];
+                let read = ReadStep { reader: operation.id, index, object, may_be_retry };
+                let version = match step {
+                    MicroOp::List(values) => self.check_list_read(read, values, findings),
+                    MicroOp::Read(value) => self.check_register_read(read, value, findings),
+                    MicroOp::Write(value) => {
+                        OwnSteps::for_node(&mut self.own[object as usize], node).write(value);
+                        continue;
+                    }
+                    MicroOp::Append(_) => continue,
+                };
+
+                self.answered_reads += 1;
+                reads.extend(version.map(|version| (node, version)));
+            }
+        }
+        reads
+    }
+
+    /// Checks a read of a list, and returns the version that it saw.
+    fn check_list_read(
+        &mut self,
+        read: ReadStep,
+        values: &[Value],
         findings: &mut Findings<TxnEvidence>,
     ) -> Option<Version> {
-        let id = operation.id;
-        let first = self.starts[id.0 as usize];
-        let mut push = |kind, operations, proof| findings.push(found(kind, id, operations, proof));
-        let steps = self.of(id.0);
-        let appended = |(other, step): &(u32, MicroOp<'h>)| match step {
-            MicroOp::Append(value) if *other == object => Some(*value),
-            _ => None,
-        };
-        let later = steps[at - first + 1..].iter().filter_map(appended);
-        // A retried request may return the effect of its first attempt.
-        if let Some(value) = later.into_iter().find(|value| values.contains(value))
-            && !matches!(operation.op, Op::Once { .. })
-        {
-            push(AnomalyKind::FutureRead, 1, TxnEvidence::Ahead { object, value });
-        }
-        let writer = |value: Value| {
-            self.written[object as usize]
-                .get(&value)
-                .filter(|version| !version.failed)
-                .map(|version| OperationId(version.by))
-        };
-        let before = &steps[..at - first];
-        let is_first = before.iter().all(|(other, _)| *other != object);
-        if !is_first
-            && let Some(between) = difference(before, object, values)
-            // An invalid element is reported instead, as the more specific anomaly.
-            && between.iter().flatten().all(|value| writer(*value).is_some())
-        {
-            let between = between.map(|value| writer(value?));
-            let own: Vec<Value> = before.iter().filter_map(appended).collect();
-            let misses_own_write = !values.ends_with(&own);
-            push(
-                AnomalyKind::Internal,
-                1,
-                TxnEvidence::Internal { object, between, misses_own_write },
-            );
-        }
-        let Object { is_incompatible, known, longest, .. } = self.objects[object as usize];
-        let (all_by, all) = longest?;
-        let (mut is_prefix, mut count) = (all.starts_with(values), values.len());
+        self.check_against_later_appends(read, values, findings);
+        self.check_against_earlier_steps(read, values, findings);
+
         // Check the elements only if this read differs from the longest one, or that has invalid
-        // elements.
-        if known <= all.len() || !is_prefix {
-            let mut seen = rustc_hash::FxHashSet::default();
-            let (mut is_right, mut aborted) = (true, false);
-            for value in values {
-                match self.written[object as usize].get(value) {
-                    None => push(
-                        AnomalyKind::Phantom,
-                        1,
-                        TxnEvidence::Phantom { object, value: *value },
-                    ),
-                    Some(writer) if writer.failed => {
-                        let by = OperationId(writer.by);
-                        if !std::mem::replace(&mut aborted, true) {
-                            push(
-                                AnomalyKind::G1a,
-                                2,
-                                TxnEvidence::Aborted { object, value: *value, by },
-                            );
-                        }
-                    }
-                    Some(writer) if !seen.insert(*value) => {
-                        let by = OperationId(writer.by);
-                        push(
-                            AnomalyKind::Duplicate,
-                            2,
-                            TxnEvidence::Twice { object, value: *value, by },
-                        );
-                    }
-                    Some(_) => continue,
-                }
-                is_right = false;
-            }
-            let differ = self
-                .committed(object, all)
-                .zip(self.committed(object, values))
-                .find(|(one, other)| one != other);
-            count = self.committed(object, values).count();
-            is_prefix = differ.is_none() && count <= self.committed(object, all).count();
-            if let (true, Some((one, other))) = (is_right && !is_incompatible, differ) {
-                let (other_by, values) = (OperationId(all_by), [*one, *other]);
-                let proof = TxnEvidence::Forked { object, other: other_by, values };
-                push(AnomalyKind::IncompatibleOrder, 4, proof);
-            }
-            self.objects[object as usize].has_aborted |= aborted;
-        }
-        if let Some(value) = values.last()
-            && let Some(Writer { by, failed: false, is_intermediate: true, .. }) =
-                self.written[object as usize].get(value)
-            && *by != id.0
-        {
-            let by = OperationId(*by);
-            let then = self.next_values[&(object, *value)];
-            push(
-                AnomalyKind::G1b,
-                2,
-                TxnEvidence::Intermediate { object, value: *value, then, by },
-            );
-        }
-        if !is_prefix {
-            self.objects[object as usize].is_incompatible = true;
+        // elements. Without any, the initial version and every element are of known order.
+        let Object { known, longest, .. } = self.objects[read.object as usize];
+        let longest = longest?;
+        let prefix_length = if known > longest.values.len() && longest.values.starts_with(values) {
+            Some(values.len())
+        } else {
+            let are_valid = self.check_elements(read, values, findings);
+            self.compare_with_longest(read, values, longest, are_valid, findings)
+        };
+        self.check_last_element(read, values, findings);
+
+        let object = &mut self.objects[read.object as usize];
+        let Some(prefix_length) = prefix_length else {
+            object.is_incompatible = true;
             return None;
-        }
+        };
+
         // Skip the transaction's own appends: it depends on the last element of another
         // transaction.
-        let order = self.objects[object as usize].order.get(..=count)?;
-        order.iter().rev().find(|version| self.versions[**version as usize].by != id.0).copied()
+        let seen = object.order.get(..=prefix_length)?;
+        seen.iter().rfind(|version| self.versions[**version as usize].by != read.reader.0).copied()
+    }
+
+    /// Reports a read of an element that its own transaction appended only later.
+    fn check_against_later_appends(
+        &self,
+        read: ReadStep,
+        values: &[Value],
+        findings: &mut Findings<TxnEvidence>,
+    ) {
+        // A retried request may return the effect of its first attempt.
+        if read.may_be_retry {
+            return;
+        }
+
+        let ReadStep { reader, index, object, .. } = read;
+        let later_steps = &self.steps_of(reader.0)[index + 1..];
+        if let Some(value) = appends(later_steps, object).find(|value| values.contains(value)) {
+            report(findings, reader, TxnEvidence::Ahead { object, value });
+        }
+    }
+
+    /// Reports a read of a list that contradicts what its own transaction read or appended before.
+    fn check_against_earlier_steps(
+        &self,
+        read: ReadStep,
+        values: &[Value],
+        findings: &mut Findings<TxnEvidence>,
+    ) {
+        let ReadStep { reader, index, object, .. } = read;
+        let earlier_steps = &self.steps_of(reader.0)[..index];
+        let Some(differing) = first_difference(earlier_steps, object, values) else { return };
+
+        // An invalid element is reported instead, as the more specific anomaly.
+        if differing.iter().flatten().any(|value| self.unfailed_writer(object, *value).is_none()) {
+            return;
+        }
+
+        let between = differing.map(|value| self.unfailed_writer(object, value?));
+        let own_appends: Vec<Value> = appends(earlier_steps, object).collect();
+        let misses_own_write = !values.ends_with(&own_appends);
+        report(findings, reader, TxnEvidence::Internal { object, between, misses_own_write });
+    }
+
+    /// Returns the transaction that wrote a value, unless it failed.
+    fn unfailed_writer(&self, object: u32, value: Value) -> Option<OperationId> {
+        let writer = self.written[object as usize].get(&value)?;
+        if writer.failed { None } else { Some(OperationId(writer.by)) }
+    }
+
+    /// Reports the unwritten, aborted and duplicate elements of a read. Returns whether it has none.
+    fn check_elements(
+        &mut self,
+        read: ReadStep,
+        values: &[Value],
+        findings: &mut Findings<TxnEvidence>,
+    ) -> bool {
+        let ReadStep { reader, object, .. } = read;
+        let mut seen = FxHashSet::default();
+        let mut are_valid = true;
+        let mut has_aborted = false;
+
+        for value in values.iter().copied() {
+            match self.written[object as usize].get(&value) {
+                None => report(findings, reader, TxnEvidence::Phantom { object, value }),
+                Some(writer) if writer.failed => {
+                    if !has_aborted {
+                        let by = OperationId(writer.by);
+                        report(findings, reader, TxnEvidence::Aborted { object, value, by });
+                    }
+                    has_aborted = true;
+                }
+                Some(writer) if !seen.insert(value) => {
+                    let by = OperationId(writer.by);
+                    report(findings, reader, TxnEvidence::Twice { object, value, by });
+                }
+                Some(_) => continue,
+            }
+            are_valid = false;
+        }
+
+        self.objects[object as usize].has_aborted |= has_aborted;
+        are_valid
+    }
+
+    /// Compares a read with the longest one, both without the elements of failed transactions. Returns
+    /// its length if it is a prefix. A difference is reported only if the elements `are_valid`.
+    fn compare_with_longest(
+        &self,
+        read: ReadStep,
+        values: &[Value],
+        longest: LongestRead<'_>,
+        are_valid: bool,
+        findings: &mut Findings<TxnEvidence>,
+    ) -> Option<usize> {
+        let ReadStep { reader, object, .. } = read;
+        let mut pairs = self.committed(object, longest.values).zip(self.committed(object, values));
+
+        if let Some((expected, actual)) = pairs.find(|(expected, actual)| expected != actual) {
+            if are_valid && !self.objects[object as usize].is_incompatible {
+                let other = OperationId(longest.reader);
+                let values = [*expected, *actual];
+                report(findings, reader, TxnEvidence::Forked { object, other, values });
+            }
+            return None;
+        }
+
+        let length = self.committed(object, values).count();
+        let longest_length = self.committed(object, longest.values).count();
+        if length <= longest_length { Some(length) } else { None }
+    }
+
+    /// Returns the elements of a read that did not come from a failed transaction.
+    fn committed<'v>(&self, object: u32, values: &'v [Value]) -> impl Iterator<Item = &'v Value> {
+        let written = &self.written[object as usize];
+        values.iter().filter(|value| !written.get(value).is_some_and(|writer| writer.failed))
+    }
+
+    /// Reports a read that ends between two appends of another transaction (G1b).
+    fn check_last_element(
+        &self,
+        read: ReadStep,
+        values: &[Value],
+        findings: &mut Findings<TxnEvidence>,
+    ) {
+        let ReadStep { reader, object, .. } = read;
+        let Some(value) = values.last().copied() else { return };
+        let Some(writer) = self.written[object as usize].get(&value) else { return };
+
+        if writer.is_intermediate && !writer.failed && writer.by != reader.0 {
+            let by = OperationId(writer.by);
+            let then = self.next_values[&(object, value)];
+            report(findings, reader, TxnEvidence::Intermediate { object, value, then, by });
+        }
     }
 
     /// Checks a read of a register, and returns the version that it saw.
-    pub(super) fn register(
+    fn check_register_read(
         &mut self,
-        operation: &Operation,
-        at: usize,
-        object: u32,
+        read: ReadStep,
         value: Option<Value>,
         findings: &mut Findings<TxnEvidence>,
     ) -> Option<Version> {
-        let id = operation.id;
-        let first = self.starts[id.0 as usize];
-        let mut push = |kind, operations, proof| findings.push(found(kind, id, operations, proof));
-        let own = OwnSteps::of(&mut self.own[object as usize], id.0);
-        let (expected, wrote) = (own.held.replace(value), own.wrote);
+        let ReadStep { reader, object, .. } = read;
         let is_deleted = self.objects[object as usize].is_deleted;
-        let written = &self.written[object as usize];
-        let writer = |value: Option<Value>| written.get(&value?);
-        if expected.is_some_and(|expected| expected != value) && !is_deleted {
-            let between =
-                [expected.flatten(), value].map(|value| Some(OperationId(writer(value)?.by)));
-            let misses_own_write = wrote.is_some() && wrote != value;
-            push(
-                AnomalyKind::Internal,
-                1,
-                TxnEvidence::Internal { object, between, misses_own_write },
-            );
+
+        let own = OwnSteps::for_node(&mut self.own[object as usize], reader.0);
+        let earlier = *own;
+        own.held = Some(value);
+        if !is_deleted {
+            self.check_against_held_value(read, earlier, value, findings);
         }
-        let Some(value) = value else { return (!is_deleted).then_some(object) };
-        let Some(writer) = writer(Some(value)) else {
-            push(AnomalyKind::Phantom, 1, TxnEvidence::Phantom { object, value });
+
+        // An absent register has its initial version, whose index is that of the object.
+        let Some(value) = value else { return if is_deleted { None } else { Some(object) } };
+        let source = self.check_register_value(read, value, findings)?;
+
+        if !is_deleted && earlier.wrote.is_some_and(|wrote| self.is_last_write(read, wrote)) {
+            self.overwritten.push(Overwrite { reader: reader.0, writer: source.node, object });
+        }
+        source.version
+    }
+
+    /// Reports a read of a register that differs from what its own transaction last read or wrote.
+    fn check_against_held_value(
+        &self,
+        read: ReadStep,
+        earlier: OwnSteps,
+        value: Option<Value>,
+        findings: &mut Findings<TxnEvidence>,
+    ) {
+        let ReadStep { reader, object, .. } = read;
+        let Some(expected) = earlier.held else { return };
+        if expected == value {
+            return;
+        }
+
+        let written = &self.written[object as usize];
+        let between = [expected, value].map(|value| Some(OperationId(written.get(&value?)?.by)));
+        let misses_own_write = earlier.wrote.is_some() && earlier.wrote != value;
+        report(findings, reader, TxnEvidence::Internal { object, between, misses_own_write });
+    }
+
+    /// Reports a value that a read of a register must not return. Returns where the value came from,
+    /// if exactly one other transaction wrote it and did not fail.
+    fn check_register_value(
+        &self,
+        read: ReadStep,
+        value: Value,
+        findings: &mut Findings<TxnEvidence>,
+    ) -> Option<Source> {
+        let ReadStep { reader, object, .. } = read;
+        let Some(writer) = self.written[object as usize].get(&value) else {
+            report(findings, reader, TxnEvidence::Phantom { object, value });
             return None;
         };
+
         let by = OperationId(writer.by);
         if writer.failed {
-            push(AnomalyKind::G1a, 2, TxnEvidence::Aborted { object, value, by });
+            report(findings, reader, TxnEvidence::Aborted { object, value, by });
             return None;
         }
         if writer.is_repeated {
             return None;
         }
-        if by == id {
-            let is_its_write = |step: &(u32, MicroOp<'h>)| matches!(step, (other, MicroOp::Write(written)) if *other == object && *written == value);
-            let (before, after) = self.of(id.0).split_at(at - first);
-            if after.iter().any(is_its_write) && !before.iter().any(is_its_write) {
-                push(AnomalyKind::FutureRead, 1, TxnEvidence::Ahead { object, value });
+        if by == reader {
+            if self.is_written_only_later(read, value) {
+                report(findings, reader, TxnEvidence::Ahead { object, value });
             }
             return None;
         }
+
         if writer.is_intermediate {
             let then = self.next_values[&(object, value)];
-            push(AnomalyKind::G1b, 2, TxnEvidence::Intermediate { object, value, then, by });
+            report(findings, reader, TxnEvidence::Intermediate { object, value, then, by });
         }
-        let is_last = |own: &Writer| own.by == id.0 && !own.is_intermediate;
-        if wrote.and_then(|wrote| written.get(&wrote)).is_some_and(is_last) && !is_deleted {
-            self.overwritten.push((id.0, writer.by, object));
+        Some(Source { node: writer.by, version: writer.version })
+    }
+
+    /// Whether the reader writes `value` to the register after this read, and not before it.
+    fn is_written_only_later(&self, read: ReadStep, value: Value) -> bool {
+        let writes_value = |(object, step): &(u32, MicroOp<'_>)| {
+            *object == read.object && matches!(step, MicroOp::Write(written) if *written == value)
+        };
+        let (before, after) = self.steps_of(read.reader.0).split_at(read.index);
+        after.iter().any(writes_value) && !before.iter().any(writes_value)
+    }
+
+    /// Whether `value` is the last one that the reader writes to the register.
+    fn is_last_write(&self, read: ReadStep, value: Value) -> bool {
+        let writer = self.written[read.object as usize].get(&value);
+        writer.is_some_and(|writer| writer.by == read.reader.0 && !writer.is_intermediate)
+    }
+
+    /// Finds internal inconsistencies in the lists with repeated elements.
+    pub(super) fn check_lists_with_repeats(&self, findings: &mut Findings<TxnEvidence>) {
+        if self.repeated.is_empty() {
+            return;
         }
-        writer.version
+
+        for node in 0..self.is_included.len() as Node {
+            let steps = self.steps_of(node);
+            for (index, (object, step)) in steps.iter().copied().enumerate() {
+                if let MicroOp::List(values) = step
+                    && self.repeated.contains(&object)
+                    && first_difference(&steps[..index], object, values).is_some()
+                {
+                    let between = [None, None];
+                    let proof = TxnEvidence::Internal { object, between, misses_own_write: false };
+                    report(findings, OperationId(node), proof);
+                }
+            }
+        }
     }
 
     /// Finds elements of one transaction that the longest read has in another order than its steps.
-    pub(super) fn own_orders(
+    /// `writes` has the writes of each transaction together, in step order.
+    pub(super) fn check_append_orders(
         &self,
         writes: &[(Node, Version)],
         findings: &mut Findings<TxnEvidence>,
     ) {
-        for (at, (by, own)) in writes.iter().enumerate() {
-            let VersionInfo { object: index, value: Some(value), .. } =
-                self.versions[*own as usize]
-            else {
-                continue;
-            };
-            let object = &self.objects[index as usize];
-            let Some((read, _)) = object.longest.filter(|_| !object.is_incompatible) else {
-                continue;
-            };
-            let mut later = writes[at + 1..].iter().take_while(|(other, _)| other == by);
-            let is_next =
-                |(_, then): &&(Node, Version)| self.versions[*then as usize].object == index;
-            let Some((_, then)) = later.find(is_next) else { continue };
-            // A transaction that reads its own elements is covered by the internal check. The
-            // versions of a list are numbered in list order.
-            let is_read = *by != read && object.order[..object.known].contains(then);
-            if then < own && is_read {
-                let (by, read) = (OperationId(*by), OperationId(read));
-                let then = self.versions[*then as usize].value.unwrap_or(value);
-                let proof = TxnEvidence::Swapped { object: index, values: [value, then], by, read };
-                let rank = Rank { operations: 2, span: 0 };
-                let kind = AnomalyKind::OutOfOrder;
-                findings.push(Candidate { kind, culprit: by, rank, proof });
+        for own_writes in writes.chunk_by(|(first, _), (second, _)| first == second) {
+            for (index, (by, version)) in own_writes.iter().copied().enumerate() {
+                if let Some(proof) = self.swapped_with_next(version, &own_writes[index + 1..]) {
+                    report(findings, OperationId(by), proof);
+                }
             }
         }
     }
+
+    /// Returns the evidence that the longest read has an element after the next one that the same
+    /// transaction appended to that list. `later_writes` are the transaction's remaining writes.
+    fn swapped_with_next(
+        &self,
+        element: Version,
+        later_writes: &[(Node, Version)],
+    ) -> Option<TxnEvidence> {
+        let VersionInfo { object, by, value } = self.versions[element as usize];
+        let value = value?;
+        let list = &self.objects[object as usize];
+        let reader = list.longest?.reader;
+
+        // A transaction that reads its own elements is covered by the internal check.
+        if list.is_incompatible || by == reader {
+            return None;
+        }
+
+        let mut later = later_writes.iter().map(|(_, version)| *version);
+        let next = later.find(|version| self.versions[*version as usize].object == object)?;
+
+        // The versions of a list are numbered in list order.
+        if next >= element || !list.order[..list.known].contains(&next) {
+            return None;
+        }
+
+        let values = [value, self.versions[next as usize].value.unwrap_or(value)];
+        Some(TxnEvidence::Swapped {
+            object,
+            values,
+            by: OperationId(by),
+            read: OperationId(reader),
+        })
+    }
 }
 
-/// Builds the candidate for an anomaly of a single read. Only one internal anomaly per transaction
-/// is kept, so the one that more levels forbid ranks first.
-pub(super) fn found(
-    kind: AnomalyKind,
-    culprit: OperationId,
-    operations: u64,
-    proof: TxnEvidence,
-) -> Candidate<TxnEvidence> {
+/// The write that a read of a register saw.
+struct Source {
+    node: Node,
+    /// `None` if the value was not installed.
+    version: Option<Version>,
+}
+
+/// Records an anomaly that needs no cycle.
+fn report(findings: &mut Findings<TxnEvidence>, culprit: OperationId, proof: TxnEvidence) {
+    let (kind, operations) = match proof {
+        TxnEvidence::Phantom { .. } => (AnomalyKind::Phantom, 1),
+        TxnEvidence::Ahead { .. } => (AnomalyKind::FutureRead, 1),
+        TxnEvidence::Internal { .. } => (AnomalyKind::Internal, 1),
+        TxnEvidence::Twice { .. } => (AnomalyKind::Duplicate, 2),
+        TxnEvidence::Aborted { .. } => (AnomalyKind::G1a, 2),
+        TxnEvidence::Intermediate { .. } => (AnomalyKind::G1b, 2),
+        TxnEvidence::Swapped { .. } => (AnomalyKind::OutOfOrder, 2),
+        TxnEvidence::Forked { .. } => (AnomalyKind::IncompatibleOrder, 4),
+        TxnEvidence::Cycle(_) => unreachable!("parsing finds no cycles"),
+    };
+
+    // Only one internal anomaly per transaction is kept, so the one that more levels forbid ranks
+    // first.
     let span = u64::from(matches!(proof, TxnEvidence::Internal { misses_own_write: false, .. }));
-    Candidate { kind, culprit, rank: Rank { operations, span }, proof }
+    findings.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
+}
+
+/// Returns the elements that these steps append to a list.
+fn appends(steps: &[(u32, MicroOp<'_>)], list: u32) -> impl Iterator<Item = Value> {
+    steps.iter().filter_map(move |(object, step)| match step {
+        MicroOp::Append(value) if *object == list => Some(*value),
+        _ => None,
+    })
 }
 
 /// Compares a read of a list with the transaction's earlier steps, and returns the first (expected,
 /// actual) elements that differ. Before its first read, a transaction knows only how the list ends.
-pub(super) fn difference(
-    before: &[(u32, MicroOp<'_>)],
-    object: u32,
+fn first_difference(
+    earlier_steps: &[(u32, MicroOp<'_>)],
+    list: u32,
     values: &[Value],
 ) -> Option<[Option<Value>; 2]> {
-    let mut own = Vec::new();
-    let mut last = None;
-    for (_, step) in before.iter().rev().filter(|(other, _)| *other == object) {
+    let mut appended_since = Vec::new();
+    let mut last_read = None;
+    for (_, step) in earlier_steps.iter().rev().filter(|(object, _)| *object == list) {
         match step {
-            MicroOp::Append(value) => own.push(*value),
+            MicroOp::Append(value) => appended_since.push(*value),
             MicroOp::List(values) => {
-                last = Some(*values);
+                last_read = Some(*values);
                 break;
             }
             _ => {}
         }
     }
-    own.reverse();
-    let (expected, seen) = match last {
-        Some(last) => ([last, &own].concat(), values),
+    appended_since.reverse();
+
+    let (expected, actual) = match last_read {
+        Some(last_read) => ([last_read, &appended_since].concat(), values),
         None => {
-            let from = values.len().saturating_sub(own.len());
-            (own, &values[from..])
+            let tail_start = values.len().saturating_sub(appended_since.len());
+            (appended_since, &values[tail_start..])
         }
     };
-    let count = expected.len().max(seen.len());
-    let at = (0..count).find(|at| expected.get(*at) != seen.get(*at))?;
-    Some([expected.get(at).copied(), seen.get(at).copied()])
+
+    let length = expected.len().max(actual.len());
+    let index = (0..length).find(|index| expected.get(*index) != actual.get(*index))?;
+    Some([expected.get(index).copied(), actual.get(index).copied()])
 }

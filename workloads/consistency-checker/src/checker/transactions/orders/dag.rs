@@ -43,6 +43,12 @@ impl Edge {
     }
 }
 
+/// The cheapest path found so far from a vertex to the start of a backward search.
+struct Path {
+    cost: u32,
+    first: Edge,
+}
+
 /// The graph and its order.
 pub(super) struct Dag {
     /// The edges that were given at the start, by target.
@@ -194,7 +200,8 @@ impl Dag {
     fn move_marked_to_front(&mut self, first: u32, last: u32) {
         let range = first as usize..=last as usize;
         let vertices = self.order[range.clone()].iter().copied();
-        let (marked, others): (Vec<_>, Vec<_>) = vertices.partition(|one| self.is_marked(*one));
+        let (marked, others): (Vec<_>, Vec<_>) =
+            vertices.partition(|vertex| self.is_marked(*vertex));
 
         for (position, vertex) in range.zip(marked.iter().chain(&others)) {
             self.order[position] = *vertex;
@@ -220,8 +227,8 @@ impl Dag {
     /// of assignments before the index `limit` (E. Dijkstra, 1959).
     pub(super) fn cycle(&mut self, closing: Edge, limit: u32) -> Option<Vec<Edge>> {
         let floor = self.position(closing.to);
-        // For each vertex: the cost of a path from it to the source of `closing`, and the first edge of that.
-        let mut paths = FxHashMap::from_iter([(closing.from, (0, closing))]);
+        // The search runs backwards, from the source of `closing` to its target.
+        let mut paths = FxHashMap::from_iter([(closing.from, Path { cost: 0, first: closing })]);
         let mut queue = BinaryHeap::from([Reverse((0, closing.from))]);
 
         loop {
@@ -229,7 +236,7 @@ impl Dag {
             if vertex == closing.to {
                 break;
             }
-            if cost > paths[&vertex].0 {
+            if cost > paths[&vertex].cost {
                 continue;
             }
 
@@ -237,15 +244,21 @@ impl Dag {
                 self.work += 1;
                 let cost = cost + edge.cost();
                 let is_usable = edge.assignment < Some(limit) && self.position(edge.from) >= floor;
-                if is_usable && paths.get(&edge.from).is_none_or(|(best, _)| cost < *best) {
-                    paths.insert(edge.from, (cost, *edge));
+                if is_usable && paths.get(&edge.from).is_none_or(|best| cost < best.cost) {
+                    paths.insert(edge.from, Path { cost, first: *edge });
                     queue.push(Reverse((cost, edge.from)));
                 }
             }
         }
 
-        let next = |edge: &Edge| (edge.to != closing.from).then(|| paths[&edge.to].1);
-        Some(std::iter::successors(Some(closing), next).collect())
+        let mut cycle = vec![closing];
+        let mut vertex = closing.to;
+        while vertex != closing.from {
+            let edge = paths[&vertex].first;
+            cycle.push(edge);
+            vertex = edge.to;
+        }
+        Some(cycle)
     }
 }
 

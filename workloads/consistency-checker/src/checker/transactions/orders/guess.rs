@@ -2,12 +2,19 @@
 //! a search. They decide most histories: either they have no cycle, or one whose pairs are all certain.
 
 use crate::checker::support::bugs::{Bug, is_seeded};
-use crate::checker::support::time::LogicalTime;
 use crate::checker::transactions::graph::{Dependency, Step};
 use crate::checker::transactions::objects::{NO_TRANSACTION, Node, Transactions, Version};
+use crate::checker::transactions::schedule::Span;
 use crate::history::OperationId;
 use crate::history::level::{Cycles, Order, RwEdges};
 use crate::operation::Op;
+
+/// Two versions of an object, in the order that a dependency assumes.
+#[derive(Clone, Copy)]
+struct AssumedOrder {
+    earlier: Version,
+    later: Version,
+}
 
 impl Transactions<'_> {
     /// Adopts a schedule, and sorts the versions of unknown order as it wrote them.
@@ -16,7 +23,7 @@ impl Transactions<'_> {
         for (position, node) in (0..).zip(&order) {
             self.schedule_index[*node as usize] = position;
         }
-        self.done = order;
+        self.schedule = order;
 
         let Transactions { objects, versions, schedule_index, .. } = self;
         for object in objects {
@@ -49,43 +56,62 @@ impl Transactions<'_> {
         &self,
         steps: &[Step],
         positions: &[usize],
-        spans: &[(LogicalTime, LogicalTime)],
+        spans: &[Span],
     ) -> Vec<OperationId> {
         let mut witnesses = Vec::new();
         for step in steps {
-            let Some((one, two)) = self.pair(step, positions) else { continue };
-            let object = &self.objects[self.versions[two as usize].object as usize];
+            let Some(order) = self.assumed_order(step, positions) else { continue };
+            let object = self.object_of(order.later);
             if object.is_list {
                 if matches!(step.how, Dependency::Ww(_)) {
                     witnesses.extend(object.read_by());
                 }
                 continue;
             }
-            let then = self.versions[two as usize].by;
-            if positions[one as usize] < object.known || self.reads.get(then).contains(&one) {
-                continue;
+
+            let is_known = positions[order.earlier as usize] < object.known;
+            if !is_known && !self.is_read_then_write(order) {
+                witnesses.extend(self.real_time_witnesses(order, spans));
             }
-            let of = |version: Version| {
-                let by = self.versions[version as usize].by;
-                self.readers.get(version).iter().copied().chain([by])
-            };
-            let ended = of(one).find(|node| self.ends[*node as usize] == spans[one as usize].0);
-            let began = of(two).find(|node| self.begins[*node as usize] == spans[two as usize].1);
-            // Without its writer, a value would be a phantom.
-            let writers = [one, two].map(|version| self.versions[version as usize].by);
-            let all = writers.into_iter().chain(ended).chain(began);
-            witnesses.extend(all.filter(|node| *node != NO_TRANSACTION).map(OperationId));
         }
         witnesses
     }
 
-    /// Returns the (earlier, later) versions that a ww or rw dependency assumes.
-    pub(in crate::checker::transactions) fn pair(
+    /// Returns the writers of two versions, the first transaction to complete that used the earlier
+    /// one, and the last to be invoked that used the later one.
+    fn real_time_witnesses(
+        &self,
+        AssumedOrder { earlier, later }: AssumedOrder,
+        spans: &[Span],
+    ) -> impl Iterator<Item = OperationId> {
+        let first_to_end = self
+            .readers_and_writer(earlier)
+            .find(|node| self.ends[*node as usize] == spans[earlier as usize].first_end);
+        let last_to_begin = self
+            .readers_and_writer(later)
+            .find(|node| self.begins[*node as usize] == spans[later as usize].last_begin);
+
+        // Without its writer, a value would be a phantom.
+        let writers = [self.writer(earlier), self.writer(later)];
+        let all = writers.into_iter().chain(first_to_end).chain(last_to_begin);
+        all.filter(|node| *node != NO_TRANSACTION).map(OperationId)
+    }
+
+    /// Returns whether a step holds under every version order that avoids these cycles.
+    pub(in crate::checker::transactions) fn is_certain(
         &self,
         step: &Step,
         positions: &[usize],
-    ) -> Option<(Version, Version)> {
-        let (later, theirs) = match step.how {
+        spans: &[Span],
+        cycles: Cycles,
+    ) -> bool {
+        let order = self.assumed_order(step, positions);
+        order.is_none_or(|order| self.is_forced(order, positions, spans, cycles))
+    }
+
+    /// Returns the version order that a ww or rw dependency assumes.
+    fn assumed_order(&self, step: &Step, positions: &[usize]) -> Option<AssumedOrder> {
+        let (later, versions_of_source) = match step.how {
             Dependency::Ww(version) => (version, self.writes.get(step.from)),
             Dependency::Rw(version) => (version, self.reads.get(step.from)),
             Dependency::Wr(_)
@@ -94,47 +120,54 @@ impl Transactions<'_> {
             | Dependency::Session
             | Dependency::RealTime => return None,
         };
-        let object = self.versions[later as usize].object;
-        let is_before = |version: &&Version| {
-            self.versions[**version as usize].object == object
-                && positions[**version as usize] < positions[later as usize]
-        };
-        let earlier =
-            theirs.iter().filter(is_before).max_by_key(|version| positions[**version as usize]);
-        earlier.map(|earlier| (*earlier, later))
+
+        let object = self.object_index(later);
+        let earlier = versions_of_source
+            .iter()
+            .copied()
+            .filter(|version| self.object_index(*version) == object)
+            .filter(|version| positions[*version as usize] < positions[later as usize])
+            .max_by_key(|version| positions[*version as usize])?;
+        Some(AssumedOrder { earlier, later })
+    }
+
+    /// Whether the writer of the later version read the earlier one.
+    fn is_read_then_write(&self, order: AssumedOrder) -> bool {
+        self.reads.get(self.writer(order.later)).contains(&order.earlier)
     }
 
     /// Whether two versions must be in this order, because the opposite order alone would close a
     /// cycle.
-    pub(in crate::checker::transactions) fn is_known(
+    fn is_forced(
         &self,
-        (one, two): (Version, Version),
+        order: AssumedOrder,
         positions: &[usize],
-        spans: &[(LogicalTime, LogicalTime)],
+        spans: &[Span],
         cycles: Cycles,
     ) -> bool {
-        let written = self.versions[one as usize];
-        let by = written.by;
-        let then = self.writer(two);
-        if positions[one as usize] < self.objects[written.object as usize].known
-            || by == NO_TRANSACTION
-            || is_seeded(Bug::KnowsEveryOrder)
-        {
+        let AssumedOrder { earlier, later } = order;
+        let first_writer = self.writer(earlier);
+        let second_writer = self.writer(later);
+
+        let is_known = positions[earlier as usize] < self.object_of(earlier).known;
+        if is_known || first_writer == NO_TRANSACTION || is_seeded(Bug::KnowsEveryOrder) {
             return true;
         }
-        if cycles.reads && self.reads.get(then).contains(&one) {
+        if cycles.reads && self.is_read_then_write(order) {
             return true;
         }
+
         match cycles.order {
             Order::Dependencies => false,
             Order::Sessions => {
-                let client = |node: Node| self.history.operations[node as usize].client;
-                client(by) == client(then) && self.begins[by as usize] < self.begins[then as usize]
+                self.client(first_writer) == self.client(second_writer)
+                    && self.begins[first_writer as usize] < self.begins[second_writer as usize]
             }
+            // Without rw edges, only the times of the writers count, and not those of the readers.
             Order::RealTime if cycles.rw_edges == RwEdges::None => {
-                self.ends[by as usize] < self.begins[then as usize]
+                self.ends[first_writer as usize] < self.begins[second_writer as usize]
             }
-            Order::RealTime => spans[one as usize].0 < spans[two as usize].1,
+            Order::RealTime => spans[earlier as usize].first_end < spans[later as usize].last_begin,
         }
     }
 }

@@ -56,10 +56,11 @@ impl Forbidden {
 
     /// Returns whether the rw edges of one read can be part of a forbidden cycle.
     fn counts_rw(self, transactions: &Transactions<'_>, reader: Node, read: Version) -> bool {
-        let object = |version: &Version| transactions.versions[*version as usize].object;
-        let mut written = transactions.writes.get(reader).iter().map(object);
-        self.cycles.rw_edges != RwEdges::None
-            && (!self.only_updates || written.any(|other| other == object(&read)))
+        if self.cycles.rw_edges == RwEdges::None {
+            return false;
+        }
+        !self.only_updates
+            || transactions.first_write(reader, transactions.object_index(read)).is_some()
     }
 }
 
@@ -124,7 +125,7 @@ impl<'t, 'h> Orders<'t, 'h> {
 
     /// Decides whether the versions of all transactions have an order without a forbidden cycle.
     pub(super) fn decide(&self, forbidden: Forbidden) -> OrderSearch {
-        let mut nodes = self.transactions.done.clone();
+        let mut nodes = self.transactions.schedule.clone();
         nodes.sort_unstable();
         if self.is_implied_by_real_time(&nodes, forbidden) {
             return OrderSearch::Found;
@@ -153,6 +154,7 @@ impl<'t, 'h> Orders<'t, 'h> {
             return OrderSearch::OverBudget;
         }
 
+        // The budget is checked only now and then, because that calls the observer.
         let next_look = Cell::new(WORK_PER_LOOK);
         let may_continue = |work: u64| {
             if work < next_look.get() {
@@ -182,16 +184,22 @@ impl<'t, 'h> Orders<'t, 'h> {
             return self.counterexample(minimal, AnomalyKind::LostUpdate);
         }
 
-        let refute = |class: Cycles| Some((class, self.refute(&minimal.nodes, class.into())?));
-        let mut refuted: Vec<_> = classes::within(forbidden.cycles).filter_map(refute).collect();
-        let Some((most_severe, _)) = refuted.first() else {
+        // The classes that these transactions refute too, the most severe first.
+        let mut refuted: Vec<(Cycles, Refutation)> = Vec::new();
+        for class in classes::within(forbidden.cycles) {
+            if let Some(refutation) = self.refute(&minimal.nodes, class.into()) {
+                refuted.push((class, refutation));
+            }
+        }
+        let Some(most_severe) = refuted.first().map(|(class, _)| *class) else {
             return self.counterexample(minimal, classes::anomaly(forbidden.cycles));
         };
-        let most_severe = *most_severe;
 
         // A proof without cases is easier to follow, even if it needs a wider class.
         let clearest = refuted.iter().position(|(_, refutation)| refutation.proof.is_some());
         let (class, refutation) = refuted.swap_remove(clearest.unwrap_or(0));
+
+        // The name of the most severe class is used only if it fits the cycle that is shown.
         let shown =
             refutation.proof.as_ref().map_or(class, |proof| classes::of_steps(&proof.steps));
         let named = if classes::includes(most_severe, shown) { most_severe } else { class };

@@ -51,6 +51,14 @@ struct OpenVersion {
     is_known: bool,
 }
 
+/// A write whose position in the version order is not known.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OpenWrite {
+    object: u32,
+    member: Member,
+    version: Version,
+}
+
 /// The polygraph of some transactions.
 pub(super) struct Polygraph<'m> {
     /// Its transactions, ordered by invocation.
@@ -126,7 +134,7 @@ impl<'m> Polygraph<'m> {
         positions: &[usize],
         writer: &dyn Fn(Version) -> Option<Member>,
     ) {
-        let mut open: Vec<(u32, Member, Version)> = Vec::new();
+        let mut open: Vec<OpenWrite> = Vec::new();
         for (member, node) in (0..).zip(self.members) {
             for version in transactions.writes.get(*node).iter().copied() {
                 let object = transactions.object_of(version);
@@ -136,24 +144,38 @@ impl<'m> Polygraph<'m> {
                 }
 
                 if position >= object.known {
-                    open.push((transactions.versions[version as usize].object, member, version));
+                    open.push(OpenWrite {
+                        object: transactions.object_index(version),
+                        member,
+                        version,
+                    });
                 } else if let Some(before) = writer(object.order[position - 1]) {
                     self.known.extend(self.dependency(before, member, Dependency::Ww(version)));
                 }
             }
         }
 
+        self.add_slots(transactions, open, writer);
+    }
+
+    /// Gives each object of these writes a range of slots: its last known version, and then the writes.
+    fn add_slots(
+        &mut self,
+        transactions: &Transactions<'_>,
+        mut open: Vec<OpenWrite>,
+        writer: &dyn Fn(Version) -> Option<Member>,
+    ) {
         // The unread elements that one transaction appended to a list follow each other.
         open.sort_unstable();
-        open.dedup_by_key(|(object, member, _)| (*object, *member));
+        open.dedup_by_key(|write| (write.object, write.member));
 
-        for writes in open.chunk_by(|one, other| one.0 == other.0) {
+        for writes in open.chunk_by(|write, next| write.object == next.object) {
             let first = self.versions.len() as Slot;
-            let object = &transactions.objects[writes[0].0 as usize];
+            let object = &transactions.objects[writes[0].object as usize];
             let version = object.order[object.known - 1];
             self.versions.push(OpenVersion { version, writer: writer(version), is_known: true });
 
-            for (_, member, version) in writes.iter().copied() {
+            for OpenWrite { member, version, .. } in writes.iter().copied() {
                 self.versions.push(OpenVersion { version, writer: Some(member), is_known: false });
             }
             self.objects.push(first..self.versions.len() as Slot);
@@ -187,6 +209,7 @@ impl<'m> Polygraph<'m> {
                     continue;
                 }
 
+                // Without a known successor, the rw edge depends on the order that the solver chooses.
                 let next = object.order[..object.known].get(positions[version as usize] + 1);
                 match next {
                     Some(next) => self.add_known_rw(member, writer(*next), *next),
@@ -210,8 +233,7 @@ impl<'m> Polygraph<'m> {
     fn add_sessions(&mut self, transactions: &Transactions<'_>) {
         let mut last_of_client = FxHashMap::default();
         for (member, node) in (0..).zip(self.members) {
-            let client = transactions.history.operations[*node as usize].client;
-            if let Some(last) = last_of_client.insert(client, member) {
+            if let Some(last) = last_of_client.insert(transactions.client(*node), member) {
                 self.known.extend(self.dependency(last, member, Dependency::Session));
             }
         }
@@ -264,7 +286,10 @@ impl<'m> Polygraph<'m> {
 
     /// Returns the edge of a dependency; `None` if a transaction would depend on itself.
     fn dependency(&self, from: Member, to: Member, how: Dependency) -> Option<Edge> {
-        (from != to).then(|| match how {
+        if from == to {
+            return None;
+        }
+        Some(match how {
             Dependency::Rw(_) => edge(self.start(from), self.commit(to), Some(how)),
             _ => edge(self.commit(from), self.start(to), Some(how)),
         })

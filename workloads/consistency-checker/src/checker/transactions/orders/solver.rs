@@ -118,6 +118,7 @@ impl Solver<'_> {
             let versions = self.versions(object);
             let (known, open) = versions.split_first().expect("an object has a known version");
 
+            // The last known version precedes all others.
             for later in open.iter().take(distance) {
                 let pair = Pair { earlier: *known, later: *later };
                 if self.trail.is_open(pair) {
@@ -142,6 +143,8 @@ impl Solver<'_> {
     fn forced_before(&mut self, later: Slot, near: &[Slot]) -> Vec<Slot> {
         let polygraph = self.polygraph;
         let dag = &mut self.trail.dag;
+
+        // No path from these writers passes a vertex before the first of them.
         let starts = near.iter().map(|slot| dag.position(polygraph.start_of_writer(*slot)));
         let floor = starts.min().expect("a version is near itself");
 
@@ -154,13 +157,15 @@ impl Solver<'_> {
             dag.mark_ancestors(reader, floor);
         }
 
-        let is_forced = |(slot, precedes_writer): &(&Slot, bool)| {
-            let precedes_reader = dag.is_marked(polygraph.commit_of_writer(**slot))
-                || is_seeded(Bug::PrunesByStart)
-                    && dag.is_marked(polygraph.start_of_writer(**slot));
-            **slot != later && (*precedes_writer || precedes_reader)
-        };
-        near.iter().zip(precedes_writer).filter(is_forced).map(|(slot, _)| *slot).collect()
+        let mut forced = Vec::new();
+        for (slot, precedes_writer) in near.iter().copied().zip(precedes_writer) {
+            let precedes_reader = dag.is_marked(polygraph.commit_of_writer(slot))
+                || is_seeded(Bug::PrunesByStart) && dag.is_marked(polygraph.start_of_writer(slot));
+            if slot != later && (precedes_writer || precedes_reader) {
+                forced.push(slot);
+            }
+        }
+        forced
     }
 
     /// Orders the versions `forced` before `later`, except where that follows by transitivity, which would
@@ -240,8 +245,8 @@ impl Solver<'_> {
         let mut violated = Vec::new();
         for object in objects {
             let before = violated.len();
-            violated
-                .extend(self.neighbors(object).into_iter().filter(|pair| self.is_violated(*pair)));
+            let neighbors = self.neighbors(object);
+            violated.extend(neighbors.into_iter().filter(|pair| self.is_violated(*pair)));
             if violated.len() > before {
                 self.unchecked.push(object);
             }

@@ -78,7 +78,7 @@ fn solve(history: &History, level: &LevelSpec, effort: Effort) -> Option<Refutat
     analysis.is_serial();
 
     let transactions = &analysis.transactions;
-    let mut nodes = transactions.done.clone();
+    let mut nodes = transactions.schedule.clone();
     nodes.sort_unstable();
 
     let positions = transactions.positions();

@@ -206,13 +206,16 @@ impl<'p> Trail<'p> {
         let mut premises = Premises::default();
         self.add_conflict(conflict, &mut premises);
 
+        // Replace the latest assignment by its reason, until it is the only one of its level (the first
+        // unique implication point). If all are at level 0, no guess is to blame.
         let (last, level) = loop {
-            let mut indices = premises.assignments.iter().rev().copied();
-            let last = indices.next();
-            let level = indices.next().map_or(0, |second| self.level(second));
+            let mut latest_first = premises.assignments.iter().rev().copied();
+            let last = latest_first.next();
+            let level_of_others = latest_first.next().map_or(0, |second| self.level(second));
+
             match last {
-                Some(last) if self.level(last) > level => break (last, level),
-                Some(last) if level > 0 => {
+                Some(last) if self.level(last) > level_of_others => break (last, level_of_others),
+                Some(last) if level_of_others > 0 => {
                     premises.assignments.remove(&last);
                     self.add_reason(last, &mut premises);
                 }
@@ -230,6 +233,7 @@ impl<'p> Trail<'p> {
         self.assignments[index as usize].level
     }
 
+    /// Records that the assignments of `premises` above level 0 cannot all hold. Returns the nogood's index.
     fn add_nogood(&mut self, mut premises: Premises) -> usize {
         let proven = self.assignments.partition_point(|assignment| assignment.level == 0);
         let guessed = premises.assignments.split_off(&(proven as u32));
@@ -246,6 +250,7 @@ impl<'p> Trail<'p> {
         nogood
     }
 
+    /// Adds the assignments that a conflict consists of.
     fn add_conflict(&self, conflict: &Conflict, premises: &mut Premises) {
         match conflict {
             Conflict::Cycle(cycle) => {
@@ -291,6 +296,7 @@ impl<'p> Trail<'p> {
 
     /// Collects everything that a conflict at level 0 follows from.
     fn refute(&mut self, conflict: &Conflict, mut premises: Premises) -> Refutation {
+        // `premises` serves as the work list, and these sets have what was already expanded.
         let mut assignments = BTreeSet::new();
         let mut nogoods = BTreeSet::new();
         loop {
@@ -339,11 +345,16 @@ impl<'p> Trail<'p> {
             std::mem::swap(opposite, &mut cycle);
         }
 
-        let forced = |(pair, opposite): &(Pair, Vec<Edge>)| ForcedOrder {
+        let orders = orders.iter().map(|(pair, opposite)| self.forced_order(*pair, opposite));
+        Proof { orders: orders.collect(), steps: self.polygraph.steps(&cycle) }
+    }
+
+    /// Explains a pair by the cycle that its opposite order closes, without the closing step.
+    fn forced_order(&self, pair: Pair, opposite: &[Edge]) -> ForcedOrder {
+        ForcedOrder {
             earlier: self.polygraph.version(pair.earlier),
             later: self.polygraph.version(pair.later),
             path: self.polygraph.steps(opposite).split_off(1),
-        };
-        Proof { orders: orders.iter().map(forced).collect(), steps: self.polygraph.steps(&cycle) }
+        }
     }
 }
