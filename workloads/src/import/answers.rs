@@ -8,6 +8,7 @@ use std::mem::discriminant;
 
 use bumpalo::Bump;
 
+use super::Remark;
 use super::edn::Edn;
 use super::events::{Completion, RawOperation, shortened};
 use super::forms::is_status;
@@ -26,26 +27,41 @@ pub(crate) struct ResponseSummary {
     pub(crate) has_deletes: bool,
     /// Whether any response held a value other than `nil`.
     pub(crate) has_values: bool,
-    /// Whether any client tried to read, and whether any response revealed the state.
-    asks: bool,
-    shows: bool,
+    /// Whether any client tried to read.
+    has_reads: bool,
+    /// Whether any response revealed the state.
+    reveals_state: bool,
     /// The line of the first indeterminate operation whose written value is unknown.
     unknown_effect: Option<u64>,
     /// Likewise for a write of `nil`, which is a delete unless this file's values appear only in
     /// completions.
     nil_write: Option<u64>,
+    /// Whether any written value appears only in its completion.
     has_late_values: bool,
 }
 
 impl ResponseSummary {
-    /// Returns whether clients tried to read, but no response revealed the state.
-    pub(crate) fn show_nothing(&self) -> bool {
-        self.asks && !self.shows
+    /// Adds a remark for each verdict that the responses cannot support.
+    pub(crate) fn report_caveats(&self, remarks: &mut Vec<Remark>) {
+        if self.has_reads && !self.reveals_state {
+            let why =
+                "clients asked what is there and no answer showed it, so nothing can be checked";
+            remarks.push(Remark::NoPass(why.to_string()));
+        }
+        if let Some(line) = self.unknown_effect() {
+            remarks.push(Remark::NoProof(format!(
+                "the operation of line {line} has an unknown outcome and does not say what it wrote"
+            )));
+        }
     }
 
     /// Returns the line of an indeterminate operation that may have written any value.
-    pub(crate) fn unknown_effect(&self) -> Option<u64> {
-        self.unknown_effect.or(self.nil_write.filter(|_| self.has_late_values))
+    fn unknown_effect(&self) -> Option<u64> {
+        if self.has_late_values {
+            self.unknown_effect.or(self.nil_write)
+        } else {
+            self.unknown_effect
+        }
     }
 
     /// Normalizes an operation. Fails if the completion has another key or other steps than the
@@ -56,81 +72,100 @@ impl ResponseSummary {
         choices: &Choices<'_>,
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
-        // Maelstrom's broadcast is a set.
-        if raw.function == "broadcast" {
-            raw.function = "add";
-        }
-        if raw.function == "final-read" {
-            (raw.function, raw.is_final) = ("read", true);
-        }
-        status(raw);
-        success_flag(raw, choices);
-        let is_unknown = matches!(raw.end, Completion::Info | Completion::Open);
-        let is_blank = matches!(raw.argument, Edn::Nil | Edn::Sequence([] | [_, Edn::Nil]));
-        let line = raw.position.line;
-        match raw.function {
-            "txn" | "enqueue" | "put" | "append" if is_unknown && is_blank => {
-                self.unknown_effect.get_or_insert(line);
-            }
-            "write" if is_unknown && is_blank => drop(self.nil_write.get_or_insert(line)),
-            _ => {}
-        }
+        resolve_alias(raw);
+        interpret_status(raw);
+        interpret_success_flag(raw, choices);
+        self.record_unknown_effect(raw);
+
         match (raw.function, raw.end) {
-            ("txn", _) => self.transaction(raw, choices, arena)?,
+            ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,
             ("read" | "write", _) if are_steps(&raw.argument) => {
-                return self.transaction(raw, choices, arena);
+                return self.reconcile_transaction(raw, choices, arena);
             }
-            ("read" | "get", Completion::Ok(seen)) => self.read(raw, seen, choices, arena)?,
+            ("read" | "get", Completion::Ok(seen)) => {
+                self.reconcile_read(raw, seen, choices, arena)?
+            }
             ("dequeue" | "drain", Completion::Ok(seen)) => expect_same_key(raw, seen)?,
             ("cas", Completion::Ok(Edn::Bool(false))) => {}
-            // A row count and the old value look alike, and neither shows whether the swap
-            // happened.
-            ("cas", Completion::Ok(answer))
-                if !matches!(answer, Edn::Sequence(_))
-                    && !is_acknowledgement(&answer)
-                    && new_value(&raw.argument) != Some(answer) =>
-            {
-                let what = format!(
-                    "expected true, false or [from to] as the answer to a :cas, got {}",
-                    shortened(&answer)
-                );
-                return Err(raw.end_position.unwrap_or(raw.position).malformed(what));
+            ("cas", Completion::Ok(answer)) => {
+                expect_confirmed_swap(raw, answer)?;
+                self.reconcile_update(raw, answer, choices, arena)?;
             }
-            ("delete", end) => {
-                self.has_deletes |= end != Completion::Fail;
-                if let (Edn::Nil, Completion::Ok(keyed @ Edn::Sequence([_, _]))) =
-                    (raw.argument, end)
-                {
-                    raw.argument = keyed;
-                }
-            }
+            ("delete", _) => self.reconcile_delete(raw),
             (
-                "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer"
-                | "insert" | "init" | "add-job" | "submit",
+                "write" | "put" | "append" | "add" | "remove" | "enqueue" | "transfer" | "insert"
+                | "init" | "add-job" | "submit",
                 Completion::Ok(answer),
-            ) => {
-                if let (Edn::Sequence([key, _]), Edn::Sequence([other, _])) = (raw.argument, answer)
-                    && key != other
-                    && ![key, other].contains(&&Edn::Nil)
-                {
-                    return Err(other_answer(raw, &raw.argument, &answer));
-                }
-                let done = written(raw, raw.argument, answer, choices, arena);
-                self.has_late_values |= is_blank && done != raw.argument;
-                self.has_deletes |= raw.function == "write" && is_blank && done == raw.argument;
-                raw.argument = done;
-            }
+            ) => self.reconcile_update(raw, answer, choices, arena)?,
             _ => {}
         }
-        let asks = matches!(raw.function, "read" | "get" | "dequeue" | "drain" | "poll");
-        self.asks |= asks;
-        self.has_values |= raw.function == "cas" && matches!(raw.end, Completion::Ok(_));
-        self.shows |= matches!(raw.end, Completion::Ok(_))
-            && (asks || matches!(raw.function, "cas" | "txn" | "inc"));
+
+        self.record_observation(raw);
         Ok(())
     }
 
-    fn read<'a>(
+    /// Records an indeterminate update that does not say what it wrote.
+    fn record_unknown_effect(&mut self, raw: &RawOperation<'_>) {
+        if !raw.is_indeterminate() || !is_blank(&raw.argument) {
+            return;
+        }
+
+        let first_line = match raw.function {
+            "txn" | "enqueue" | "put" | "append" => &mut self.unknown_effect,
+            "write" => &mut self.nil_write,
+            _ => return,
+        };
+        first_line.get_or_insert(raw.position.line);
+    }
+
+    /// Records whether an operation tried to read, and whether it revealed the state.
+    fn record_observation(&mut self, raw: &RawOperation<'_>) {
+        let is_read = matches!(raw.function, "read" | "get" | "dequeue" | "drain" | "poll");
+        self.has_reads |= is_read;
+        if raw.is_ok() {
+            self.has_values |= raw.function == "cas";
+            self.reveals_state |= is_read || matches!(raw.function, "cas" | "txn" | "inc");
+        }
+    }
+
+    /// Takes the key of a delete from its completion if the invocation has none.
+    fn reconcile_delete(&mut self, raw: &mut RawOperation<'_>) {
+        self.has_deletes |= raw.end != Completion::Fail;
+        if raw.argument == Edn::Nil
+            && let Completion::Ok(keyed @ Edn::Sequence([_, _])) = raw.end
+        {
+            raw.argument = keyed;
+        }
+    }
+
+    /// Replaces the argument of an acknowledged update with the value that it wrote.
+    fn reconcile_update<'a>(
+        &mut self,
+        raw: &mut RawOperation<'a>,
+        answer: Edn<'a>,
+        choices: &Choices<'_>,
+        arena: &'a Bump,
+    ) -> Result<(), HistoryError> {
+        if let (Edn::Sequence([key, _]), Edn::Sequence([other, _])) = (raw.argument, answer)
+            && key != other
+            && *key != Edn::Nil
+            && *other != Edn::Nil
+        {
+            return Err(other_answer(raw, &raw.argument, &answer));
+        }
+
+        let written = written_value(raw, raw.argument, answer, choices, arena);
+        if is_blank(&raw.argument) {
+            self.has_late_values |= written != raw.argument;
+            // A write of nil is a delete.
+            self.has_deletes |= raw.function == "write" && written == raw.argument;
+        }
+        raw.argument = written;
+        Ok(())
+    }
+
+    /// Separates the request of an acknowledged read from its result, and applies `--nil-read`.
+    fn reconcile_read<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
         seen: Edn<'a>,
@@ -138,6 +173,7 @@ impl ResponseSummary {
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
         expect_same_key(raw, seen)?;
+
         // If the invocation already contains the result, only its key is part of the request.
         if raw.argument == seen && seen != Edn::Nil {
             raw.repeats_result = true;
@@ -148,10 +184,12 @@ impl ResponseSummary {
                 _ => Edn::Nil,
             };
         }
+
         if matches!(seen, Edn::Nil | Edn::Sequence([_, Edn::Nil])) {
             self.nil_read.get_or_insert(raw.end_line());
             if choices.get::<NilRead>() == NilRead::Unknown {
-                (raw.end, raw.error) = (Completion::Info, Some("nil"));
+                raw.end = Completion::Info;
+                raw.error = Some("nil");
             }
         } else {
             self.has_values = true;
@@ -159,48 +197,68 @@ impl ResponseSummary {
         Ok(())
     }
 
-    fn transaction<'a>(
+    /// Checks that each step of the completion answers that of the invocation, and puts the written
+    /// values into the completion.
+    fn reconcile_transaction<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
         choices: &Choices<'_>,
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
-        let answered = match raw.end {
-            Completion::Ok(answer) => answer.items(),
-            _ => &[],
-        };
+        let answered = raw.answer().unwrap_or(Edn::Nil).items();
         // The steps of an interactive transaction appear only in its completion. Log steps have
         // different forms in the two events, so the log model reads both.
         if matches!(raw.argument, Edn::Nil | Edn::Sequence([])) && !answered.iter().any(is_of_log) {
             raw.argument = Edn::Sequence(answered);
         }
-        let argument = raw.argument.items();
+
+        // The completion is copied only if one of its steps changes.
         let mut corrected: Option<&mut [Edn<'a>]> = None;
-        for (at, (step, answer)) in argument.iter().zip(answered).enumerate() {
-            let ([what, key, rest @ ..], words) = (step.items(), answer.items()) else { continue };
-            if *key != Edn::Nil && words.get(..2) != Some(&[*what, *key]) {
-                return Err(other_answer(raw, step, answer));
-            }
-            let given = words.get(2).copied().unwrap_or(Edn::Nil);
-            if what.is_named("read") {
-                match given {
-                    Edn::Nil => drop(self.nil_read.get_or_insert(raw.end_line())),
-                    _ => self.has_values = true,
-                }
-            }
-            if let [value] = rest
-                && *value != given
-                && ["w", "write", "append", "insert"].iter().any(|name| what.is_named(name))
-            {
-                let done = written(raw, *value, given, choices, arena);
+        for (at, (step, answer)) in raw.argument.items().iter().zip(answered).enumerate() {
+            if let Some(correction) = self.reconcile_step(raw, step, answer, choices, arena)? {
                 let steps = corrected.get_or_insert_with(|| arena.alloc_slice_copy(answered));
-                steps[at] = Edn::Sequence(arena.alloc([*what, *key, done]));
+                steps[at] = correction;
             }
         }
+
         if let Some(steps) = corrected {
             raw.end = Completion::Ok(Edn::Sequence(steps));
         }
         Ok(())
+    }
+
+    /// Checks the answer to one step, `[function key value]`. If the step is a write and the answer
+    /// has another value, returns the step with the value that was written.
+    fn reconcile_step<'a>(
+        &mut self,
+        raw: &RawOperation<'a>,
+        step: &Edn<'a>,
+        answer: &Edn<'a>,
+        choices: &Choices<'_>,
+        arena: &'a Bump,
+    ) -> Result<Option<Edn<'a>>, HistoryError> {
+        let [function, key, rest @ ..] = step.items() else { return Ok(None) };
+        if *key != Edn::Nil && !answer.items().starts_with(&[*function, *key]) {
+            return Err(other_answer(raw, step, answer));
+        }
+
+        let answered = answer.items().get(2).copied().unwrap_or(Edn::Nil);
+        if function.is_named("read") {
+            if answered == Edn::Nil {
+                self.nil_read.get_or_insert(raw.end_line());
+            } else {
+                self.has_values = true;
+            }
+        }
+
+        if let [invoked] = rest
+            && *invoked != answered
+            && is_step(step, &["w", "write", "append", "insert"])
+        {
+            let written = written_value(raw, *invoked, answered, choices, arena);
+            return Ok(Some(Edn::Sequence(arena.alloc([*function, *key, written]))));
+        }
+        Ok(None)
     }
 }
 
@@ -237,9 +295,28 @@ fn is_of_log(step: &Edn<'_>) -> bool {
     is_step(step, &["send", "poll"])
 }
 
+/// Returns whether an argument has no value, apart from a key.
+fn is_blank(argument: &Edn<'_>) -> bool {
+    matches!(argument, Edn::Nil | Edn::Sequence([] | [_, Edn::Nil]))
+}
+
+/// Renames a function to the one that the models know.
+fn resolve_alias(raw: &mut RawOperation<'_>) {
+    match raw.function {
+        // Maelstrom's broadcast is a set.
+        "broadcast" => raw.function = "add",
+        "final-read" => {
+            raw.function = "read";
+            raw.is_final = true;
+        }
+        _ => {}
+    }
+}
+
 /// Interprets a status map that answers an update: `{:ok false}` means `false`, and `{:error ...}`
 /// means an unknown outcome. A map that is the written document itself is not a status.
-fn status(raw: &mut RawOperation<'_>) {
+fn interpret_status(raw: &mut RawOperation<'_>) {
+    // Look behind the key if both events have the same one.
     let (argument, answer) = match (raw.argument, raw.end) {
         (Edn::Sequence([key, argument]), Completion::Ok(Edn::Sequence([same, answer])))
             if key == same =>
@@ -250,6 +327,7 @@ fn status(raw: &mut RawOperation<'_>) {
         _ => return,
     };
     let Edn::Map(entries) = answer else { return };
+
     let is_update = match raw.function {
         "acquire" | "release" | "delete" => true,
         "write" | "put" | "append" | "cas" | "add" | "remove" | "enqueue" | "transfer" => {
@@ -260,26 +338,29 @@ fn status(raw: &mut RawOperation<'_>) {
     if !is_update || argument.holds(&answer) {
         return;
     }
-    let says = |done: bool| {
-        entries.iter().any(|(name, value)| {
-            matches!(name, Edn::Keyword(name) | Edn::Text(name) if is_status(name.as_bytes()))
-                && *value == Edn::Bool(done)
-        })
-    };
+
     let is_error = |error: &Edn<'_>| !matches!(error, Edn::Nil | Edn::Bool(false) | Edn::Text(""));
     if answer.get("error").is_some_and(is_error) {
         raw.end = Completion::Info;
-    } else if says(false) {
+    } else if has_success_flag(entries, false) {
         raw.end = Completion::Ok(Edn::Bool(false));
-    } else if says(true) && raw.function == "cas" {
+    } else if has_success_flag(entries, true) && raw.function == "cas" {
         raw.end = Completion::Ok(Edn::Bool(true));
     }
+}
+
+/// Returns whether a status map has a field such as `:ok` with the value `flag`.
+fn has_success_flag(entries: &[(Edn<'_>, Edn<'_>)], flag: bool) -> bool {
+    entries.iter().any(|(name, value)| {
+        matches!(name, Edn::Keyword(name) | Edn::Text(name) if is_status(name.as_bytes()))
+            && *value == Edn::Bool(flag)
+    })
 }
 
 /// Treats a boolean result, possibly after a key, as a success flag unless the written value was a
 /// boolean. `false` is a rejected compare-and-set or acquire, and an unknown outcome for other
 /// writes.
-fn success_flag(raw: &mut RawOperation<'_>, choices: &Choices<'_>) {
+fn interpret_success_flag(raw: &mut RawOperation<'_>, choices: &Choices<'_>) {
     let done = match (raw.end, raw.argument) {
         (Completion::Ok(Edn::Bool(done)), argument) if !matches!(argument, Edn::Bool(_)) => done,
         (
@@ -288,6 +369,7 @@ fn success_flag(raw: &mut RawOperation<'_>, choices: &Choices<'_>) {
         ) if key == argument_key && !matches!(argument, Edn::Bool(_)) => *done,
         _ => return,
     };
+
     let refusal = |meaning| match meaning {
         OkFalse::Refused => Completion::Ok(Edn::Bool(false)),
         OkFalse::Failed => Completion::Fail,
@@ -314,6 +396,23 @@ fn is_acknowledgement(answer: &Edn<'_>) -> bool {
     }
 }
 
+/// Rejects an answer to a compare-and-set that may be a row count or the old value. The two look
+/// alike, and neither shows whether the swap happened.
+fn expect_confirmed_swap<'a>(raw: &RawOperation<'a>, answer: Edn<'a>) -> Result<(), HistoryError> {
+    if matches!(answer, Edn::Sequence(_))
+        || is_acknowledgement(&answer)
+        || new_value(&raw.argument) == Some(answer)
+    {
+        return Ok(());
+    }
+
+    let what = format!(
+        "expected true, false or [from to] as the answer to a :cas, got {}",
+        shortened(&answer)
+    );
+    Err(raw.end_position.unwrap_or(raw.position).malformed(what))
+}
+
 /// Returns the new value of a compare-and-set, with or without a key.
 fn new_value<'a>(argument: &Edn<'a>) -> Option<Edn<'a>> {
     let last = argument.items().last()?;
@@ -321,36 +420,39 @@ fn new_value<'a>(argument: &Edn<'a>) -> Option<Edn<'a>> {
 }
 
 /// Returns the written value. Parts that are nil in the invocation come from the completion.
-fn written<'a>(
+fn written_value<'a>(
     raw: &RawOperation<'a>,
     argument: Edn<'a>,
     answer: Edn<'a>,
     choices: &Choices<'_>,
     arena: &'a Bump,
 ) -> Edn<'a> {
-    let of = |event| match event {
+    let value_in = |event| match event {
         Written::Invocation => argument,
         Written::Completion => answer,
     };
+
     match (argument, answer) {
         _ if argument == answer || is_acknowledgement(&answer) => argument,
         (Edn::Nil, _) => answer,
         (Edn::Sequence(argument), Edn::Sequence(answer)) if argument.len() == answer.len() => {
-            let parts = argument.iter().zip(answer);
-            let parts =
-                parts.map(|(argument, answer)| written(raw, *argument, *answer, choices, arena));
-            Edn::Sequence(arena.alloc_slice_copy(&parts.collect::<Vec<_>>()))
+            let pairs = argument.iter().zip(answer);
+            let parts: Vec<Edn<'a>> = pairs
+                .map(|(argument, answer)| written_value(raw, *argument, *answer, choices, arena))
+                .collect();
+            Edn::Sequence(arena.alloc_slice_copy(&parts))
         }
+        // An answer of another type, such as a revision number for a string, is not the value.
         _ if discriminant(&argument) != discriminant(&answer) => argument,
         // A row count of 1, or a status such as `{:ok 1}` that shares no key with the document, is
         // not ambiguous.
-        (_, Edn::Int(1)) => of(choices.get()),
+        (_, Edn::Int(1)) => value_in(choices.get()),
         (Edn::Map(sent), Edn::Map(status))
             if !sent.iter().any(|(key, _)| status.iter().any(|(other, _)| key == other)) =>
         {
-            of(choices.get())
+            value_in(choices.get())
         }
-        _ => of(choices.ask(raw.end_line())),
+        _ => value_in(choices.ask(raw.end_line())),
     }
 }
 

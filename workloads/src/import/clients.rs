@@ -67,6 +67,8 @@ impl Clients {
         let top = u32::MAX - self.renamed;
         let named = self.taken.iter().filter(|client| client.0 < top);
         let first = named.max().map_or(0, |client| client.0 + 1);
+
+        // If the small IDs would run into the provisional ones, keep the latter.
         let top = if top - first < self.renamed { u32::MAX } else { top };
         ClientRenumbering { top, first, detached: self.detached }
     }

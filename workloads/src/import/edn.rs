@@ -52,6 +52,19 @@ impl<'a> Edn<'a> {
         matches!(self, Edn::Sequence(_) | Edn::Map(_))
     }
 
+    /// Returns whether this is neither nil nor a collection.
+    pub(crate) fn is_scalar(&self) -> bool {
+        !matches!(self, Edn::Nil | Edn::Sequence(_) | Edn::Map(_))
+    }
+
+    /// Splits `[key value]` into its parts. Any other form is a value without a key.
+    pub(crate) fn split_key(self) -> (Option<Edn<'a>>, Edn<'a>) {
+        match self {
+            Edn::Sequence([key, value]) => (Some(*key), *value),
+            value => (None, value),
+        }
+    }
+
     /// Returns whether this form equals `form` or contains it at any depth.
     pub(crate) fn holds(&self, form: &Edn<'_>) -> bool {
         self == form
@@ -83,9 +96,9 @@ impl<'a> Edn<'a> {
                 Edn::Sequence(arena.alloc_slice_fill_iter(items))
             }
             Edn::Map(entries) => {
-                let entries = entries.iter();
-                let entries =
-                    entries.map(|(key, value)| (key.copied_to(arena), value.copied_to(arena)));
+                let entries = entries
+                    .iter()
+                    .map(|(key, value)| (key.copied_to(arena), value.copied_to(arena)));
                 Edn::Map(arena.alloc_slice_fill_iter(entries))
             }
         }
@@ -161,6 +174,12 @@ fn unclosed(opened: usize, closing: u8) -> Box<SyntaxError> {
     Box::new(SyntaxError { at: opened, what })
 }
 
+#[cold]
+fn invalid_escape(at: usize) -> Box<SyntaxError> {
+    let what = "expected one of \\n \\t \\r \\b \\f \\\\ \\\" \\uXXXX".to_string();
+    Box::new(SyntaxError { at, what })
+}
+
 /// Byte classes: ends a token, is whitespace, may start a comment or a discarded form.
 const ENDS: u8 = 1;
 const SPACE: u8 = 2;
@@ -169,17 +188,21 @@ const MAY_SKIP: u8 = 4;
 /// Builds the table of byte classes. A table lookup avoids branches in the hot loop.
 const fn kinds() -> [u8; 256] {
     let mut kinds = [0; 256];
-    let (spaces, marks) = (b" ,\n\t\r\x0c", b"[](){}\";");
+
+    let marks = b"[](){}\";";
     let mut index = 0;
     while index < marks.len() {
         kinds[marks[index] as usize] = ENDS;
         index += 1;
     }
+
+    let spaces = b" ,\n\t\r\x0c";
     index = 0;
     while index < spaces.len() {
         kinds[spaces[index] as usize] = ENDS | SPACE;
         index += 1;
     }
+
     kinds[b';' as usize] |= MAY_SKIP;
     kinds[b'#' as usize] |= MAY_SKIP;
     kinds
@@ -250,6 +273,7 @@ impl<'b> Parser<'b> {
     /// Skips a comment or a discarded form, and returns whether there was one.
     fn skip_ignored(&mut self) -> ParseResult<bool> {
         let rest = &self.bytes[self.at..];
+
         match rest {
             [b';', ..] => {
                 self.at += rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len())
@@ -259,6 +283,7 @@ impl<'b> Parser<'b> {
                 self.inside(Parser::form)?;
             }
             _ => {
+                // A `#` at the end of the block may be the start of `#_`.
                 self.hit_end |= rest.len() < 2;
                 return Ok(false);
             }
@@ -291,6 +316,7 @@ impl<'b> Parser<'b> {
         Ok(read)
     }
 
+    /// Parses a form that starts with the byte `next` and may contain other forms.
     #[inline]
     fn form_with_parts(&mut self, next: Option<u8>) -> ParseResult<Edn<'b>> {
         match next {
@@ -360,6 +386,8 @@ impl<'b> Parser<'b> {
             }
             _ => {}
         }
+
+        // Skip any other key, including a string with escapes. This also reports syntax errors.
         self.form()?;
         Ok(b"")
     }
@@ -410,6 +438,7 @@ impl<'b> Parser<'b> {
     fn dispatch(&mut self) -> ParseResult<Edn<'b>> {
         let position = self.at;
         self.at += 1;
+
         match self.peek() {
             Some(b'{') => {
                 let elements = self.forms(b'}')?;
@@ -424,6 +453,7 @@ impl<'b> Parser<'b> {
                     _ => malformed(position, "expected ##Inf, ##-Inf or ##NaN"),
                 }
             }
+            // A tag is ignored.
             Some(b':' | b'a'..=b'z' | b'A'..=b'Z') => {
                 self.bytes_of_word();
                 self.form()
@@ -432,42 +462,45 @@ impl<'b> Parser<'b> {
         }
     }
 
+    /// Parses the string that starts at the next byte. It is copied only if it has escapes.
     fn text(&mut self) -> ParseResult<Edn<'b>> {
         let opened = self.at;
         self.at += 1;
-        let mut escaped = BumpVec::new_in(self.arena);
-        loop {
+
+        let mut unescaped = BumpVec::new_in(self.arena);
+        let last_part = loop {
             let rest = &self.bytes[self.at..];
             let Some(end) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\')) else {
                 self.hit_end = true;
                 return malformed(opened, "this string is not closed");
             };
             self.at += end + 1;
-            let is_end = rest[end] == b'"';
-            if !is_end || !escaped.is_empty() {
-                escaped.extend_from_slice(&rest[..end]);
+            if rest[end] == b'"' {
+                break &rest[..end];
             }
-            if is_end {
-                let bytes =
-                    if escaped.is_empty() { &rest[..end] } else { escaped.into_bump_slice() };
-                return match std::str::from_utf8(bytes) {
-                    Ok(text) => Ok(Edn::Text(text)),
-                    Err(_) => malformed(opened, "expected UTF-8 in this string"),
-                };
-            }
-            escaped.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes());
+
+            unescaped.extend_from_slice(&rest[..end]);
+            unescaped.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes());
+        };
+
+        let bytes = if unescaped.is_empty() {
+            last_part
+        } else {
+            unescaped.extend_from_slice(last_part);
+            unescaped.into_bump_slice()
+        };
+        match std::str::from_utf8(bytes) {
+            Ok(text) => Ok(Edn::Text(text)),
+            Err(_) => malformed(opened, "expected UTF-8 in this string"),
         }
     }
 
     /// Parses an escape sequence after its backslash.
     fn escape(&mut self) -> ParseResult<char> {
-        let at = self.at - 1;
-        let expected = || {
-            let what = "expected one of \\n \\t \\r \\b \\f \\\\ \\\" \\uXXXX".to_string();
-            Box::new(SyntaxError { at, what })
-        };
-        let byte = self.peek().ok_or_else(expected)?;
+        let backslash = self.at - 1;
+        let byte = self.peek().ok_or_else(|| invalid_escape(backslash))?;
         self.at += 1;
+
         Ok(match byte {
             b'n' => '\n',
             b't' => '\t',
@@ -476,18 +509,22 @@ impl<'b> Parser<'b> {
             b'f' => '\u{c}',
             b'\\' => '\\',
             b'"' => '"',
-            b'u' => {
-                let first = self.code_unit().ok_or_else(expected)?;
-                let is_half = char::from_u32(first.into()).is_none();
-                let has_second = is_half && self.take(b'\\') && self.take(b'u');
-                let second = if has_second { self.code_unit() } else { None };
-                match char::decode_utf16([first].into_iter().chain(second)).next() {
-                    Some(Ok(character)) => character,
-                    _ => return malformed(at, "expected both halves of a UTF-16 surrogate pair"),
-                }
-            }
-            _ => return Err(expected()),
+            b'u' => self.unicode_escape(backslash)?,
+            _ => return Err(invalid_escape(backslash)),
         })
+    }
+
+    /// Parses the digits of `\uXXXX`, and a second such escape if the two are a surrogate pair.
+    fn unicode_escape(&mut self, backslash: usize) -> ParseResult<char> {
+        let first = self.code_unit().ok_or_else(|| invalid_escape(backslash))?;
+        let is_surrogate = char::from_u32(first.into()).is_none();
+        let has_second = is_surrogate && self.take(b'\\') && self.take(b'u');
+        let second = if has_second { self.code_unit() } else { None };
+
+        match char::decode_utf16([first].into_iter().chain(second)).next() {
+            Some(Ok(character)) => Ok(character),
+            _ => malformed(backslash, "expected both halves of a UTF-16 surrogate pair"),
+        }
     }
 
     /// Parses four hexadecimal digits.
@@ -511,8 +548,12 @@ impl<'b> Parser<'b> {
     #[inline]
     fn number(&mut self) -> Option<i64> {
         let rest = &self.bytes[self.at..];
-        let sign = usize::from(rest.first() == Some(&b'-'));
-        let (mut number, mut end) = (0, sign);
+        let is_negative = rest.first() == Some(&b'-');
+        let first_digit = usize::from(is_negative);
+
+        // With at most 18 digits, the number cannot overflow.
+        let mut number = 0;
+        let mut end = first_digit;
         while let Some(digit) = rest.get(end).map(|byte| byte.wrapping_sub(b'0'))
             && digit <= 9
             && end < 18
@@ -520,13 +561,16 @@ impl<'b> Parser<'b> {
             number = number * 10 + i64::from(digit);
             end += 1;
         }
+
         let next = rest.get(end);
-        if end == sign || next.is_some_and(|byte| KINDS[usize::from(*byte)] & ENDS == 0) {
+        let token_continues = next.is_some_and(|byte| KINDS[usize::from(*byte)] & ENDS == 0);
+        if end == first_digit || token_continues {
             return None;
         }
+
         self.hit_end |= next.is_none();
         self.at += end;
-        Some(if sign == 1 { -number } else { number })
+        Some(if is_negative { -number } else { number })
     }
 
     #[inline]

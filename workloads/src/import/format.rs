@@ -40,54 +40,75 @@ fn contains(text: &[u8], part: &[u8]) -> bool {
 /// Detects the format from the first bytes. All EDN formats yield [`Format::JepsenEdn`]; the EDN reader
 /// distinguishes them later.
 pub(super) fn detect(start: &[u8]) -> Result<Format, HistoryError> {
+    if start.is_empty() {
+        return Err(HistoryError::Empty);
+    }
+
     let text = start.trim_ascii_start();
-    let inside = text.get(1..).unwrap_or_default().trim_ascii_start();
-    let is_json_object = |text: &[u8]| {
-        text.strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\""))
-    };
     let is_log = || jepsen_log::is_line(first_line(text));
-    let found = match text.first() {
-        None if start.is_empty() => return Err(HistoryError::Empty),
-        Some(b'{') if is_json_object(text) => {
-            // Our header begins with the format version, under the key "history".
-            let value = inside.strip_prefix(b"\"history\"");
-            let value = value.and_then(|rest| rest.trim_ascii_start().strip_prefix(b":"));
-            match value.map(<[u8]>::trim_ascii_start) {
-                Some([b'[', ..]) => format!(
-                    "the JSON object {} around the events; help: keep only the array, for example with \
-                     jq .history",
-                    excerpt(start)
-                ),
-                Some(_) => return Ok(Format::Jsonl),
-                None if contains(text, b"\"process\"") || contains(text, b"\"type\"") => {
-                    return Ok(Format::JepsenJson);
-                }
-                None => format!(
-                    "the JSON object {} without \"process\" and \"type\"; help: docs/checker.md says \
-                     which events are supported",
-                    excerpt(start)
-                ),
-            }
-        }
-        _ if plume::is_start(text) => return Ok(Format::Plume),
-        Some(b'[') if is_json_object(inside) => return Ok(Format::JepsenJson),
+    match text {
+        [b'{', members @ ..] if is_json_object(text) => detect_json_object(start, members),
+        _ if plume::is_start(text) => Ok(Format::Plume),
+        [b'[', items @ ..] if is_json_object(items.trim_ascii_start()) => Ok(Format::JepsenJson),
         // A log line may begin with a time or a thread name in brackets.
-        Some(b'[') if is_log() => return Ok(Format::JepsenLog),
+        [b'[', ..] if is_log() => Ok(Format::JepsenLog),
         // "# " starts a comment in many formats, and is invalid in EDN.
-        Some(b'#') if text.get(1).is_none_or(u8::is_ascii_whitespace) => excerpt(text),
-        Some(b'{' | b'[' | b'(' | b';' | b'#') => return Ok(Format::JepsenEdn),
-        _ if text.starts_with(b"INFO") || is_log() => return Ok(Format::JepsenLog),
-        _ if start.starts_with(b"\x1f\x8b") => "a gzip file; help: unpack it first".to_string(),
-        _ if start.iter().take(64).any(|byte| *byte < b'\t' || *byte > 0xf7) => {
-            "binary data; help: convert a history.fressian or test.jepsen of Jepsen to EDN first"
-                .to_string()
+        [b'#', rest @ ..] if rest.first().is_none_or(u8::is_ascii_whitespace) => {
+            Err(HistoryError::UnknownFormat { found: excerpt(text) })
         }
-        _ if contains(first_line(text), b"jepsen.") => format!(
+        [b'{' | b'[' | b'(' | b';' | b'#', ..] => Ok(Format::JepsenEdn),
+        _ if text.starts_with(b"INFO") || is_log() => Ok(Format::JepsenLog),
+        _ => Err(HistoryError::UnknownFormat { found: describe_unknown(start) }),
+    }
+}
+
+fn is_json_object(text: &[u8]) -> bool {
+    text.strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\""))
+}
+
+/// Detects the format of a file that starts with a JSON object. `members` follows its brace.
+fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryError> {
+    let found = match history_value(members) {
+        Some([b'[', ..]) => format!(
+            "the JSON object {} around the events; help: keep only the array, for example with \
+             jq .history",
+            excerpt(start)
+        ),
+        // Our header begins with the format version, under the key "history".
+        Some(_) => return Ok(Format::Jsonl),
+        None if contains(members, b"\"process\"") || contains(members, b"\"type\"") => {
+            return Ok(Format::JepsenJson);
+        }
+        None => format!(
+            "the JSON object {} without \"process\" and \"type\"; help: docs/checker.md says \
+             which events are supported",
+            excerpt(start)
+        ),
+    };
+    Err(HistoryError::UnknownFormat { found })
+}
+
+/// Returns the text from the value of the first member on, if that member is named "history".
+fn history_value(members: &[u8]) -> Option<&[u8]> {
+    let after_name = members.trim_ascii_start().strip_prefix(b"\"history\"")?;
+    let value = after_name.trim_ascii_start().strip_prefix(b":")?;
+    Some(value.trim_ascii_start())
+}
+
+/// Describes a file in an unknown format, with advice for the common mistakes.
+fn describe_unknown(start: &[u8]) -> String {
+    if start.starts_with(b"\x1f\x8b") {
+        "a gzip file; help: unpack it first".to_string()
+    } else if start.iter().take(64).any(|byte| *byte < b'\t' || *byte > 0xf7) {
+        "binary data; help: convert a history.fressian or test.jepsen of Jepsen to EDN first"
+            .to_string()
+    } else if contains(first_line(start.trim_ascii_start()), b"jepsen.") {
+        format!(
             "{}; help: from a jepsen.log keep only the lines of jepsen.util, or use the history.edn or \
              history.txt beside it",
             excerpt(start)
-        ),
-        _ => excerpt(start),
-    };
-    Err(HistoryError::UnknownFormat { found })
+        )
+    } else {
+        excerpt(start)
+    }
 }

@@ -107,6 +107,7 @@ impl<'a> Form<'a> {
                 return Ok(Form::Event(event));
             }
         }
+
         parser.go_back(begin);
         parser.form().map(Form::Other)
     }
@@ -167,6 +168,7 @@ impl<'a> Event<'a> {
                 return Ok(());
             }
         };
+
         match field.replace(form) {
             None => Ok(()),
             Some(_) => edn::malformed(at, "expected each key of an event only once"),
@@ -178,9 +180,11 @@ impl<'a> Event<'a> {
         if form == Edn::Nil || form.has_parts() {
             return;
         }
+
         let letters = name.iter().filter(|byte| !b"-_".contains(byte)).map(u8::to_ascii_lowercase);
         let is_one_of =
             |names: &[&str]| names.iter().any(|known| known.bytes().eq(letters.clone()));
+
         if is_one_of(&STARTS) {
             self.start.get_or_insert(form);
         } else if is_one_of(&ENDS) {
@@ -256,9 +260,10 @@ impl<'a> Event<'a> {
             ("key", self.key),
             ("value", self.value),
         ];
-        let entries =
-            fields.into_iter().filter_map(|(name, form)| Some((Edn::Keyword(name), form?)));
-        let entries: Vec<(Edn<'_>, Edn<'_>)> = entries.collect();
+        let entries: Vec<(Edn<'_>, Edn<'_>)> = fields
+            .into_iter()
+            .filter_map(|(name, form)| Some((Edn::Keyword(name), form?)))
+            .collect();
         shortened(&Edn::Map(&entries))
     }
 }
@@ -278,6 +283,42 @@ enum Section {
     Over,
 }
 
+impl Section {
+    /// Describes a file that ends in this section, at `position`, between two forms.
+    fn end_of_file(self, position: Position) -> FileEnd {
+        match self {
+            Section::Beginning | Section::Plain => FileEnd { are_enclosed: false, cut_off: None },
+            Section::Over => FileEnd { are_enclosed: true, cut_off: None },
+            Section::Enclosed { closing, opened } => {
+                let error = position.malformed(format!(
+                    "the history is cut off: expected '{}' to close the bracket of line {}, column {}",
+                    char::from(closing),
+                    opened.line,
+                    opened.column
+                ));
+                FileEnd { are_enclosed: true, cut_off: Some(error) }
+            }
+        }
+    }
+
+    /// Returns the section that follows a token at `position`. Fails if the history is over.
+    fn after(self, token: &Token<'_>, position: Position) -> Result<Section, HistoryError> {
+        match (token, self) {
+            (Token::Opening(bracket), _) => {
+                let closing = if *bracket == b'[' { b']' } else { b')' };
+                Ok(Section::Enclosed { closing, opened: position })
+            }
+            (Token::Closing, _) => Ok(Section::Over),
+            (Token::Surplus, _) => {
+                let what = "expected nothing after the end of the history";
+                Err(position.malformed(what.to_string()))
+            }
+            (Token::Form(_), Section::Beginning) => Ok(Section::Plain),
+            (Token::Form(_) | Token::End, _) => Ok(self),
+        }
+    }
+}
+
 /// The next top-level token.
 enum Token<'a> {
     /// The end of the file.
@@ -294,6 +335,7 @@ enum Token<'a> {
 struct ParseStep<'a> {
     /// The token and its offset.
     next: ParseResult<(usize, Token<'a>)>,
+    /// The offset at which the parser stopped.
     end: usize,
     /// Whether the parser reached the end of the block, so that more input could change the result.
     hit_end: bool,
@@ -303,35 +345,45 @@ impl<'a> ParseStep<'a> {
     fn read(bytes: &'a [u8], notation: Notation, section: Section, arena: &'a Bump) -> Self {
         if notation == Notation::Json {
             let mut parser = json::Parser::new(bytes, arena);
-            let (byte, begin) = (parser.skip_space(), parser.at);
-            let next = match Token::without_form(byte, section) {
-                Some(next) => {
-                    parser.at += usize::from(next.is_bracket());
-                    Ok(next)
-                }
-                None => parser.event().map(Token::Form),
-            };
-            let next = next.map(|next| (begin, next));
-            return ParseStep { next, end: parser.at, hit_end: parser.hit_end };
+            let next = Token::read_json(&mut parser, section);
+            ParseStep { next, end: parser.at, hit_end: parser.hit_end }
+        } else {
+            let mut parser = Parser::new(bytes, arena);
+            let next = Token::read_edn(&mut parser, section);
+            ParseStep { next, end: parser.at(), hit_end: parser.hit_end() }
         }
-        let mut parser = Parser::new(bytes, arena);
-        let next = parser.skip_space().and_then(|byte| {
-            let begin = parser.at();
-            match Token::without_form(byte, section) {
-                Some(next) => {
-                    if next.is_bracket() {
-                        parser.skip_byte();
-                    }
-                    Ok((begin, next))
-                }
-                None => Ok((begin, Token::Form(Form::read(&mut parser)?))),
-            }
-        });
-        ParseStep { next, end: parser.at(), hit_end: parser.hit_end() }
     }
 }
 
-impl Token<'_> {
+impl<'a> Token<'a> {
+    /// Parses the next token of a JSON file. Returns its offset too.
+    fn read_json(parser: &mut json::Parser<'a>, section: Section) -> ParseResult<(usize, Self)> {
+        let byte = parser.skip_space();
+        let begin = parser.at;
+        let Some(token) = Self::without_form(byte, section) else {
+            return Ok((begin, Token::Form(parser.event()?)));
+        };
+
+        if token.is_bracket() {
+            parser.at += 1;
+        }
+        Ok((begin, token))
+    }
+
+    /// Parses the next token of an EDN file. Returns its offset too.
+    fn read_edn(parser: &mut Parser<'a>, section: Section) -> ParseResult<(usize, Self)> {
+        let byte = parser.skip_space()?;
+        let begin = parser.at();
+        let Some(token) = Self::without_form(byte, section) else {
+            return Ok((begin, Token::Form(Form::read(parser)?)));
+        };
+
+        if token.is_bracket() {
+            parser.skip_byte();
+        }
+        Ok((begin, token))
+    }
+
     /// Returns the token that starts with `byte`, or `None` if a form starts there.
     fn without_form(byte: Option<u8>, section: Section) -> Option<Self> {
         match (byte, section) {
@@ -364,10 +416,11 @@ pub(crate) fn each(
     notation: Notation,
     emit: impl FnMut(Position, Form<'_>) -> Result<(), HistoryError>,
 ) -> Result<FileEnd, HistoryError> {
-    each_of(Buffer::new(input, BLOCK), notation, emit)
+    each_in_buffer(Buffer::new(input, BLOCK), notation, emit)
 }
 
-fn each_of(
+/// Like [`each`], with a given buffer.
+fn each_in_buffer(
     mut text: Buffer<impl BufRead>,
     notation: Notation,
     mut emit: impl FnMut(Position, Form<'_>) -> Result<(), HistoryError>,
@@ -378,56 +431,36 @@ fn each_of(
         arena.reset();
         let bytes = &text.bytes[text.begin..];
         let ParseStep { next, end, hit_end } = ParseStep::read(bytes, notation, section, &arena);
-        let is_cut = hit_end && !text.is_last;
-        if end > FORM_MAX || is_cut && bytes.len() > FORM_MAX {
+
+        // A token that reaches the end of the block is parsed again with more input.
+        let needs_more = hit_end && !text.is_last;
+        if end > FORM_MAX || (needs_more && bytes.len() > FORM_MAX) {
             return Err(text.at.malformed(format!("one value is longer than {FORM_MAX} bytes")));
         }
-        if is_cut {
+        if needs_more {
             drop(next);
             text.read_more()?;
             continue;
         }
-        let malformed = |error: Box<edn::SyntaxError>| {
-            text.at.advance(&bytes[..error.at]).malformed(error.what)
-        };
-        let (begin, next) = match next.map_err(malformed) {
+
+        let (begin, token) = match next.map_err(|error| text.locate(*error)) {
+            Ok(next) => next,
+            // A syntax error at the end of the input means that the file is truncated.
             Err(error) if hit_end => {
                 let are_enclosed = matches!(section, Section::Enclosed { .. });
                 return Ok(FileEnd { are_enclosed, cut_off: Some(error) });
             }
-            next => next?,
+            Err(error) => return Err(error),
         };
+
         let position = text.at.advance(&bytes[..begin]);
-        match (next, section) {
-            (Token::End, Section::Enclosed { closing, opened }) => {
-                let error = position.malformed(format!(
-                    "the history is cut off: expected '{}' to close the bracket of line {}, column {}",
-                    char::from(closing),
-                    opened.line,
-                    opened.column
-                ));
-                return Ok(FileEnd { are_enclosed: true, cut_off: Some(error) });
-            }
-            (Token::End, _) => {
-                let are_enclosed = matches!(section, Section::Over);
-                return Ok(FileEnd { are_enclosed, cut_off: None });
-            }
-            (Token::Opening(bracket), _) => {
-                let closing = if bracket == b'[' { b']' } else { b')' };
-                section = Section::Enclosed { closing, opened: position };
-            }
-            (Token::Closing, _) => section = Section::Over,
-            (Token::Surplus, _) => {
-                let what = "expected nothing after the end of the history";
-                return Err(position.malformed(what.to_string()));
-            }
-            (Token::Form(form), _) => {
-                emit(position, form)?;
-                if matches!(section, Section::Beginning) {
-                    section = Section::Plain;
-                }
-            }
+        section = section.after(&token, position)?;
+        match token {
+            Token::End => return Ok(section.end_of_file(position)),
+            Token::Form(form) => emit(position, form)?,
+            _ => {}
         }
+
         text.at = position.advance(&bytes[begin..end]);
         text.begin += end;
     }
@@ -451,6 +484,12 @@ impl<R: BufRead> Buffer<R> {
     fn new(input: R, block: usize) -> Self {
         let at = Position { line: 1, column: 1 };
         Buffer { input, bytes: Vec::new(), begin: 0, at, is_last: false, block }
+    }
+
+    /// Converts a syntax error in the unparsed input to an error with a line and a column.
+    fn locate(&self, error: edn::SyntaxError) -> HistoryError {
+        let unparsed = &self.bytes[self.begin..];
+        self.at.advance(&unparsed[..error.at]).malformed(error.what)
     }
 
     /// Doubles the buffered input, by at least one block.
@@ -494,7 +533,7 @@ mod tests {
     /// Returns every form, and the final result, of reading `text` with a block size.
     fn in_blocks(text: &[u8], notation: Notation, block: usize) -> Vec<String> {
         let mut all = Vec::new();
-        let ended = each_of(Buffer::new(text, block), notation, |position, form| {
+        let ended = each_in_buffer(Buffer::new(text, block), notation, |position, form| {
             all.push(match form {
                 Form::Event(event) => format!("{position:?} {event:?}"),
                 Form::Other(form) => format!("{position:?} {form}"),

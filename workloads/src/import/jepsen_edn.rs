@@ -23,7 +23,7 @@ use std::io::{self, Write};
 use bumpalo::Bump;
 
 use super::edn::Edn;
-use crate::history::{History, Operation};
+use crate::history::{History, Operation, Timestamp};
 use crate::operation::{Op, Outcome, Reason, Reply, Value};
 
 /// The result of an export.
@@ -68,126 +68,177 @@ pub fn write(history: &History, mut out: impl Write) -> Result<ExportSummary, Ex
     if !history.complete {
         return Err(ExportError::CutOff);
     }
-    let initial = unwritten(history);
-    let mut exported = ExportSummary { operations: 0, initial, weakened: 0, omitted: 0 };
-    // Each event with its sequence number, and whether it is an invocation.
-    let mut events: Vec<(u64, &Operation, bool)> = Vec::new();
+
+    let initial = unused_value(history);
+    let mut summary = ExportSummary { operations: 0, initial, weakened: 0, omitted: 0 };
+    let mut events = Vec::new();
     for operation in &history.operations {
         if operation.op.is_local() {
-            exported.omitted += 1;
+            summary.omitted += 1;
             continue;
         }
-        to_event(operation, initial, &Bump::new())?;
-        exported.operations += 1;
-        exported.weakened += usize::from(is_silent(operation));
-        events.push((operation.invoked.seq, operation, true));
-        if let Some(completed) = operation.completed {
-            events.push((completed.seq, operation, false));
+
+        // The result is not needed yet, only the error for an unsupported operation.
+        translate(operation, initial, &Bump::new())?;
+        summary.operations += 1;
+        summary.weakened += usize::from(is_mismatch_without_value(operation));
+
+        events.push(ExportedEvent { operation, stamp: operation.invoked, is_invocation: true });
+        if let Some(stamp) = operation.completed {
+            events.push(ExportedEvent { operation, stamp, is_invocation: false });
         }
     }
-    events.sort_unstable_by_key(|(seq, operation, is_invoke)| (*seq, operation.id, !is_invoke));
+    events
+        .sort_unstable_by_key(|event| (event.stamp.seq, event.operation.id, !event.is_invocation));
+
     let mut arena = Bump::new();
-    for (index, (_, operation, is_invoke)) in events.into_iter().enumerate() {
+    for (index, event) in events.iter().enumerate() {
         arena.reset();
-        let (function, argument, answered) = to_event(operation, initial, &arena)?;
-        let stamp = if is_invoke { Some(operation.invoked) } else { operation.completed };
-        let kind = match (is_invoke, &operation.outcome) {
-            (true, _) => "invoke",
-            (false, Outcome::Ok(_)) => "ok",
-            (false, Outcome::Fail(_)) => "fail",
-            (false, Outcome::Info(_)) => "info",
+        event.write(index, initial, &arena, &mut out)?;
+    }
+    out.flush()?;
+    Ok(summary)
+}
+
+/// The invocation or the completion of an operation.
+struct ExportedEvent<'h> {
+    operation: &'h Operation,
+    stamp: Timestamp,
+    is_invocation: bool,
+}
+
+impl ExportedEvent<'_> {
+    /// Writes the event as one line.
+    fn write(
+        &self,
+        index: usize,
+        initial: Value,
+        arena: &Bump,
+        out: &mut impl Write,
+    ) -> Result<(), ExportError> {
+        let operation = self.operation;
+        let JepsenOperation { function, argument, answer } = translate(operation, initial, arena)?;
+        let (kind, value) = match &operation.outcome {
+            _ if self.is_invocation => ("invoke", argument),
+            Outcome::Ok(_) => ("ok", answer),
+            Outcome::Fail(_) => ("fail", argument),
+            Outcome::Info(_) => ("info", argument),
         };
-        let value = if kind == "ok" { answered } else { argument };
+
         let keyed = [Edn::Text(operation.op.key().as_str()), value];
-        let mut event = vec![
-            ("index", Edn::Int(number(index as u64))),
-            ("time", Edn::Int(number(stamp.map_or(0, |stamp| stamp.at.0)).saturating_mul(1000))),
+        let mut fields = vec![
+            ("index", Edn::Int(saturating_i64(index as u64))),
+            ("time", Edn::Int(saturating_i64(self.stamp.at.0).saturating_mul(1000))),
             ("process", Edn::Int(i64::from(operation.client.0))),
             ("type", Edn::Keyword(kind)),
             ("f", Edn::Keyword(function)),
             ("value", Edn::Sequence(&keyed)),
         ];
+
         if operation.is_final {
-            event.push(("final?", Edn::Bool(true)));
+            fields.push(("final?", Edn::Bool(true)));
         }
-        match (&operation.outcome, operation.node) {
-            (_, Some(node)) if is_invoke => {
-                event.push(("node", Edn::Text(arena.alloc_str(&node.to_string()))))
+        if self.is_invocation {
+            if let Some(node) = operation.node {
+                fields.push(("node", Edn::Text(arena.alloc_str(&node.to_string()))));
             }
-            (Outcome::Fail(reason) | Outcome::Info(reason), _) if !is_invoke => {
-                event.push(("error", Edn::Text(&reason.0)));
-            }
-            _ => {}
+        } else if let Outcome::Fail(reason) | Outcome::Info(reason) = &operation.outcome {
+            fields.push(("error", Edn::Text(&reason.0)));
         }
-        let event = event.into_iter().map(|(name, value)| (Edn::Keyword(name), value));
-        writeln!(out, "{}", Edn::Map(&event.collect::<Vec<_>>()))?;
+
+        let entries: Vec<_> =
+            fields.into_iter().map(|(name, value)| (Edn::Keyword(name), value)).collect();
+        writeln!(out, "{}", Edn::Map(&entries))?;
+        Ok(())
     }
-    out.flush()?;
-    Ok(exported)
 }
 
 /// Returns the greatest number up to 0 that the history does not use.
-fn unwritten(history: &History) -> Value {
-    let mut named = BTreeSet::new();
+fn unused_value(history: &History) -> Value {
+    let mut used = BTreeSet::new();
     for operation in &history.operations {
         match &operation.op {
-            Op::Write { value, .. } => named.extend([*value]),
+            Op::Write { value, .. } => used.extend([*value]),
             Op::CompareAndSet { expect, value, .. } => {
-                named.extend([Some(*value), *expect].into_iter().flatten())
+                used.extend([Some(*value), *expect].into_iter().flatten())
             }
             _ => {}
         }
         let reply = operation.reply();
         if let Some(Reply::Read(seen) | Reply::Compared { observed: seen, .. }) = reply {
-            named.extend(*seen);
+            used.extend(*seen);
         }
     }
-    let free = (i64::MIN..=0).rev().map(Value).find(|value| !named.contains(value));
+
+    let free = (i64::MIN..=0).rev().map(Value).find(|value| !used.contains(value));
     free.expect("a history has fewer operations than there are numbers")
 }
 
-fn is_silent(operation: &Operation) -> bool {
+fn is_mismatch_without_value(operation: &Operation) -> bool {
     matches!(&operation.op, Op::CompareAndSet { .. })
         && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == Reason::MISMATCH)
 }
 
-/// Returns an operation's function, and the values of its invocation and completion.
-fn to_event<'a>(
-    operation: &Operation,
-    initial: Value,
-    arena: &'a Bump,
-) -> Result<(&'static str, Edn<'a>, Edn<'a>), ExportError> {
-    let unsupported =
-        |why| ExportError::Unsupported { index: operation.id.0, op: operation.op.to_string(), why };
-    let number = |value: Option<Value>| {
-        let value = value.unwrap_or(initial);
-        value.as_interned().map_or(Edn::Int(value.0), |word| Edn::Symbol(arena.alloc_str(&word)))
-    };
-    let both = |function, value: Edn<'a>| Ok((function, value, value));
-    match (&operation.op, operation.reply()) {
-        (Op::Read { .. }, Some(Reply::Read(seen))) => Ok(("read", Edn::Nil, number(*seen))),
-        (Op::Read { .. }, _) => both("read", Edn::Nil),
-        (Op::Write { value, .. }, _) => both("write", number(Some(*value))),
-        (Op::Delete { .. }, _) => both("write", number(None)),
-        (Op::CompareAndSet { expect, value, .. }, reply) => match reply {
-            Some(Reply::Compared { swapped, observed }) if *swapped != (observed == expect) => {
-                Err(unsupported(
-                    "was refused because of the value that it saw, which EDN cannot express",
-                ))
-            }
-            Some(Reply::Compared { swapped: false, observed }) => {
-                Ok(("read", Edn::Nil, number(*observed)))
-            }
-            _ => {
-                let values = [number(*expect), number(Some(*value))];
-                both("cas", Edn::Sequence(arena.alloc(values)))
-            }
-        },
-        _ => Err(unsupported("is not an operation on a single register")),
+/// An operation in Jepsen's terms, without its key.
+struct JepsenOperation<'a> {
+    function: &'static str,
+    /// The value of the invocation.
+    argument: Edn<'a>,
+    /// The value of an `:ok` completion.
+    answer: Edn<'a>,
+}
+
+impl<'a> JepsenOperation<'a> {
+    fn read(answer: Edn<'a>) -> Self {
+        JepsenOperation { function: "read", argument: Edn::Nil, answer }
+    }
+
+    /// Returns an update, whose completion repeats its argument.
+    fn update(function: &'static str, argument: Edn<'a>) -> Self {
+        JepsenOperation { function, argument, answer: argument }
     }
 }
 
-fn number(number: u64) -> i64 {
+/// Translates an operation, with `initial` for an absent value. Fails if the format cannot express
+/// the operation.
+fn translate<'a>(
+    operation: &Operation,
+    initial: Value,
+    arena: &'a Bump,
+) -> Result<JepsenOperation<'a>, ExportError> {
+    let unsupported =
+        |why| ExportError::Unsupported { index: operation.id.0, op: operation.op.to_string(), why };
+    let form = |value: Option<Value>| value_form(value.unwrap_or(initial), arena);
+
+    Ok(match (&operation.op, operation.reply()) {
+        (Op::Read { .. }, Some(Reply::Read(seen))) => JepsenOperation::read(form(*seen)),
+        (Op::Read { .. }, _) => JepsenOperation::read(Edn::Nil),
+        (Op::Write { value, .. }, _) => JepsenOperation::update("write", form(Some(*value))),
+        (Op::Delete { .. }, _) => JepsenOperation::update("write", form(None)),
+        (Op::CompareAndSet { expect, value, .. }, reply) => match reply {
+            // The reply contradicts itself.
+            Some(Reply::Compared { swapped, observed }) if *swapped != (observed == expect) => {
+                let why = "was refused because of the value that it saw, which EDN cannot express";
+                return Err(unsupported(why));
+            }
+            Some(Reply::Compared { swapped: false, observed }) => {
+                JepsenOperation::read(form(*observed))
+            }
+            _ => {
+                let values = [form(*expect), form(Some(*value))];
+                JepsenOperation::update("cas", Edn::Sequence(arena.alloc(values)))
+            }
+        },
+        _ => return Err(unsupported("is not an operation on a single register")),
+    })
+}
+
+/// Returns a value as a number, or as its original text if it was imported as something else.
+fn value_form(value: Value, arena: &Bump) -> Edn<'_> {
+    value.as_interned().map_or(Edn::Int(value.0), |word| Edn::Symbol(arena.alloc_str(&word)))
+}
+
+fn saturating_i64(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 

@@ -17,7 +17,7 @@ use std::io::{BufRead, Read};
 
 use bumpalo::Bump;
 
-use super::edn::{Edn, Parser};
+use super::edn::{self, Edn, ParseResult, Parser};
 use super::forms::{Event, Position};
 use crate::history::HistoryError;
 
@@ -34,11 +34,15 @@ const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 /// Returns whether a line contains an event.
 pub(crate) fn is_line(line: &[u8]) -> bool {
-    event_of(line).is_some()
+    event_offset(line).is_some()
+}
+
+fn names_logger(line: &[u8]) -> bool {
+    line.windows(LOGGER.len()).any(|window| window == LOGGER)
 }
 
 fn begins_with_event(line: &[u8]) -> bool {
-    event_of(line.trim_ascii_start()) == Some(0)
+    event_offset(line.trim_ascii_start()) == Some(0)
 }
 
 /// Returns whether a line starts like an event: a number, followed by a keyword or by nothing.
@@ -50,7 +54,7 @@ fn is_damaged_event(line: &[u8]) -> bool {
 
 /// Returns the offset of a line's event. It starts with the process, which is the word before the
 /// type.
-fn event_of(line: &[u8]) -> Option<usize> {
+fn event_offset(line: &[u8]) -> Option<usize> {
     let mut before: Option<&[u8]> = None;
     for word in line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()) {
         if TYPES.iter().any(|kind| kind.as_bytes() == word) {
@@ -72,14 +76,9 @@ pub(crate) fn each(
     mut input: impl BufRead,
     mut emit: impl FnMut(Position, &Event<'_>) -> Result<(), HistoryError>,
 ) -> Result<(), HistoryError> {
-    let (mut arena, mut bytes) = (Bump::new(), Vec::new());
-    let names_logger = |text: &[u8]| text.windows(LOGGER.len()).any(|window| window == LOGGER);
-    // The error for the first non-event line. It is held back until the first event shows whether
-    // the log has other loggers.
-    let (mut other, mut has_others) = (None, None);
-    // Whether an error message may continue on the next line, and whether events start their lines,
-    // as in a history.txt.
-    let (mut may_continue, mut is_bare) = (false, false);
+    let mut reader = LineReader::default();
+    let mut arena = Bump::new();
+    let mut bytes = Vec::new();
     for line in 1.. {
         bytes.clear();
         let mut limited = input.by_ref().take(LINE_MAX as u64 + 1);
@@ -90,45 +89,86 @@ pub(crate) fn each(
             let what = format!("the line is longer than {LINE_MAX} bytes");
             return Err(HistoryError::at_column(line, LINE_MAX + 1, what));
         }
-        let text = bytes.trim_ascii_end();
-        if text.is_empty() {
-            continue;
-        }
-        let is_event = if is_bare { begins_with_event(text) } else { is_line(text) };
-        if may_continue && !is_event && !names_logger(text) && !is_damaged_event(text) {
-            continue;
-        }
+
         arena.reset();
-        let event = event(text, line, &arena);
-        let may_be_other = has_others.unwrap_or(line <= HEAD_MAX);
-        if event.is_err() && !is_line(text) && !names_logger(text) && may_be_other {
-            other = other.or(event.err());
-            continue;
+        if let Some((position, event)) = reader.read(bytes.trim_ascii_end(), line, &arena)? {
+            emit(position, &event)?;
         }
-        let (position, event) = event?;
-        if !*has_others.get_or_insert_with(|| names_logger(text))
-            && let Some(other) = other.take()
-        {
-            return Err(other);
-        }
-        is_bare = begins_with_event(text);
-        may_continue =
-            event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
-        emit(position, &event)?;
     }
-    match other {
-        Some(other) if has_others.is_none() => Err(other),
-        _ => Ok(()),
+    reader.finish()
+}
+
+/// Separates the events of a log from its other lines.
+#[derive(Default)]
+struct LineReader {
+    /// Whether the log may have lines of other loggers; `None` until the first event shows it.
+    has_other_loggers: Option<bool>,
+    /// The error for the first non-event line. It is held back until the first event shows whether
+    /// the log has other loggers.
+    held_error: Option<HistoryError>,
+    /// Whether an error message may continue on the next line.
+    may_continue: bool,
+    /// Whether events start their lines, as in a history.txt.
+    is_bare: bool,
+}
+
+impl LineReader {
+    /// Returns the event in a line; `None` if the line is skipped.
+    fn read<'a>(
+        &mut self,
+        text: &'a [u8],
+        line: u64,
+        arena: &'a Bump,
+    ) -> Result<Option<(Position, Event<'a>)>, HistoryError> {
+        if text.is_empty() || self.continues_error_message(text) {
+            return Ok(None);
+        }
+
+        let (position, event) = match parse_event(text, line, arena) {
+            Ok(parsed) => parsed,
+            Err(error) if self.may_be_of_other_logger(text, line) => {
+                self.held_error.get_or_insert(error);
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+
+        let has_other_loggers = *self.has_other_loggers.get_or_insert_with(|| names_logger(text));
+        if !has_other_loggers && let Some(error) = self.held_error.take() {
+            return Err(error);
+        }
+
+        self.is_bare = begins_with_event(text);
+        self.may_continue =
+            event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
+        Ok(Some((position, event)))
+    }
+
+    fn continues_error_message(&self, text: &[u8]) -> bool {
+        let is_event = if self.is_bare { begins_with_event(text) } else { is_line(text) };
+        self.may_continue && !is_event && !names_logger(text) && !is_damaged_event(text)
+    }
+
+    fn may_be_of_other_logger(&self, text: &[u8], line: u64) -> bool {
+        !is_line(text) && !names_logger(text) && self.has_other_loggers.unwrap_or(line <= HEAD_MAX)
+    }
+
+    /// Fails if the log had lines, but no event.
+    fn finish(self) -> Result<(), HistoryError> {
+        match self.held_error {
+            Some(error) if self.has_other_loggers.is_none() => Err(error),
+            _ => Ok(()),
+        }
     }
 }
 
 /// Parses the event in a line.
-fn event<'a>(
+fn parse_event<'a>(
     text: &'a [u8],
     line: u64,
     arena: &'a Bump,
 ) -> Result<(Position, Event<'a>), HistoryError> {
-    let Some(at) = event_of(text) else {
+    let Some(at) = event_offset(text) else {
         let shown: String = String::from_utf8_lossy(text).chars().take(80).collect();
         let what = format!(
             "expected an event such as \"0 :invoke :write 1\", got \"{shown}\"; help: keep only the \
@@ -136,41 +176,61 @@ fn event<'a>(
         );
         return Err(HistoryError::at_column(line, 1, what));
     };
+
     let position = Position { line, column: at + 1 };
-    let position_of = |at: usize| Position { column: position.column + at, ..position };
-    let bytes = &text[at..];
+    let event = parse_fields(&text[at..], arena).map_err(|error| {
+        Position { line, column: position.column + error.at }.malformed(error.what)
+    })?;
+    Ok((position, event))
+}
+
+/// Parses an event's process, type, function, value and error. The last two are optional.
+fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> {
     let mut parser = Parser::new(bytes, arena);
-    let next = |parser: &mut Parser<'a>| match parser.skip_space()? {
-        Some(_) => parser.form().map(Some),
-        None => Ok(None),
+    let mut event = Event {
+        process: Some(required_form(&mut parser, "process")?),
+        kind: Some(required_form(&mut parser, "type")?),
+        function: Some(required_form(&mut parser, "f")?),
+        ..Event::default()
     };
-    let mut event = Event::default();
-    let fields = [&mut event.process, &mut event.kind, &mut event.function];
-    for (name, field) in ["process", "type", "f"].into_iter().zip(fields) {
-        *field = next(&mut parser).map_err(|error| position_of(error.at).malformed(error.what))?;
-        if field.is_none() {
-            return Err(position.malformed(format!("expected an event with :{name}")));
-        }
-    }
-    let is_certain = event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
+    let may_have_error =
+        !event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
+
     let mut end = parser.at();
-    match next(&mut parser) {
+    match optional_form(&mut parser) {
         // The error may take the place of the value.
-        Ok(Some(Edn::Keyword(_))) | Err(_) if !is_certain => {}
+        Ok(Some(Edn::Keyword(_))) | Err(_) if may_have_error => {}
         Ok(value) => {
             event.value = value;
             event.value_text = if value.is_some() { parser.text_since(end) } else { b"" };
             end = parser.at();
         }
-        Err(malformed) => return Err(position_of(malformed.at).malformed(malformed.what)),
+        Err(error) => return Err(error),
     }
+
     let rest = std::str::from_utf8(&bytes[end..]).unwrap_or("an error that is no UTF-8").trim();
-    if is_certain && !rest.is_empty() && !rest.starts_with(':') {
-        let what = format!("expected one value and nothing after it, got {rest}");
-        return Err(position_of(end).malformed(what));
+    if rest.is_empty() {
+        return Ok(event);
     }
-    if !rest.is_empty() {
-        event.error = Some(Edn::Text(rest.trim_start_matches(':')));
+    if !may_have_error && !rest.starts_with(':') {
+        return edn::malformed(end, format!("expected one value and nothing after it, got {rest}"));
     }
-    Ok((position, event))
+    event.error = Some(Edn::Text(rest.trim_start_matches(':')));
+    Ok(event)
+}
+
+/// Parses the next form; `None` at the end of the line.
+fn optional_form<'a>(parser: &mut Parser<'a>) -> ParseResult<Option<Edn<'a>>> {
+    match parser.skip_space()? {
+        Some(_) => parser.form().map(Some),
+        None => Ok(None),
+    }
+}
+
+/// Parses the next form, which is the event's field `name`.
+fn required_form<'a>(parser: &mut Parser<'a>, name: &str) -> ParseResult<Edn<'a>> {
+    match optional_form(parser)? {
+        Some(form) => Ok(form),
+        None => edn::malformed(0, format!("expected an event with :{name}")),
+    }
 }

@@ -75,35 +75,42 @@ impl<'a> Parser<'a> {
         if self.bytes.get(begin) == Some(&b'{') {
             let event = self.arena.alloc(Event::default());
             for (name, value) in self.next::<Members<'a>>()?.0 {
-                let (name, form) = (self.string(name)?, self.form(value, 1)?);
+                let name = self.string(name)?;
+                let form = self.form(value, 1)?;
                 event.put(name.as_bytes(), form, value.get().as_bytes(), self.offset(value))?;
             }
             if event.is_event() {
                 return Ok(Form::Event(event));
             }
         }
+
         self.at = begin;
         self.value().map(Form::Other)
     }
 
+    /// Deserializes the next value, and consumes it.
     fn next<T: Deserialize<'a>>(&mut self) -> ParseResult<T> {
-        let rest = &self.bytes[self.at..];
-        let mut values = serde_json::Deserializer::from_slice(rest).into_iter();
-        let next = match values.next() {
-            Some(Ok(value)) => Ok(value),
-            Some(Err(error)) => Err((error.is_eof(), invalid(rest, self.at, &error))),
-            None => {
-                Err((true, Box::new(SyntaxError { at: self.at, what: "expected a value".into() })))
-            }
-        };
+        let begin = self.at;
+        let rest = &self.bytes[begin..];
+        let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<T>();
+        let next = values.next();
         self.at += values.byte_offset();
         self.hit_end |= self.at == self.bytes.len();
-        next.map_err(|(is_eof, malformed)| {
-            // A number that is truncated after its sign or point is reported as invalid, not as
-            // EOF.
-            self.hit_end |= is_eof || malformed.at + 1 >= self.bytes.len();
-            malformed
-        })
+
+        match next {
+            Some(Ok(value)) => Ok(value),
+            Some(Err(error)) => {
+                let malformed = invalid(rest, begin, &error);
+                // A number that is truncated after its sign or point is reported as invalid, not as
+                // EOF.
+                self.hit_end |= error.is_eof() || malformed.at + 1 >= self.bytes.len();
+                Err(malformed)
+            }
+            None => {
+                self.hit_end = true;
+                edn::malformed(begin, "expected a value")
+            }
+        }
     }
 
     /// Returns the offset of a raw value, which must be a subslice of the input.
@@ -119,17 +126,20 @@ impl<'a> Parser<'a> {
 
     fn string(&self, raw: &'a RawValue) -> ParseResult<&'a str> {
         let text = raw.get();
-        match text.contains('\\') {
-            true => Ok(self.arena.alloc_str(&self.parse::<String>(raw)?)),
-            false => Ok(&text[1..text.len() - 1]),
+        if text.contains('\\') {
+            return Ok(self.arena.alloc_str(&self.parse::<String>(raw)?));
         }
+        // Without escapes, the string is the text between its quotes.
+        Ok(&text[1..text.len() - 1])
     }
 
+    /// Converts a value inside `depth` brackets. It is valid JSON, so its first byte shows its type.
     fn form(&self, raw: &'a RawValue, depth: usize) -> ParseResult<Edn<'a>> {
         if depth > DEPTH_MAX {
             let what = format!("brackets are nested deeper than {DEPTH_MAX} levels");
             return edn::malformed(self.offset(raw), what);
         }
+
         let part = |raw| self.form(raw, depth + 1);
         Ok(match raw.get().as_bytes()[0] {
             b'n' => Edn::Nil,
@@ -142,9 +152,9 @@ impl<'a> Parser<'a> {
             }
             b'{' => {
                 let members = self.parse::<Members<'a>>(raw)?.0.into_iter();
-                let entries = members.map(|(name, value)| Ok((part(name)?, part(value)?)));
+                let converted = members.map(|(name, value)| Ok((part(name)?, part(value)?)));
                 let entries =
-                    self.arena.alloc_slice_try_fill_iter::<_, _, Box<SyntaxError>>(entries)?;
+                    self.arena.alloc_slice_try_fill_iter::<_, _, Box<SyntaxError>>(converted)?;
                 entries.sort_unstable();
                 Edn::Map(entries)
             }

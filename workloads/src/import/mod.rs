@@ -48,7 +48,9 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
         Some(format) => format,
         None => format::detect(input.fill_buf()?)?,
     };
-    let (choices, mut remarks) = (Choices::new(options), Vec::new());
+
+    let choices = Choices::new(options);
+    let mut remarks = Vec::new();
     let (history, format) = match format {
         Format::Jsonl if options.initial.is_some() => {
             let what =
@@ -67,6 +69,7 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
             models::read(input, Notation::Edn, &choices, &mut remarks)?
         }
     };
+
     Ok(ParsedFile { history, format, remarks, ambiguities: choices.into_ambiguities() })
 }
 

@@ -187,24 +187,29 @@ impl<'r> Choices<'r> {
 
     /// Like [`Choices::ask`], but overrides [`Ambiguity::only_weakens`].
     pub(crate) fn ask_with<C: Choice>(&self, line: u64, only_weakens: bool) -> C {
+        if let Some(given) = C::given(self.options) {
+            return given;
+        }
+
+        let default = C::ALL[0];
+        let alternative = C::ALL[1];
         let mut ambiguities = self.ambiguities.borrow_mut();
-        if C::given(self.options).is_none() && ambiguities.iter().all(|known| known.flag != C::FLAG)
-        {
+        let is_reported = ambiguities.iter().any(|known| known.flag == C::FLAG);
+        if !is_reported {
             let mut options = self.options.clone();
-            C::ALL[1].set(&mut options);
-            let [taken, other] = [0, 1].map(|at| format!("{} {}", C::FLAG, C::ALL[at]));
+            alternative.set(&mut options);
             ambiguities.push(Ambiguity {
                 line,
                 flag: C::FLAG,
                 what: C::WHAT,
-                taken,
-                other,
+                taken: format!("{} {default}", C::FLAG),
+                other: format!("{} {alternative}", C::FLAG),
                 options,
                 only_weakens,
                 adds_real_time: false,
             });
         }
-        self.get()
+        default
     }
 
     /// Reports that the registers, which were read as initially absent, may have started at 0.

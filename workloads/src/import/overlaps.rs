@@ -9,7 +9,7 @@
 //! complete differently, the pairing is unknown and the file is rejected.
 
 use super::edn::{Edn, Notation};
-use super::events::{Arguments, Invocation, shortened};
+use super::events::{Arguments, ClientEvent, Invocation, shortened};
 use super::forms::Position;
 use crate::history::HistoryError;
 use bumpalo::Bump;
@@ -19,7 +19,13 @@ const OPEN_MAX: usize = 1000;
 
 /// The open operations of a process, except its latest.
 #[derive(Default)]
-pub(crate) struct Overlaps(Vec<(Invocation, Arguments)>);
+pub(crate) struct Overlaps(Vec<Overlap>);
+
+/// An operation that is open together with others of its process.
+struct Overlap {
+    invocation: Invocation,
+    arguments: Arguments,
+}
 
 impl Overlaps {
     pub(crate) fn is_empty(&self) -> bool {
@@ -30,65 +36,95 @@ impl Overlaps {
     /// [`OPEN_MAX`].
     pub(crate) fn put_aside(
         &mut self,
-        mut open: Invocation,
-        argument: &mut Arguments,
+        mut invocation: Invocation,
+        arguments: &mut Arguments,
         next: Position,
     ) -> Result<(), HistoryError> {
         if self.0.len() == OPEN_MAX {
-            let line = self.0[0].0.position.line;
+            let line = self.0[0].invocation.position.line;
             return Err(next.malformed(format!(
                 "more than {OPEN_MAX} operations of one process are open, the first since line {line}; \
                  help: give each client a :process of its own"
             )));
         }
-        open.overtaken.get_or_insert(next);
-        self.0.push((open, std::mem::take(argument)));
+
+        invocation.overtaken.get_or_insert(next);
+        self.0.push(Overlap { invocation, arguments: std::mem::take(arguments) });
         Ok(())
     }
 
-    /// Moves the operation that a completion belongs to into `open`. `kind` is the completion's
-    /// `:type`. Fails if the match is ambiguous.
+    /// Moves the operation that a completion belongs to into `latest` and `arguments`.
+    /// Fails if the match is ambiguous.
     pub(crate) fn choose(
         &mut self,
-        (position, kind, function, value): (Position, &str, &str, &Edn<'_>),
-        open: &mut Option<Invocation>,
-        argument: &mut Arguments,
+        completion: &ClientEvent<'_, '_>,
+        latest: &mut Option<Invocation>,
+        arguments: &mut Arguments,
         notation: Notation,
     ) -> Result<(), HistoryError> {
-        if let Some(open) = open.take() {
-            self.0.push((open, std::mem::take(argument)));
+        if let Some(invocation) = latest.take() {
+            self.0.push(Overlap { invocation, arguments: std::mem::take(arguments) });
         }
-        let arena = Bump::new();
-        let fits = |argument: &Arguments| {
-            argument.function == function && answers(value, &argument.value(notation, &arena))
-        };
-        let fitting: Vec<usize> = (0..self.0.len()).filter(|at| fits(&self.0[*at].1)).collect();
+
+        let mut candidates = self.candidates(completion, notation);
+        let oldest = candidates.iter().copied().min_by_key(|at| self.0[*at].invocation.number);
         // If none matches, choose the latest, so that the caller reports the mismatch.
-        let chosen = fitting.iter().copied().min_by_key(|at| self.0[*at].0.number);
-        let chosen = chosen.unwrap_or(self.0.len() - 1);
-        let others: Vec<usize> = fitting.into_iter().filter(|at| *at != chosen).collect();
+        let chosen = oldest.unwrap_or(self.0.len() - 1);
+        candidates.retain(|at| *at != chosen);
+        self.expect_interchangeable(chosen, &candidates, completion)?;
+
+        let overlap = self.0.remove(chosen);
+        *latest = Some(overlap.invocation);
+        *arguments = overlap.arguments;
+        Ok(())
+    }
+
+    /// Returns the indices of the operations that a completion can belong to.
+    fn candidates(&self, completion: &ClientEvent<'_, '_>, notation: Notation) -> Vec<usize> {
+        let arena = Bump::new();
+        let mut candidates = Vec::new();
+        for (index, Overlap { arguments, .. }) in self.0.iter().enumerate() {
+            if arguments.function == completion.function
+                && answers(&completion.value(), &arguments.value(notation, &arena))
+            {
+                candidates.push(index);
+            }
+        }
+        candidates
+    }
+
+    /// Fails unless the `others` are the same request as `chosen`, and such requests have all
+    /// completed in the same way. Records this completion in the others, to compare it with theirs.
+    fn expect_interchangeable(
+        &mut self,
+        chosen: usize,
+        others: &[usize],
+        completion: &ClientEvent<'_, '_>,
+    ) -> Result<(), HistoryError> {
+        let ClientEvent { position, kind, function, .. } = *completion;
+        let value = completion.value();
         let end = format!("{kind} {value}");
-        let is_twin = |at: &usize| self.0[*at].1.is_same(&self.0[chosen].1);
-        let is_other = |known: &String| *known != end;
-        if !others.iter().all(is_twin) || self.0[chosen].1.twin.as_ref().is_some_and(is_other) {
-            let line = self.0[chosen].0.position.line;
+
+        let Overlap { invocation, arguments } = &self.0[chosen];
+        let are_identical = others.iter().all(|at| self.0[*at].arguments.is_same(arguments));
+        let ends_differently = arguments.twin.as_ref().is_some_and(|known| *known != end);
+        if !are_identical || ends_differently {
+            let line = invocation.position.line;
             return Err(position.malformed(format!(
                 ":{function} {} may be the answer to line {line} or to another operation that was open at the \
                  same time; help: give each client a :process of its own",
-                shortened(value)
+                shortened(&value)
             )));
         }
+
         for other in others {
-            self.0[other].1.twin = Some(end.clone());
+            self.0[*other].arguments.twin = Some(end.clone());
         }
-        let (chosen, what) = self.0.remove(chosen);
-        *open = Some(chosen);
-        *argument = what;
         Ok(())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Invocation, &Arguments)> {
-        self.0.iter().map(|(open, argument)| (open, argument))
+        self.0.iter().map(|overlap| (&overlap.invocation, &overlap.arguments))
     }
 }
 

@@ -11,7 +11,7 @@
 
 use std::io::{BufRead, Read as _};
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::{
     Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
@@ -49,8 +49,13 @@ fn parse(text: &[u8]) -> Option<Line> {
     let [kind @ (b'r' | b'w'), b'(', inside @ .., b')'] = text else { return None };
     let mut fields = inside.split(|byte| *byte == b',');
     let mut number = || integer(fields.next()?.trim_ascii());
-    let (key, value, session, transaction) = (number()?, number()?, number()?, number()?);
-    let line = Line { is_write: *kind == b'w', key, value, session, transaction };
+    let line = Line {
+        is_write: *kind == b'w',
+        key: number()?,
+        value: number()?,
+        session: number()?,
+        transaction: number()?,
+    };
     fields.next().is_none().then_some(line)
 }
 
@@ -74,8 +79,8 @@ fn integer(text: &[u8]) -> Option<i64> {
 struct PlumeTransaction {
     client: ClientId,
     is_aborted: bool,
-    /// The first and the last line.
-    lines: [u64; 2],
+    first_line: u64,
+    last_line: u64,
     steps: Vec<Step>,
     results: Vec<StepReply>,
 }
@@ -89,113 +94,186 @@ pub(crate) fn read(
     input: &mut dyn BufRead,
     initial: Option<&str>,
 ) -> Result<History, HistoryError> {
-    let initial = Value::number(initial.map_or(Ok(0), |text| {
-        let what = format!("--initial: expected a number for a plume history, got \"{text}\"");
-        text.parse().map_err(|_| HistoryError::Incompatible { what })
-    })?);
-    let mut keys: FxHashMap<i64, Key> = FxHashMap::default();
-    let mut indices: FxHashMap<i64, usize> = FxHashMap::default();
-    let mut transactions: Vec<PlumeTransaction> = Vec::new();
-    let (mut text, mut empty_lines) = (Vec::new(), 0);
-    for number in 1.. {
-        text.clear();
-        if (&mut *input).take(LINE_MAX).read_until(b'\n', &mut text)? == 0 {
-            break;
-        }
-        let text = text.trim_ascii();
-        empty_lines = if text.is_empty() { empty_lines + 1 } else { 0 };
-        if (1..=EMPTY_LINES_MAX).contains(&empty_lines) {
-            continue;
-        }
-        let malformed = |expected: &str| {
-            let line = String::from_utf8_lossy(text);
-            let quoted: String = line.chars().take(QUOTED_MAX).collect();
-            let more = if quoted.len() < line.len() { "..." } else { "" };
-            let what = format!("expected {expected}, got \"{quoted}{more}\"");
-            HistoryError::at_column(number, 1, what)
-        };
-        let line = parse(text).ok_or_else(|| malformed(EXPECTED))?;
-        let client = u32::try_from(line.session).map(ClientId).ok();
-        let client = client.filter(|client| *client != ClientId::INITIAL);
-        let client = client.ok_or_else(|| malformed("a session from 0 to 4294967294"))?;
-        let is_aborted = line.transaction == ABORTED;
-        let index = match line.transaction {
-            ..ABORTED => {
-                return Err(malformed("a transaction from 0 on, or -1 for an aborted one"));
-            }
-            // No level constrains the reads of an aborted transaction.
-            ABORTED if !line.is_write => continue,
-            ABORTED => transactions.len(),
-            transaction => *indices.entry(transaction).or_insert(transactions.len()),
-        };
-        if index == transactions.len() {
-            let (lines, steps, results) = ([number; 2], Vec::new(), Vec::new());
-            transactions.push(PlumeTransaction { client, is_aborted, lines, steps, results });
-        }
-        let transaction = &mut transactions[index];
-        if transaction.client != client {
-            let (session, first) = (transaction.client.0, transaction.lines[0]);
-            return Err(malformed(&format!(
-                "session {session}, which this transaction has in line {first}"
-            )));
-        }
-        let key = keys.entry(line.key).or_insert_with(|| Key::new(line.key.to_string())).clone();
-        let value = Value::number(line.value);
-        let (step, result) = match line.is_write {
-            true => (Step::Write(key, value), StepReply::Done),
-            false => (Step::Read(key), StepReply::Read(Some(value))),
-        };
-        transaction.lines[1] = number;
-        transaction.steps.push(step);
-        transaction.results.push(result);
-    }
+    let initial = initial_value(initial)?;
+    let transactions = read_transactions(input)?;
     if transactions.is_empty() {
         return Err(HistoryError::NoEvent);
     }
-    let opening = opening(&transactions, initial);
-    let operations = opening.into_iter().chain(transactions).zip(0..).map(operation).collect();
+
+    let all = opening(&transactions, initial).into_iter().chain(transactions);
+    let operations = all.zip(0..).map(|(transaction, id)| operation(transaction, id)).collect();
     let header = Header { lacks_real_time: true, ..Header::new(Kind::RwRegister, 0) };
     Ok(History { header, operations: Operations::in_order(operations), complete: true })
 }
 
-/// Builds the transaction that writes the initial value to each register that was read with it.
-/// Skips registers that the file initializes itself, in a transaction that starts a session and
-/// writes only this value.
-fn opening(transactions: &[PlumeTransaction], initial: Value) -> Option<PlumeTransaction> {
-    let mut is_needed: FxHashMap<&Key, bool> = FxHashMap::default();
-    let mut firsts: FxHashMap<ClientId, u64> = FxHashMap::default();
-    for transaction in transactions.iter().filter(|transaction| !transaction.is_aborted) {
-        let first = *firsts.entry(transaction.client).or_insert(transaction.lines[0]);
-        let is_opening = |step: &Step| matches!(step, Step::Write(_, value) if *value == initial);
-        if first == transaction.lines[0] && transaction.steps.iter().all(is_opening) {
-            is_needed.extend(transaction.steps.iter().map(|step| (step.key(), false)));
-        }
-        for (step, result) in transaction.steps.iter().zip(&transaction.results) {
-            if *result == StepReply::Read(Some(initial)) {
-                is_needed.entry(step.key()).or_insert(true);
-            }
-        }
-    }
-    let mut keys: Vec<&Key> =
-        is_needed.into_iter().filter_map(|(key, is)| is.then_some(key)).collect();
-    keys.sort_unstable();
-    let steps: Vec<Step> = keys.into_iter().map(|key| Step::Write(key.clone(), initial)).collect();
-    let (client, results) = (ClientId::INITIAL, vec![StepReply::Done; steps.len()]);
-    (!steps.is_empty()).then_some(PlumeTransaction {
-        client,
-        is_aborted: false,
-        lines: [0; 2],
-        steps,
-        results,
+/// Parses the argument of `--initial`.
+fn initial_value(text: Option<&str>) -> Result<Value, HistoryError> {
+    let Some(text) = text else { return Ok(Value::number(0)) };
+    text.parse().map(Value::number).map_err(|_| HistoryError::Incompatible {
+        what: format!("--initial: expected a number for a plume history, got \"{text}\""),
     })
 }
 
-fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
-    let PlumeTransaction { client, is_aborted, lines, steps, results } = transactions;
-    let stamp = |end: usize| Timestamp {
-        seq: 2 * u64::from(id) + end as u64,
-        at: Micros(1000 * lines[end]),
+/// Reads all lines. Returns the transactions in the order of their first lines.
+fn read_transactions(input: &mut dyn BufRead) -> Result<Vec<PlumeTransaction>, HistoryError> {
+    let mut collector = TransactionCollector::default();
+    let mut buffer = Vec::new();
+    let mut empty_lines = 0;
+    for number in 1.. {
+        buffer.clear();
+        if (&mut *input).take(LINE_MAX).read_until(b'\n', &mut buffer)? == 0 {
+            break;
+        }
+
+        // Beyond the limit, an empty line is parsed like any other, and rejected.
+        let text = buffer.trim_ascii();
+        empty_lines = if text.is_empty() { empty_lines + 1 } else { 0 };
+        if (1..=EMPTY_LINES_MAX).contains(&empty_lines) {
+            continue;
+        }
+
+        let line = parse(text).ok_or_else(|| malformed(number, text, EXPECTED))?;
+        collector.add(&line, number).map_err(|expected| malformed(number, text, &expected))?;
+    }
+    Ok(collector.transactions)
+}
+
+/// Returns the error for the line with this number and text.
+fn malformed(number: u64, text: &[u8], expected: &str) -> HistoryError {
+    let line = String::from_utf8_lossy(text);
+    let quoted: String = line.chars().take(QUOTED_MAX).collect();
+    let more = if quoted.len() < line.len() { "..." } else { "" };
+    let what = format!("expected {expected}, got \"{quoted}{more}\"");
+    HistoryError::at_column(number, 1, what)
+}
+
+/// Groups lines into transactions.
+#[derive(Default)]
+struct TransactionCollector {
+    transactions: Vec<PlumeTransaction>,
+    /// The index in `transactions` for each transaction ID.
+    indices: FxHashMap<i64, usize>,
+    /// The interned keys.
+    keys: FxHashMap<i64, Key>,
+}
+
+impl TransactionCollector {
+    /// Adds the line with this number to its transaction. The error says what was expected.
+    fn add(&mut self, line: &Line, number: u64) -> Result<(), String> {
+        let client = match u32::try_from(line.session).map(ClientId) {
+            Ok(client) if client != ClientId::INITIAL => client,
+            _ => return Err("a session from 0 to 4294967294".to_string()),
+        };
+        let Some(index) = self.find_or_begin(line, client, number)? else { return Ok(()) };
+
+        let transaction = &mut self.transactions[index];
+        if transaction.client != client {
+            let session = transaction.client.0;
+            let first = transaction.first_line;
+            return Err(format!("session {session}, which this transaction has in line {first}"));
+        }
+
+        let key = self.keys.entry(line.key).or_insert_with(|| Key::new(line.key.to_string()));
+        let value = Value::number(line.value);
+        if line.is_write {
+            transaction.steps.push(Step::Write(key.clone(), value));
+            transaction.results.push(StepReply::Done);
+        } else {
+            transaction.steps.push(Step::Read(key.clone()));
+            transaction.results.push(StepReply::Read(Some(value)));
+        }
+        transaction.last_line = number;
+        Ok(())
+    }
+
+    /// Returns the index of a line's transaction, which is added if it is new; `None` if the line
+    /// is to be ignored.
+    fn find_or_begin(
+        &mut self,
+        line: &Line,
+        client: ClientId,
+        number: u64,
+    ) -> Result<Option<usize>, String> {
+        let new_index = self.transactions.len();
+        let index = match line.transaction {
+            ..ABORTED => {
+                return Err("a transaction from 0 on, or -1 for an aborted one".to_string());
+            }
+            // No level constrains the reads of an aborted transaction.
+            ABORTED if !line.is_write => return Ok(None),
+            ABORTED => new_index,
+            transaction => *self.indices.entry(transaction).or_insert(new_index),
+        };
+
+        if index == new_index {
+            self.transactions.push(PlumeTransaction {
+                client,
+                is_aborted: line.transaction == ABORTED,
+                first_line: number,
+                last_line: number,
+                steps: Vec::new(),
+                results: Vec::new(),
+            });
+        }
+        Ok(Some(index))
+    }
+}
+
+/// Builds the transaction that writes the initial value to each register that was read with it.
+/// Returns `None` if there is no such register.
+fn opening(transactions: &[PlumeTransaction], initial: Value) -> Option<PlumeTransaction> {
+    let keys = keys_to_initialize(transactions, initial);
+    if keys.is_empty() {
+        return None;
+    }
+
+    let steps: Vec<Step> = keys.into_iter().map(|key| Step::Write(key.clone(), initial)).collect();
+    Some(PlumeTransaction {
+        client: ClientId::INITIAL,
+        is_aborted: false,
+        first_line: 0,
+        last_line: 0,
+        results: vec![StepReply::Done; steps.len()],
+        steps,
+    })
+}
+
+/// Returns the sorted registers that were read with the initial value. Skips those that the file
+/// initializes itself, in a transaction that starts a session and writes only this value.
+fn keys_to_initialize(transactions: &[PlumeTransaction], initial: Value) -> Vec<&Key> {
+    let writes_initial = |step: &Step| matches!(step, Step::Write(_, value) if *value == initial);
+    let mut sessions: FxHashSet<ClientId> = FxHashSet::default();
+    let mut initialized: FxHashSet<&Key> = FxHashSet::default();
+    let mut read: FxHashSet<&Key> = FxHashSet::default();
+
+    for transaction in transactions.iter().filter(|transaction| !transaction.is_aborted) {
+        let starts_session = sessions.insert(transaction.client);
+        if starts_session && transaction.steps.iter().all(writes_initial) {
+            initialized.extend(transaction.steps.iter().map(Step::key));
+        }
+        for (step, result) in transaction.steps.iter().zip(&transaction.results) {
+            if *result == StepReply::Read(Some(initial)) {
+                read.insert(step.key());
+            }
+        }
+    }
+
+    let mut keys: Vec<&Key> = read.difference(&initialized).copied().collect();
+    keys.sort_unstable();
+    keys
+}
+
+/// Converts a transaction. Its lines stand in for its times, in milliseconds.
+fn operation(transaction: PlumeTransaction, id: u32) -> Operation {
+    let PlumeTransaction { client, is_aborted, first_line, last_line, steps, results } =
+        transaction;
+    let seq = 2 * u64::from(id);
+    let outcome = if is_aborted {
+        Outcome::Fail(Reason::new("aborted"))
+    } else {
+        Outcome::Ok(Reply::Transacted { succeeded: true, results })
     };
+
     Operation {
         id: OperationId(id),
         client,
@@ -204,11 +282,8 @@ fn operation((transactions, id): (PlumeTransaction, u32)) -> Operation {
         is_final: false,
         via: None,
         waited: Micros(0),
-        invoked: stamp(0),
-        completed: Some(stamp(1)),
-        outcome: match is_aborted {
-            true => Outcome::Fail(Reason::new("aborted")),
-            false => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        },
+        invoked: Timestamp { seq, at: Micros(1000 * first_line) },
+        completed: Some(Timestamp { seq: seq + 1, at: Micros(1000 * last_line) }),
+        outcome,
     }
 }

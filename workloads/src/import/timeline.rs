@@ -24,19 +24,32 @@ pub(crate) fn time(form: Edn<'_>) -> Option<Time> {
         Edn::Symbol(text) | Edn::Text(text) => text,
         _ => return None,
     };
-    let scaled = |number: f64| (number * SCALE as f64) as Time;
+
     if let Ok(number) = text.parse::<i64>() {
         return time(Edn::Int(number));
     }
-    if let Ok(number) = text.parse::<f64>() {
-        return number.is_finite().then(|| scaled(number));
+    match text.parse::<f64>() {
+        Ok(number) if number.is_finite() => Some(scaled(number)),
+        Ok(_) => None,
+        Err(_) => parse_timestamp(text),
     }
-    let (seconds, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
-    let digits: String = seconds.chars().filter(char::is_ascii_digit).collect();
-    let local = seconds_of(digits.parse().ok().filter(|_| digits.len() == 14)?);
-    let is_of_fraction = |letter: char| matches!(letter, '.' | ',' | '0'..='9');
-    let (fraction, zone) =
-        rest.split_at(rest.len() - rest.trim_start_matches(is_of_fraction).len());
+}
+
+fn scaled(number: f64) -> Time {
+    (number * SCALE as f64) as Time
+}
+
+/// Parses a date and a time of day, which may be followed by a fraction of a second and a zone.
+fn parse_timestamp(text: &str) -> Option<Time> {
+    let (date_time, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
+    let digits: String = date_time.chars().filter(char::is_ascii_digit).collect();
+    if digits.len() != 14 {
+        return None;
+    }
+    let local = seconds_of(digits.parse().ok()?);
+
+    let zone = rest.trim_start_matches(|letter: char| matches!(letter, '.' | ',' | '0'..='9'));
+    let fraction = &rest[..rest.len() - zone.len()];
     let seconds = Time::from(local - offset(zone)?);
     Some(seconds * SCALE + scaled(fraction.replace(',', ".").parse().unwrap_or(0.0)))
 }
@@ -56,8 +69,12 @@ fn offset(zone: &str) -> Option<i64> {
 fn seconds_of(digits: i64) -> i64 {
     let [month, day, hour, minute, second] = [8, 6, 4, 2, 0].map(|n| digits / 10i64.pow(n) % 100);
     // Years begin in March, so that a leap day is the last day of its year.
-    let (year, month) = (digits / 10i64.pow(10) - i64::from(month < 3), (month + 9) % 12);
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
+    let year = digits / 10i64.pow(10) - i64::from(month < 3);
+    let months_since_march = (month + 9) % 12;
+
+    let days_before_year = 365 * year + year / 4 - year / 100 + year / 400;
+    let days_before_month = (153 * months_since_march + 2) / 5;
+    let days = days_before_year + days_before_month + day;
     ((days * 24 + hour) * 60 + minute) * 60 + second
 }
 
@@ -66,94 +83,160 @@ pub(crate) struct Timeline<'a> {
     arena: &'a Bump,
     /// Whether each line is a whole operation.
     pub(crate) has_intervals: bool,
-    /// Each event with the start time of its line, and its own time.
-    events: Vec<(Time, Time, Position, Event<'a>)>,
+    events: Vec<TimedEvent<'a>>,
+}
+
+/// A buffered event.
+struct TimedEvent<'a> {
+    at: Time,
+    /// The start of the operation if the line is a whole one; otherwise the same as `at`.
+    start: Time,
+    position: Position,
+    event: Event<'a>,
 }
 
 impl<'a> Timeline<'a> {
     /// Returns a timeline if a file with this first client event needs sorting.
-    pub(crate) fn of(first: &Event<'_>, by_time: bool, arena: &'a Bump) -> Option<Self> {
+    pub(crate) fn for_first_event(
+        first: &Event<'_>,
+        by_time: bool,
+        arena: &'a Bump,
+    ) -> Option<Self> {
         let has_intervals = !first.is_invocation() && first.start.or(first.end).is_some();
-        (has_intervals || by_time).then(|| Timeline { arena, has_intervals, events: Vec::new() })
+        if !has_intervals && !by_time {
+            return None;
+        }
+        Some(Timeline { arena, has_intervals, events: Vec::new() })
     }
 
+    /// Buffers a line. Fails if it lacks a time that is needed to sort it.
     pub(crate) fn push(
         &mut self,
         position: Position,
         event: &Event<'_>,
     ) -> Result<(), HistoryError> {
-        let mut event = Event { index: None, ..event.copied_to(self.arena) };
-        let time_of = |form: Option<Edn<'_>>, field: &str| {
-            form.and_then(time).ok_or_else(|| {
-                let got = form.map_or("none".to_string(), |form| shortened(&form));
-                position
-                    .malformed(format!("expected a number or a timestamp as :{field}, got {got}"))
-            })
-        };
-        if !self.has_intervals {
-            let at = time_of(event.moment(), "time")?;
-            self.events.push((at, at, position, event));
-            return Ok(());
+        let event = Event { index: None, ..event.copied_to(self.arena) };
+        if self.has_intervals {
+            return self.push_interval(position, event);
         }
-        let start = time_of(event.start.or(event.time), "start")?;
-        let end = event.end.or(event.time.filter(|_| event.start.is_some()));
-        let is_certain = event.kind.is_some_and(|kind| kind.is_named("ok"));
-        // An operation without a response need not have an end time.
-        let end = match is_certain {
-            true => time_of(end, "end")?,
-            false => end.and_then(time).unwrap_or(start).max(start),
-        };
-        if end < start || event.is_invocation() {
-            let what = "expected a completed operation whose :end is not before its :start";
-            return Err(position.malformed(what.to_string()));
-        }
+
+        let at = expect_time(position, event.moment(), "time")?;
+        self.events.push(TimedEvent { at, start: at, position, event });
+        Ok(())
+    }
+
+    /// Buffers a line that is a whole operation, as an invocation and a completion.
+    fn push_interval(
+        &mut self,
+        position: Position,
+        mut event: Event<'a>,
+    ) -> Result<(), HistoryError> {
+        let (start, end) = interval(position, &event)?;
         if event.process().is_none() {
             let name = format!("of operation {}", self.events.len() / 2 + 1);
             event.process = Some(Edn::Text(self.arena.alloc_str(&name)));
         }
+
         // The unit is unknown, so reports cannot show these times.
-        (event.time, event.timestamp) = (None, None);
+        event.time = None;
+        event.timestamp = None;
+
         let invocation = Event { kind: Some(Edn::Keyword("invoke")), ..event };
-        self.events.extend([(start, start, position, invocation), (start, end, position, event)]);
+        self.events.push(TimedEvent { at: start, start, position, event: invocation });
+        self.events.push(TimedEvent { at: end, start, position, event });
         Ok(())
     }
 
     /// Returns whether several operations all have the same time, as if the times were never filled
     /// in.
     pub(crate) fn is_one_moment(&self) -> bool {
-        self.events.len() > 2 && self.events.iter().all(|event| event.1 == self.events[0].1)
+        self.events.len() > 2 && self.events.iter().all(|event| event.at == self.events[0].at)
     }
 
     /// Returns the events by time. At equal times, invocations precede completions as far as the
     /// order within each process allows.
     pub(crate) fn sorted(mut self) -> Vec<(Position, Event<'a>)> {
-        self.events.sort_by_key(|(line_begins, at, ..)| (*at, *line_begins));
+        self.events.sort_by_key(|timed| (timed.at, timed.start));
+
         let mut sorted = Vec::with_capacity(self.events.len());
-        for tied in self.events.chunk_by(|one, other| one.1 == other.1) {
-            let events = tied.iter().map(|(.., position, event)| (*position, *event));
-            let mut events: Vec<(u8, Position, Event<'_>)> =
-                events.map(|(position, event)| (1, position, event)).collect();
-            let mut completed = FxHashSet::default();
-            for (rank, _, event) in &mut events {
-                match event.is_invocation() {
-                    true if !completed.contains(&event.process()) => *rank = 0,
-                    true => {}
-                    false => completed.extend(event.process().map(Some)),
-                }
+        for tied in self.events.chunk_by(|left, right| left.at == right.at) {
+            for (_, timed) in break_ties(tied) {
+                sorted.push((timed.position, timed.event));
             }
-            let mut invokes = FxHashSet::default();
-            for (rank, _, event) in events.iter_mut().rev() {
-                match event.is_invocation() {
-                    false if !invokes.contains(&event.process()) => *rank = 2,
-                    false => {}
-                    true => invokes.extend(event.process().map(Some)),
-                }
-            }
-            events.sort_by_key(|(rank, ..)| *rank);
-            sorted.extend(events.into_iter().map(|(_, position, event)| (position, event)));
         }
         sorted
     }
+}
+
+/// Returns the start and the end of a line that is a whole operation. `:time` stands in for the one
+/// that is missing.
+fn interval(position: Position, event: &Event<'_>) -> Result<(Time, Time), HistoryError> {
+    let start = expect_time(position, event.start.or(event.time), "start")?;
+
+    let end_field = if event.start.is_some() { event.end.or(event.time) } else { event.end };
+    let end = if event.kind.is_some_and(|kind| kind.is_named("ok")) {
+        expect_time(position, end_field, "end")?
+    } else {
+        // An operation without a response need not have an end time.
+        end_field.and_then(time).unwrap_or(start).max(start)
+    };
+
+    if end < start || event.is_invocation() {
+        let what = "expected a completed operation whose :end is not before its :start";
+        return Err(position.malformed(what.to_string()));
+    }
+    Ok((start, end))
+}
+
+/// Parses the time in `form`, which is the value of `field`.
+fn expect_time(
+    position: Position,
+    form: Option<Edn<'_>>,
+    field: &str,
+) -> Result<Time, HistoryError> {
+    form.and_then(time).ok_or_else(|| {
+        let got = form.map_or("none".to_string(), |form| shortened(&form));
+        position.malformed(format!("expected a number or a timestamp as :{field}, got {got}"))
+    })
+}
+
+/// The place of an event among those with the same time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TieRank {
+    /// An invocation that follows no completion of its process.
+    First,
+    /// An event that must keep its place between others of its process.
+    Middle,
+    /// A completion that precedes no invocation of its process.
+    Last,
+}
+
+/// Sorts events with the same time so that as many operations as possible overlap.
+fn break_ties<'t, 'a>(tied: &'t [TimedEvent<'a>]) -> Vec<(TieRank, &'t TimedEvent<'a>)> {
+    let mut ranked: Vec<_> = tied.iter().map(|timed| (TieRank::Middle, timed)).collect();
+
+    let mut completed_earlier: FxHashSet<Edn<'a>> = FxHashSet::default();
+    for (rank, timed) in &mut ranked {
+        let process = timed.event.process();
+        if !timed.event.is_invocation() {
+            completed_earlier.extend(process);
+        } else if process.is_none_or(|process| !completed_earlier.contains(&process)) {
+            *rank = TieRank::First;
+        }
+    }
+
+    let mut invokes_later: FxHashSet<Edn<'a>> = FxHashSet::default();
+    for (rank, timed) in ranked.iter_mut().rev() {
+        let process = timed.event.process();
+        if timed.event.is_invocation() {
+            invokes_later.extend(process);
+        } else if process.is_none_or(|process| !invokes_later.contains(&process)) {
+            *rank = TieRank::Last;
+        }
+    }
+
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked
 }
 
 /// Finds the first event whose time contradicts the line order. Only the order between an
@@ -174,9 +257,11 @@ impl TimeOrderCheck {
             self.untimed.get_or_insert(position.line);
             return;
         };
-        let (own, other) = match is_invocation {
-            true => (&mut self.last_invocation, self.last_completion),
-            false => (&mut self.last_completion, self.last_invocation),
+
+        let (own, other) = if is_invocation {
+            (&mut self.last_invocation, self.last_completion)
+        } else {
+            (&mut self.last_completion, self.last_invocation)
         };
         *own = Some(at).max(*own);
         if other > Some(at) {

@@ -160,6 +160,7 @@ fn judge_weaker<M: Searchable>(
         return judgement;
     }
 
+    // A truncated file may lack the update that explains a final read.
     if history.no_pass_reason.is_none()
         && let Some((kind, proof)) = M::wrong_final_state(history)
     {
@@ -255,32 +256,42 @@ fn lost_element(calls: &[CallOf<Queue>], refused: usize) -> Option<String> {
     if dequeue.output != Some(queue::Output::Took(None)) {
         return None;
     }
-    let matches = |wanted: &Option<Key>, element| wanted.as_ref().is_none_or(|key| key == element);
-    let may_be_dequeued = |element| {
-        calls.iter().any(|call| match (&call.input, &call.output) {
-            (_, Some(queue::Output::Took(taken))) => taken.as_ref() == Some(element),
-            (queue::Input::Dequeue(wanted), None) => matches(wanted, element),
-            _ => false,
-        })
-    };
+
     let earlier = calls.iter().filter(|call| call.ended.is_some_and(|ended| ended < dequeue.began));
     let mut enqueued = earlier.filter_map(|call| match &call.input {
         queue::Input::Enqueue(element) => Some(element),
         _ => None,
     });
-    let lost = enqueued.find(|element| matches(wanted, element) && !may_be_dequeued(element))?;
+    let lost = enqueued
+        .find(|element| accepts(wanted.as_ref(), element) && !may_be_dequeued(calls, element))?;
     Some(format!(
         "This is a lost write: {lost} was added and never removed, and then the queue was empty."
     ))
 }
 
-fn show<M: Model>(history: &Calls<M>, index: usize) -> String {
-    let call = &history.calls[index];
-    history.model.show_call(&call.input, call.output.as_ref().filter(|_| call.ended.is_some()))
+/// Returns whether a dequeue that names `wanted`, or no element, can remove `element`.
+fn accepts(wanted: Option<&Key>, element: &Key) -> bool {
+    wanted.is_none_or(|wanted| wanted == element)
+}
+
+/// Returns whether a dequeue returned the element, or an unanswered one may have removed it.
+fn may_be_dequeued(calls: &[CallOf<Queue>], element: &Key) -> bool {
+    calls.iter().any(|call| match (&call.input, &call.output) {
+        (_, Some(queue::Output::Took(taken))) => taken.as_ref() == Some(element),
+        (queue::Input::Dequeue(wanted), None) => accepts(wanted.as_ref(), element),
+        _ => false,
+    })
+}
+
+/// Formats a call, with its response only if it has ended.
+pub(super) fn show<M: Model>(model: &M, call: &CallOf<M>) -> String {
+    let output = if call.ended.is_some() { call.output.as_ref() } else { None };
+    model.show_call(&call.input, output)
 }
 
 fn quote<M: Model>(history: &Calls<M>, index: usize) -> String {
-    format!("{}'s \"{}\"", history.calls[index].client, show(history, index))
+    let call = &history.calls[index];
+    format!("{}'s \"{}\"", call.client, show(&history.model, call))
 }
 
 /// Renders a call of a counterexample.
@@ -292,7 +303,7 @@ pub(super) fn render<M: Model>(
     let call = &history.calls[index];
     ExplainedCall {
         client: call.client.to_string(),
-        text: show(history, index),
+        text: show(&history.model, call),
         began: line(call.began),
         ended: call.ended.map(line),
         is_refused,
@@ -308,21 +319,25 @@ fn explain_by_search<M: Model>(
     let counterexample = search::minimize(&history.model, &history.calls, dead_end, budget);
     let dead_end = &counterexample.dead_end;
     let refused = &history.calls[dead_end.refused];
+
     let mut sentences = vec![format!(
         "No order explains these operations: {} must take effect before line {}, and cannot.",
         quote(history, dead_end.refused),
         line(refused.ended.unwrap_or(refused.began))
     )];
+
     for last in dead_end.last.iter().filter(|last| !last.refuses.is_empty()) {
-        let calls: Vec<String> = last.refuses.iter().map(|index| quote(history, *index)).collect();
-        let are = if calls.len() == 1 { "is" } else { "are" };
-        let (state, calls) = (&last.state, calls.join(" and "));
+        let quoted: Vec<String> = last.refuses.iter().map(|index| quote(history, *index)).collect();
+        let are = if quoted.len() == 1 { "is" } else { "are" };
+        let calls = quoted.join(" and ");
+        let state = &last.state;
         sentences.push(format!("In the state {state}, {calls} {are} impossible."));
     }
     if dead_end.states > dead_end.last.len() {
         let more = dead_end.states - dead_end.last.len();
         sentences.push(format!("{more} more states exclude it as well."));
     }
+
     if !counterexample.is_minimal {
         let note =
             "Perhaps not all of these operations are needed; finding out would take too long.";

@@ -40,41 +40,30 @@ pub fn file(
 ) -> Result<JudgedFile, HistoryError> {
     let mut reported = judge_interpretation(file, options, level, budget)?;
     let verdict = reported.assessment.verdict;
-    // Asking for a session-based level implies that processes are sessions.
-    let sessions_are_implied = level.is_some_and(|level| level.needs_sessions());
-    let passed_in_real_time =
-        verdict == Verdict::Pass && level.is_none_or(|level| level.needs_real_time());
-    let alternatives = |judged: &JudgedFile| {
-        let relevant = judged.file.ambiguities.iter().filter(|ambiguity| {
-            (verdict != Verdict::Pass || !ambiguity.only_weakens)
-                && (ambiguity.flag != Sessions::FLAG || !sessions_are_implied)
-                && (!ambiguity.adds_real_time || passed_in_real_time)
-        });
-        relevant.map(|ambiguity| (ambiguity.clone(), judged.assessment.reason())).collect()
-    };
-    let (mut pending, mut tried): (Vec<_>, _) = (alternatives(&reported), Vec::new());
+
     // Each pending interpretation differs in one option from one that was already judged.
-    while let Some((ambiguity, reason)) = pending.pop() {
+    let mut pending = alternatives(&reported, verdict, level);
+    let mut tried = Vec::new();
+    while let Some(Alternative { ambiguity, reason }) = pending.pop() {
         let options = &ambiguity.options;
         if tried.contains(options) {
             continue;
         }
         tried.push(options.clone());
-        let other =
+
+        let judged =
             reread(options).and_then(|file| judge_interpretation(file, options, level, budget));
-        let mut other = match other {
+        let mut other = match judged {
             Ok(other) => other,
             Err(error @ HistoryError::Io(_)) => return Err(error),
             // The file is invalid under this interpretation, which rules it out.
             Err(_) => continue,
         };
-        pending.extend(alternatives(&other));
+        pending.extend(alternatives(&other, verdict, level));
+
         let agrees = other.assessment.verdict == verdict;
-        // Event order cannot change whether such a level holds, only whether the search finishes.
-        if verdict == Verdict::Unknown
-            && level.is_some_and(|level| Level::SERIALIZABLE.implies(level))
-            && matches!(ambiguity.flag, EventOrder::FLAG | Sessions::FLAG)
-        {
+        if verdict == Verdict::Unknown && affects_only_search(&ambiguity, level) {
+            // The search may have finished under the other interpretation.
             if !agrees && other.file.ambiguities.is_empty() {
                 return Ok(other);
             }
@@ -89,6 +78,48 @@ pub fn file(
         }
     }
     Ok(reported)
+}
+
+/// An interpretation that is still to be judged.
+struct Alternative {
+    ambiguity: Ambiguity,
+    /// The reason for the verdict under the interpretation that has this ambiguity.
+    reason: String,
+}
+
+/// Returns the other interpretations of a judged file that could change `verdict`.
+fn alternatives(judged: &JudgedFile, verdict: Verdict, level: Option<Level>) -> Vec<Alternative> {
+    let relevant =
+        judged.file.ambiguities.iter().filter(|ambiguity| can_change(ambiguity, verdict, level));
+    relevant
+        .map(|ambiguity| Alternative {
+            ambiguity: ambiguity.clone(),
+            reason: judged.assessment.reason(),
+        })
+        .collect()
+}
+
+/// Returns whether the other interpretation of an ambiguity could change a verdict at `level`.
+fn can_change(ambiguity: &Ambiguity, verdict: Verdict, level: Option<Level>) -> bool {
+    if verdict == Verdict::Pass && ambiguity.only_weakens {
+        return false;
+    }
+
+    // Asking for a session-based level implies that processes are sessions.
+    if ambiguity.flag == Sessions::FLAG && level.is_some_and(|level| level.needs_sessions()) {
+        return false;
+    }
+
+    let passed_in_real_time =
+        verdict == Verdict::Pass && level.is_none_or(|level| level.needs_real_time());
+    !ambiguity.adds_real_time || passed_in_real_time
+}
+
+/// Returns whether an ambiguity is about the event order, and the level is at most serializability. Event
+/// order cannot change whether such a level holds, only whether the search finishes.
+fn affects_only_search(ambiguity: &Ambiguity, level: Option<Level>) -> bool {
+    level.is_some_and(|level| Level::SERIALIZABLE.implies(level))
+        && matches!(ambiguity.flag, EventOrder::FLAG | Sessions::FLAG)
 }
 
 /// Builds the undecided result for two interpretations with different verdicts. `first` is the verdict and
@@ -108,6 +139,7 @@ fn disagreement(
             Verdict::Unknown => format!("with {flag} it is undecided: {reason}"),
         })
     }));
+
     let assessment = Assessment::undecided(format!(
         "the verdict depends on how the file is read. In line {line} {what}; say what is meant with \
          {taken} or {other}"
@@ -122,16 +154,8 @@ fn judge_interpretation(
     level: Option<Level>,
     budget: Budget<'_>,
 ) -> Result<JudgedFile, HistoryError> {
-    let mut level = level;
-    if let Some(level) = &mut level {
-        expect_level_applies(&file, *level)?;
-        if let ParsedHistory::Operations(history) = &mut file.history
-            && level.is_convergent()
-        {
-            *level = level.or_conflicts_of(history.header.consistency);
-            history.header.consistency = Some(*level);
-        }
-    }
+    let level = level.map(|level| apply_level(&mut file, level)).transpose()?;
+
     let mut is_run = file.format == Format::Jsonl && options.model.is_none();
     // As with `consistency` in a suite, the level replaces only the ordering checkers.
     if is_run
@@ -145,23 +169,48 @@ fn judge_interpretation(
             file.remarks.push(Remark::Unchecked(what.to_string()));
         }
     }
+
     let subject = match &file.history {
         ParsedHistory::Operations(history) if is_run => Subject::Run(history),
         history => Subject::Imported(history, level),
     };
     let assessment = judge(subject, Options { summarize_levels: level.is_none(), budget });
-    if assessment.verdict == Verdict::Pass {
-        let reason = level.and_then(|level| suspicious_time_unit(&file, level, budget));
-        file.remarks.extend(reason.map(Remark::NoPass));
+
+    if assessment.verdict == Verdict::Pass
+        && let Some(level) = level
+        && let Some(reason) = suspicious_time_unit(&file, level, budget)
+    {
+        file.remarks.push(Remark::NoPass(reason));
     }
-    let caveat = file.remarks.iter().find_map(|remark| match (remark, assessment.verdict) {
+    let assessment = withdraw_if_unsupported(assessment, &file.remarks);
+    Ok(JudgedFile { file, assessment })
+}
+
+/// Checks that a requested level applies to the file, and returns the level to judge. A convergent level is
+/// combined with the one in the history's header, and replaces it.
+fn apply_level(file: &mut ParsedFile, level: Level) -> Result<Level, HistoryError> {
+    expect_level_applies(file, level)?;
+
+    if let ParsedHistory::Operations(history) = &mut file.history
+        && level.is_convergent()
+    {
+        let combined = level.or_conflicts_of(history.header.consistency);
+        history.header.consistency = Some(combined);
+        return Ok(combined);
+    }
+    Ok(level)
+}
+
+/// Makes a pass or a failure undecided if a remark says that the file has too little information for it.
+fn withdraw_if_unsupported(assessment: Assessment, remarks: &[Remark]) -> Assessment {
+    let caveat = remarks.iter().find_map(|remark| match (remark, assessment.verdict) {
         (Remark::NoPass(reason), Verdict::Pass) => Some(reason.clone()),
         (Remark::NoProof(reason), Verdict::Fail) => {
             Some(format!("{reason}, so this is not proven: {}", assessment.reason()))
         }
         _ => None,
     });
-    Ok(JudgedFile { assessment: caveat.map_or(assessment, Assessment::undecided), file })
+    caveat.map_or(assessment, Assessment::undecided)
 }
 
 /// Returns why a pass of bounded staleness may rest on a wrong time unit. `:time` is read as nanoseconds. If
@@ -169,45 +218,59 @@ fn judge_interpretation(
 fn suspicious_time_unit(file: &ParsedFile, level: Level, budget: Budget<'_>) -> Option<String> {
     /// No round trip to a store is faster.
     const FASTEST_MICROS: u64 = 20;
-    let (Some(age), ParsedHistory::Operations(history)) = (level.max_age(), &file.history) else {
-        return None;
-    };
+
+    let age = level.max_age()?;
+    let ParsedHistory::Operations(history) = &file.history else { return None };
+
     let operations = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
-    let times = operations.filter_map(|op| Some((op.invoked.at.0, op.completed?.at.0)));
-    let times: Vec<(u64, u64)> = times.collect();
+    let times: Vec<(u64, u64)> =
+        operations.filter_map(|op| Some((op.invoked.at.0, op.completed?.at.0))).collect();
     let first = times.iter().map(|(began, _)| *began).min()?;
     let span = times.iter().map(|(_, ended)| *ended).max()?.saturating_sub(first);
     let too_fast = times.iter().filter(|(began, ended)| *ended < began + FASTEST_MICROS).count();
     let is_suspicious = file.format != Format::Jsonl && span <= age.0 && 2 * too_fast > times.len();
+    if !is_suspicious {
+        return None;
+    }
+
     // A linearizable history satisfies the bound in any unit.
     let subject = Subject::Imported(&file.history, Some(Level::LINEARIZABLE));
-    (is_suspicious && judge(subject, Options { budget, ..Options::default() }).verdict != Verdict::Pass).then(|| {
-        format!(
-            "the history is not linearizable, and :time does not look like nanoseconds: all operations \
-             would have taken {span} microseconds. Convert the times to check {level}"
-        )
-    })
+    if judge(subject, Options { budget, ..Options::default() }).verdict == Verdict::Pass {
+        return None;
+    }
+    Some(format!(
+        "the history is not linearizable, and :time does not look like nanoseconds: all operations \
+         would have taken {span} microseconds. Convert the times to check {level}"
+    ))
 }
 
+/// Rejects a level that the model does not have, or that needs times which the file lacks.
 fn expect_level_applies(file: &ParsedFile, level: Level) -> Result<(), HistoryError> {
     let model = file.history.model();
-    let is_of_consumers = [Level::READ_COMMITTED, Level::READ_UNCOMMITTED].contains(&level);
-    let has_no_levels = matches!(model, ModelName::Jobs | ModelName::Watch)
-        || model == ModelName::Log && (!is_of_consumers || file.format == Format::Jsonl)
-        || model == ModelName::UniqueIds && file.format != Format::Jsonl;
-    let what = if has_no_levels {
-        format!(
+    let is_imported = file.format != Format::Jsonl;
+    let applies = match model {
+        ModelName::Jobs | ModelName::Watch => false,
+        ModelName::Log => {
+            is_imported && [Level::READ_COMMITTED, Level::READ_UNCOMMITTED].contains(&level)
+        }
+        ModelName::UniqueIds => !is_imported,
+        _ => true,
+    };
+    if !applies {
+        let what = format!(
             "--consistency asks for an order of operations, but the model {} asks for other promises; \
              help: leave it out",
             model.name()
-        )
-    } else if level.needs_times() && file.remarks.contains(&Remark::NoTimes) {
-        format!(
+        );
+        return Err(HistoryError::Incompatible { what });
+    }
+
+    if level.needs_times() && file.remarks.contains(&Remark::NoTimes) {
+        let what = format!(
             "the file has no times in a known unit, so it does not show whether it keeps {level}; \
              help: give each invocation and completion a :time in nanoseconds"
-        )
-    } else {
-        return Ok(());
-    };
-    Err(HistoryError::Incompatible { what })
+        );
+        return Err(HistoryError::Incompatible { what });
+    }
+    Ok(())
 }

@@ -21,6 +21,7 @@ pub(super) fn find_loss(history: &Calls<Set>) -> Option<(AnomalyKind, Contradict
     last.into_values().find_map(|(read, held)| check_read(history, read, held))
 }
 
+/// Finds an update that the call `read`, which returned `held`, must show but does not.
 fn check_read(
     history: &Calls<Set>,
     read: usize,
@@ -41,7 +42,9 @@ fn check_read(
         }
 
         let ended = call.ended.unwrap_or(u64::MAX);
-        if held.binary_search(&element).is_ok() == matches!(call.input.action, Action::Add(_)) {
+        let is_add = matches!(call.input.action, Action::Add(_));
+        let is_held = held.binary_search(&element).is_ok();
+        if is_add == is_held {
             let until = agreeing.entry(element).or_default();
             *until = ended.max(*until);
         } else if ended < final_read.began {
@@ -53,22 +56,23 @@ fn check_read(
         agreeing.get(element).is_none_or(|until| *until < history.calls[*update].began)
     };
     let (element, update) = contradicting.into_iter().find(is_last)?;
-    let (kind, sentence) = match history.calls[update].input.action {
-        Action::Add(_) => (
-            AnomalyKind::LostWrite,
-            format!(
-                "The final read lacks {element}, although no removal can have followed its addition."
-            ),
-        ),
-        _ => (
-            AnomalyKind::Resurrected,
-            format!(
-                "The final read has {element}, although no addition can have followed its removal."
-            ),
-        ),
-    };
-    Some((
-        kind,
-        Contradiction { calls: vec![update, read], refused: read, sentences: vec![sentence] },
-    ))
+    let (kind, sentence) = describe_loss(&history.calls[update].input.action, element);
+    let proof =
+        Contradiction { calls: vec![update, read], refused: read, sentences: vec![sentence] };
+    Some((kind, proof))
+}
+
+/// Names and explains the anomaly of a final read that does not show an update of `element`.
+fn describe_loss(update: &Action, element: Value) -> (AnomalyKind, String) {
+    if matches!(update, Action::Add(_)) {
+        let sentence = format!(
+            "The final read lacks {element}, although no removal can have followed its addition."
+        );
+        (AnomalyKind::LostWrite, sentence)
+    } else {
+        let sentence = format!(
+            "The final read has {element}, although no addition can have followed its removal."
+        );
+        (AnomalyKind::Resurrected, sentence)
+    }
 }

@@ -108,6 +108,7 @@ impl CounterCalls {
         result
     }
 
+    /// Returns each client's last final read, in the form of [`CounterCalls::reads`].
     fn last_final_reads(&self, history: &Calls<Counter>) -> BTreeMap<ClientId, (usize, i128)> {
         let mut last = BTreeMap::new();
         for (read, added) in self.reads.iter().copied() {
@@ -118,10 +119,13 @@ impl CounterCalls {
         last
     }
 
+    /// Checks that the last final reads of all clients agree, and include every acknowledged addition.
     fn check_final_reads(&self, history: &Calls<Counter>) -> Result<(), Objection> {
         let last = self.last_final_reads(history);
-        let settled = self.additions.iter().filter_map(|(add, _)| history.calls[*add].ended).max();
-        let are_late = last.values().all(|(read, _)| Some(history.calls[*read].began) > settled);
+        let last_addition =
+            self.additions.iter().filter_map(|(add, _)| history.calls[*add].ended).max();
+        let are_late =
+            last.values().all(|(read, _)| Some(history.calls[*read].began) > last_addition);
         if last.is_empty() || !are_late {
             let why = "a counter has no final reads that all began after its last addition";
             return Err(Objection::Undecided(why.to_string()));
@@ -140,6 +144,8 @@ impl CounterCalls {
         self.check_final_sum(history, read, added)
     }
 
+    /// Checks that `added`, the sum of the call `read` less the initial value, consists of the additions
+    /// that were acknowledged before the read began and a subset of the others.
     fn check_final_sum(
         &self,
         history: &Calls<Counter>,

@@ -137,14 +137,18 @@ pub fn final_state_fails(mut history: History) -> bool {
     })
 }
 
+/// Runs the checkers that apply to a history.
 fn dispatch(subject: Subject<'_>, options: Options<'_>) -> Assessment {
     let Options { summarize_levels, budget } = options;
     let (parsed, level) = match subject {
         Subject::Imported(parsed, level) => (parsed, level),
         Subject::Run(history) => {
             let judgements = checker::run_all(history, budget);
-            let summarize = || consistency::summarize_run(history, &judgements, budget);
-            let levels = summarize_levels.then(summarize).flatten();
+            let levels = if summarize_levels {
+                consistency::summarize_run(history, &judgements, budget)
+            } else {
+                None
+            };
             return Assessment::new(judgements, levels);
         }
     };
@@ -199,28 +203,10 @@ fn judge_log(history: &log::History, level: Option<Level>, summarize_levels: boo
 /// Renders an anomaly that [`judge`] found. Returns `None` for a history of Splitbrain's own operations, whose
 /// report shows more.
 pub fn explain(history: &ParsedHistory, anomaly: &Anomaly) -> Option<Explanation> {
-    fn call<T>(operation: &Observation<T>, text: String, is_refused: bool) -> ExplainedCall {
-        let Observation { client, began, ended, .. } = *operation;
-        ExplainedCall { client: client.to_string(), text, began, ended, is_refused }
+    let mut calls = Vec::with_capacity(anomaly.operations.len());
+    for id in &anomaly.operations {
+        calls.push(render_call(history, anomaly, *id)?);
     }
-    let render = |id: &OperationId| {
-        let (index, is_refused) = (id.0 as usize, *id == anomaly.culprit);
-        Some(match history {
-            ParsedHistory::Log(log) => {
-                let operation = &log.operations[index];
-                call(operation, log.show(operation, &anomaly.key), is_refused)
-            }
-            ParsedHistory::Jobs(all) => call(&all[index], all[index].to_string(), is_refused),
-            ParsedHistory::Watch(all) => call(&all[index], all[index].to_string(), is_refused),
-            ParsedHistory::KeyValue(calls) => calls::render(calls, index, is_refused),
-            ParsedHistory::Mutex(calls) => calls::render(calls, index, is_refused),
-            ParsedHistory::Set(calls) => calls::render(calls, index, is_refused),
-            ParsedHistory::Counter(calls) => calls::render(calls, index, is_refused),
-            ParsedHistory::UnorderedQueue(calls) => calls::render(calls, index, is_refused),
-            ParsedHistory::Operations(_) => return None,
-        })
-    };
-    let calls = anomaly.operations.iter().map(render).collect::<Option<_>>()?;
 
     // The sentences of the other checkers name the anomaly themselves.
     let sentences = match history {
@@ -230,6 +216,43 @@ pub fn explain(history: &ParsedHistory, anomaly: &Anomaly) -> Option<Explanation
         _ => anomaly.explanation.clone(),
     };
     Some(Explanation { calls, sentences })
+}
+
+/// Renders one operation of an anomaly; `None` in a history of Splitbrain's own operations.
+fn render_call(
+    history: &ParsedHistory,
+    anomaly: &Anomaly,
+    id: OperationId,
+) -> Option<ExplainedCall> {
+    let index = id.0 as usize;
+    let is_refused = id == anomaly.culprit;
+    Some(match history {
+        ParsedHistory::Log(log) => {
+            let operation = &log.operations[index];
+            render_observation(operation, log.show(operation, &anomaly.key), is_refused)
+        }
+        ParsedHistory::Jobs(all) => {
+            render_observation(&all[index], all[index].to_string(), is_refused)
+        }
+        ParsedHistory::Watch(all) => {
+            render_observation(&all[index], all[index].to_string(), is_refused)
+        }
+        ParsedHistory::KeyValue(calls) => calls::render(calls, index, is_refused),
+        ParsedHistory::Mutex(calls) => calls::render(calls, index, is_refused),
+        ParsedHistory::Set(calls) => calls::render(calls, index, is_refused),
+        ParsedHistory::Counter(calls) => calls::render(calls, index, is_refused),
+        ParsedHistory::UnorderedQueue(calls) => calls::render(calls, index, is_refused),
+        ParsedHistory::Operations(_) => return None,
+    })
+}
+
+fn render_observation<T>(
+    operation: &Observation<T>,
+    text: String,
+    is_refused: bool,
+) -> ExplainedCall {
+    let Observation { client, began, ended, .. } = *operation;
+    ExplainedCall { client: client.to_string(), text, began, ended, is_refused }
 }
 
 /// Judges a parsed history by its model, with a level summary.

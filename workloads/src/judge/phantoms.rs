@@ -31,7 +31,8 @@ pub(super) fn in_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -
 
 /// Finds a read of a string that was not put and does not end with an appended one.
 pub(super) fn in_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>) -> Option<usize> {
-    let (mut put, mut appended) = (FxHashSet::default(), FxHashSet::default());
+    let mut put = FxHashSet::default();
+    let mut appended = FxHashSet::default();
     for call in calls {
         match &call.input.action {
             key_value::Action::Put(text) => drop(put.insert((&call.input.key, &**text))),
@@ -39,24 +40,27 @@ pub(super) fn in_strings(Calls { model, calls, .. }: &Calls<key_value::KeyValue>
             key_value::Action::Get => {}
         }
     }
+
+    // Only the suffixes with the length of an appended string need to be looked up.
     let lengths: BTreeSet<usize> = appended.iter().map(|(_, text)| text.len()).collect();
     calls.iter().position(|call| {
         let Some(key_value::Output::Got(text)) = &call.output else { return false };
         let key = &call.input.key;
-        let mut ends = lengths.range(..=text.len()).filter_map(|n| text.get(text.len() - n..));
+        let mut suffixes = lengths.range(..=text.len()).filter_map(|n| text.get(text.len() - n..));
         *text != model.initial
             && !put.contains(&(key, &**text))
-            && !ends.any(|end| appended.contains(&(key, end)))
+            && !suffixes.any(|suffix| appended.contains(&(key, suffix)))
     })
 }
 
 /// Finds a read with an element that was never added.
 pub(super) fn in_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
-    let added = calls.iter().filter_map(|call| match call.input.action {
+    let additions = calls.iter().filter_map(|call| match call.input.action {
         set::Action::Add(element) => Some((&call.input.key, element)),
         _ => None,
     });
-    let added: FxHashSet<_> = added.collect();
+    let added: FxHashSet<_> = additions.collect();
+
     calls.iter().position(|call| {
         matches!(&call.output, Some(set::Output::Held(elements))
             if elements.iter().any(|element| !added.contains(&(&call.input.key, *element))))
@@ -65,11 +69,12 @@ pub(super) fn in_set(Calls { calls, .. }: &Calls<set::Set>) -> Option<usize> {
 
 /// Finds a dequeue of an element that was never enqueued.
 pub(super) fn in_queue(Calls { calls, .. }: &Calls<queue::Queue>) -> Option<usize> {
-    let enqueued = calls.iter().filter_map(|call| match &call.input {
+    let enqueues = calls.iter().filter_map(|call| match &call.input {
         queue::Input::Enqueue(element) => Some(element),
         _ => None,
     });
-    let enqueued: FxHashSet<_> = enqueued.collect();
+    let enqueued: FxHashSet<_> = enqueues.collect();
+
     calls.iter().position(|call| {
         matches!(&call.output, Some(queue::Output::Took(Some(element))) if !enqueued.contains(element))
     })

@@ -19,6 +19,7 @@ use std::io::{self, Write};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
+use super::calls::show;
 use crate::checker::recheck::replay;
 use crate::checker::search::{self, Budget, Decision};
 use crate::checker::{linearizable, rw_register};
@@ -85,23 +86,30 @@ impl Witness {
             ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
                 let calls: Vec<_> = calls.into_iter().map(|(_, call)| call).collect();
-                of_calls(&rw_register::model(), &calls, budget)?
+                linearize_calls(&rw_register::model(), &calls, budget)?
             }
             ParsedHistory::Operations(_) if parsed.model() == ModelName::InsertionOrder => {
                 return Err(without_order(parsed));
             }
-            ParsedHistory::Operations(history) => of_history(history, budget)?,
-            ParsedHistory::KeyValue(history) => of_calls(&history.model, &history.calls, budget)?,
-            ParsedHistory::Mutex(history) => of_calls(&history.model, &history.calls, budget)?,
-            ParsedHistory::Set(history) => of_calls(&history.model, &history.calls, budget)?,
-            ParsedHistory::Counter(history) => of_calls(&history.model, &history.calls, budget)?,
+            ParsedHistory::Operations(history) => linearize_history(history, budget)?,
+            ParsedHistory::KeyValue(history) => {
+                linearize_calls(&history.model, &history.calls, budget)?
+            }
+            ParsedHistory::Mutex(history) => {
+                linearize_calls(&history.model, &history.calls, budget)?
+            }
+            ParsedHistory::Set(history) => linearize_calls(&history.model, &history.calls, budget)?,
+            ParsedHistory::Counter(history) => {
+                linearize_calls(&history.model, &history.calls, budget)?
+            }
             ParsedHistory::UnorderedQueue(history) => {
-                of_calls(&history.model, &history.calls, budget)?
+                linearize_calls(&history.model, &history.calls, budget)?
             }
             ParsedHistory::Log(_) | ParsedHistory::Jobs(_) | ParsedHistory::Watch(_) => {
                 return Err(without_order(parsed));
             }
         };
+
         let model = match parsed {
             ParsedHistory::Operations(history) => history.header.kind.to_string(),
             other => other.model().name().to_string(),
@@ -146,20 +154,26 @@ fn without_order(parsed: &ParsedHistory) -> NoWitness {
     ))
 }
 
-fn of_history(history: &History, budget: Budget<'_>) -> Result<(usize, Vec<Entry>), NoWitness> {
+/// Finds and verifies the orders of a set or of registers. Returns their number and their entries.
+fn linearize_history(
+    history: &History,
+    budget: Budget<'_>,
+) -> Result<(usize, Vec<Entry>), NoWitness> {
     if !history.complete {
         return Err(NoWitness::NoOrder("the history is cut off".to_string()));
     }
-    let orders = if history.header.kind == Kind::Set {
+
+    let (names, orders): (Vec<String>, Vec<Vec<OperationId>>) = if history.header.kind == Kind::Set
+    {
         let order = linearizable::witness_set(history).map_err(NoWitness::NoOrder)?;
-        vec![("all".to_string(), order)]
+        (vec!["all".to_string()], vec![order])
     } else {
-        let orders =
+        let by_key =
             linearizable::witness_registers(history, budget).map_err(NoWitness::NoOrder)?;
-        orders.into_iter().map(|(key, order)| (key.to_string(), order)).collect()
+        by_key.into_iter().map(|(key, order)| (key.to_string(), order)).unzip()
     };
-    let (names, orders): (Vec<String>, Vec<Vec<OperationId>>) = orders.into_iter().unzip();
     replay::replay(history, &orders).map_err(NoWitness::Refused)?;
+
     let mut placed = Vec::with_capacity(history.operations.len());
     for (name, order) in names.iter().zip(&orders) {
         for id in order {
@@ -178,7 +192,8 @@ fn of_history(history: &History, budget: Budget<'_>) -> Result<(usize, Vec<Entry
     Ok((orders.len(), placed))
 }
 
-fn of_calls<M: Model>(
+/// Finds and verifies an order for each partition of a model. Returns their number and their entries.
+fn linearize_calls<M: Model>(
     model: &M,
     calls: &[CallOf<M>],
     budget: Budget<'_>,
@@ -189,34 +204,44 @@ fn of_calls<M: Model>(
             _ => "no order of the operations explains every answer".to_string(),
         })
     })?;
+
     let parts = search::parts(model, calls);
     let mut placed = Vec::with_capacity(calls.len());
     for (part, order) in parts.iter().zip(&orders) {
-        // The replay takes the calls of one partition, numbered from 0.
-        let alone: Vec<_> = part.iter().map(|index| calls[*index].clone()).collect();
-        let position: FxHashMap<usize, usize> =
-            part.iter().enumerate().map(|(position, index)| (*index, position)).collect();
-        // A call from another partition gets an invalid index, which the replay rejects.
-        let renumbered: Vec<usize> =
-            order.iter().map(|index| position.get(index).copied().unwrap_or(usize::MAX)).collect();
-        replay::replay_calls(model, &alone, &renumbered).map_err(NoWitness::Refused)?;
+        replay_partition(model, calls, part, order)?;
         for index in order {
             let call = &calls[*index];
-            let output = call.output.as_ref().filter(|_| call.ended.is_some());
+            let key = model.partition(&call.input);
             placed.push(Entry {
-                of: model
-                    .partition(&call.input)
-                    .map_or_else(|| "all".to_string(), ToString::to_string),
+                of: key.map_or_else(|| "all".to_string(), ToString::to_string),
                 operation: *index,
                 client: call.client.0,
                 began: call.began,
                 ended: call.ended,
-                did: model.show_call(&call.input, output),
+                did: show(model, call),
                 outcome: None,
             });
         }
     }
     Ok((orders.len(), placed))
+}
+
+/// Verifies the order of one partition. `part` and `order` hold indices into `calls`.
+fn replay_partition<M: Model>(
+    model: &M,
+    calls: &[CallOf<M>],
+    part: &[usize],
+    order: &[usize],
+) -> Result<(), NoWitness> {
+    // The replay takes the calls of one partition, numbered from 0.
+    let alone: Vec<_> = part.iter().map(|index| calls[*index].clone()).collect();
+    let position: FxHashMap<usize, usize> =
+        part.iter().enumerate().map(|(position, index)| (*index, position)).collect();
+
+    // A call from another partition gets an invalid index, which the replay rejects.
+    let renumbered: Vec<usize> =
+        order.iter().map(|index| position.get(index).copied().unwrap_or(usize::MAX)).collect();
+    replay::replay_calls(model, &alone, &renumbered).map_err(NoWitness::Refused)
 }
 
 #[cfg(test)]

@@ -100,7 +100,7 @@ impl Workload for AppendSpec {
         Box::new(AppendGenerator {
             spec: self.clone(),
             random: seed.stream("workload"),
-            open: (0..open).map(|list| (list, 0)).collect(),
+            open: (0..open).map(OpenList::new).collect(),
             changed: BTreeSet::new(),
             next_list: open,
             next_element: 1,
@@ -121,11 +121,23 @@ fn key(list: u32) -> Key {
     Key::new(format!("l{list}"))
 }
 
+/// A list in use.
+struct OpenList {
+    number: u32,
+    /// The number of appends that were issued and have not failed.
+    elements: u32,
+}
+
+impl OpenList {
+    fn new(number: u32) -> Self {
+        OpenList { number, elements: 0 }
+    }
+}
+
 struct AppendGenerator {
     spec: AppendSpec,
     random: Stream,
-    /// The lists in use, each with its number of elements.
-    open: Vec<(u32, u32)>,
+    open: Vec<OpenList>,
     /// The lists with an acknowledged append since the last retirement.
     changed: BTreeSet<Key>,
     next_list: u32,
@@ -139,24 +151,31 @@ impl AppendGenerator {
         if self.open.is_empty() {
             return None;
         }
-        let place = self.random.random_range(0..self.open.len());
-        let (list, count) = &mut self.open[place];
-        let key = key(*list);
+
+        let slot = self.random.random_range(0..self.open.len());
+        let key = key(self.open[slot].number);
         if self.random.random_range(0..100) < self.spec.reads {
             return Some(Step::ReadList(key));
         }
-        *count += 1;
-        if *count == self.spec.elements {
-            if self.spec.keys.is_none_or(|keys| self.next_list < keys) {
-                self.open[place] = (self.next_list, 0);
-                self.next_list += 1;
-            } else {
-                self.open.swap_remove(place);
-            }
+
+        self.open[slot].elements += 1;
+        if self.open[slot].elements == self.spec.elements {
+            self.replace_full_list(slot);
         }
+
         let element = Value(self.next_element);
         self.next_element += 1;
         Some(Step::Append(key, element))
+    }
+
+    /// Puts the next list into a slot, or removes the slot if the number of lists is used up.
+    fn replace_full_list(&mut self, slot: usize) {
+        if self.spec.keys.is_none_or(|keys| self.next_list < keys) {
+            self.open[slot] = OpenList::new(self.next_list);
+            self.next_list += 1;
+        } else {
+            self.open.swap_remove(slot);
+        }
     }
 }
 
@@ -171,6 +190,7 @@ impl Generator for AppendGenerator {
                 }
             });
         }
+
         let count = self.random.random_range(1..=self.spec.steps);
         let then: Vec<Step> = (0..count).map_while(|_| self.step()).collect();
         (!then.is_empty()).then(|| Op::transaction(then))
@@ -185,11 +205,11 @@ impl Generator for AppendGenerator {
 
         let changed = std::mem::take(&mut self.changed);
         let half = self.open.len().div_ceil(2);
-        self.open.sort_by_key(|(_, elements)| Reverse(*elements));
+        self.open.sort_by_key(|list| Reverse(list.elements));
 
-        let candidates = self.open.iter_mut().filter(|(list, _)| changed.contains(&key(*list)));
+        let candidates = self.open.iter_mut().filter(|list| changed.contains(&key(list.number)));
         for list in candidates.take(half) {
-            *list = (self.next_list, 0);
+            *list = OpenList::new(self.next_list);
             self.next_list += 1;
         }
     }
@@ -209,9 +229,10 @@ impl Generator for AppendGenerator {
         match outcome {
             Outcome::Ok(_) => self.changed.extend(lists.into_iter().cloned()),
             Outcome::Fail(_) => {
-                for (list, count) in &mut self.open {
-                    *count -=
-                        lists.iter().filter(|refused| ***refused == key(*list)).count() as u32;
+                for list in &mut self.open {
+                    let failed =
+                        lists.iter().filter(|refused| ***refused == key(list.number)).count();
+                    list.elements -= failed as u32;
                 }
             }
             Outcome::Info(_) => {}

@@ -104,6 +104,11 @@ fn key(account: usize) -> Key {
     Key::new(format!("a{account}"))
 }
 
+/// Returns the account with this key; `None` for a receipt.
+fn account_of(key: &Key) -> Option<usize> {
+    key.as_str().strip_prefix('a')?.parse().ok()
+}
+
 struct BankGenerator {
     spec: BankSpec,
     random: Stream,
@@ -123,20 +128,25 @@ impl BankGenerator {
         }))
     }
 
+    /// Returns a transfer between two random accounts; `None` if a balance is not known.
     fn transfer(&mut self) -> Option<Op> {
         let count = self.balances.len();
         let from = self.random.random_range(0..count);
         let to = (from + self.random.random_range(1..count)) % count;
-        let (held, other) = (self.balances[from]?, self.balances[to]?);
+        let from_balance = self.balances[from]?;
+        let to_balance = self.balances[to]?;
         let amount = self.random.random_range(1..=AMOUNT_MAX);
 
         self.transfers += 1;
         let receipt = Key::new(format!("{}-{}", key(from), self.transfers));
         Some(Op::Transaction(Box::new(Transaction {
-            conditions: vec![Condition(key(from), Some(held)), Condition(key(to), Some(other))],
+            conditions: vec![
+                Condition(key(from), Some(from_balance)),
+                Condition(key(to), Some(to_balance)),
+            ],
             then: vec![
-                Step::Write(key(from), Value(held.0 - amount)),
-                Step::Write(key(to), Value(other.0 + amount)),
+                Step::Write(key(from), Value(from_balance.0 - amount)),
+                Step::Write(key(to), Value(to_balance.0 + amount)),
                 Step::Write(receipt, Value(0)),
             ],
             otherwise: vec![Step::Read(key(from)), Step::Read(key(to))],
@@ -153,21 +163,19 @@ impl Generator for BankGenerator {
     }
 
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
-        let (Op::Transaction(transaction), Outcome::Ok(Reply::Transacted { succeeded, results })) =
-            (op, outcome)
-        else {
-            return;
-        };
+        let Op::Transaction(transaction) = op else { return };
+        let Outcome::Ok(Reply::Transacted { succeeded, results }) = outcome else { return };
+
         for (step, result) in transaction.side(*succeeded).iter().zip(results) {
             let seen = match (step, result) {
                 (Step::Write(_, value), _) => Some(*value),
                 (_, StepReply::Read(value)) => *value,
                 _ => continue,
             };
-            let account =
-                step.key().as_str().strip_prefix('a').and_then(|digits| digits.parse().ok());
-            if let Some(held) = account.and_then(|index: usize| self.balances.get_mut(index)) {
-                *held = seen;
+            if let Some(account) = account_of(step.key())
+                && let Some(balance) = self.balances.get_mut(account)
+            {
+                *balance = seen;
             }
         }
     }

@@ -121,7 +121,7 @@ impl Generator for CounterGenerator {
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
         self.keys.completed(op, outcome);
-        if let (Op::Add { .. }, Outcome::Ok(_)) = (op, outcome) {
+        if matches!(op, Op::Add { .. }) && matches!(outcome, Outcome::Ok(_)) {
             self.served.insert(client);
         }
     }

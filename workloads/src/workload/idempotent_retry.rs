@@ -121,26 +121,42 @@ struct RetryGenerator {
     last_done: Option<Op>,
 }
 
-impl Generator for RetryGenerator {
-    fn next(&mut self, _client: ClientId) -> Option<Op> {
+impl RetryGenerator {
+    /// Returns the number of elements that all lists can hold together.
+    fn capacity(&self) -> u32 {
+        self.spec.keys.map_or(u32::MAX, |keys| keys * self.spec.elements)
+    }
+
+    /// Removes and returns a request that is to be resent now. When the lists are full, all are.
+    fn take_due_request(&mut self) -> Option<Op> {
         if let Some(op) = self.again.pop_front() {
             return Some(op);
         }
-        let all = self.spec.keys.map_or(u32::MAX, |keys| keys * self.spec.elements);
-        let is_due = |(due, _): &(u32, Op)| *due <= self.appended || self.appended == all;
-        if self.later.front().is_some_and(is_due)
-            && let Some((_, op)) = self.later.pop_front()
-        {
+
+        let (due, _) = self.later.front()?;
+        if *due > self.appended && self.appended != self.capacity() {
+            return None;
+        }
+        self.later.pop_front().map(|(_, op)| op)
+    }
+}
+
+impl Generator for RetryGenerator {
+    fn next(&mut self, _client: ClientId) -> Option<Op> {
+        if let Some(op) = self.take_due_request() {
             return Some(op);
         }
-        let list = self.position.min(all - 1) / self.spec.elements;
+
+        let capacity = self.capacity();
+        let list = self.position.min(capacity - 1) / self.spec.elements;
         if self.random.random_range(0..100) < self.spec.reads {
             let consistency = Consistency::Linearizable;
             return Some(Op::ReadList { key: key(list), consistency });
         }
-        if self.appended == all {
+        if self.appended == capacity {
             return None;
         }
+
         self.appended += 1;
         self.position += 1;
         let number = u64::from(self.appended);
@@ -171,7 +187,8 @@ impl Generator for RetryGenerator {
         let is_repetition = self.sent.contains_key(request);
         if is_repetition && matches!(outcome, Outcome::Fail(_)) && self.spec.keys.is_none() {
             let due = self.appended.saturating_add(self.spec.apart.max(1));
-            return self.later.push_back((due, op.clone()));
+            self.later.push_back((due, op.clone()));
+            return;
         }
 
         let sent = self.sent.remove(request).unwrap_or(0) + 1;
@@ -181,17 +198,15 @@ impl Generator for RetryGenerator {
         let is_repeated = matches!(outcome, Outcome::Ok(_))
             && sent == 1
             && self.random.random_range(0..100) < self.spec.again;
-        if !(is_lost || is_repeated) || sent >= SENDINGS_MAX {
-            if matches!(outcome, Outcome::Ok(_)) {
-                self.last_done = Some(op.clone());
-            }
-            return;
-        }
-        self.sent.insert(*request, sent);
-        if is_lost {
+
+        if is_lost && sent < SENDINGS_MAX {
+            self.sent.insert(*request, sent);
             self.again.push_back(op.clone());
-        } else {
+        } else if is_repeated {
+            self.sent.insert(*request, sent);
             self.later.push_back((self.appended.saturating_add(self.spec.apart), op.clone()));
+        } else if matches!(outcome, Outcome::Ok(_)) {
+            self.last_done = Some(op.clone());
         }
     }
 }

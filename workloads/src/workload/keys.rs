@@ -115,15 +115,15 @@ impl Keys {
     /// keys, a random one has rarely changed recently enough to be stale.
     pub(super) fn for_read_among_many(&mut self, slot: usize) -> Key {
         self.reads += 1;
-        let recent = self.last_written.filter(|_| self.reads % 2 == 1);
+        let recent = if self.reads % 2 == 1 { self.last_written } else { None };
         self.for_read(recent.unwrap_or(slot))
     }
 
     /// Returns the key for a write that does not depend on the old value.
     pub(super) fn for_write(&mut self, slot: usize) -> Key {
         self.writes += 1;
-        if self.writes < FIRST_INTERVAL + self.created / KEYS_PER_STEP || self.slots[slot].is_pinned
-        {
+        let interval = FIRST_INTERVAL + self.created / KEYS_PER_STEP;
+        if self.writes < interval || self.slots[slot].is_pinned {
             return self.current(slot);
         }
 

@@ -77,17 +77,16 @@ impl Workload for LockSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        match self.fencing {
-            true => vec![Capability::Lock, Capability::FencingToken],
-            false => vec![Capability::Lock],
+        if self.fencing {
+            vec![Capability::Lock, Capability::FencingToken]
+        } else {
+            vec![Capability::Lock]
         }
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        let (write, read) = match self.fencing {
-            true => (OpKind::WriteGuarded, OpKind::ReadGuarded),
-            false => (OpKind::Write, OpKind::Read),
-        };
+        let write = if self.fencing { OpKind::WriteGuarded } else { OpKind::Write };
+        let read = if self.fencing { OpKind::ReadGuarded } else { OpKind::Read };
         vec![OpKind::Acquire, OpKind::Renew, OpKind::Release, write, read]
     }
 
@@ -177,6 +176,27 @@ impl LockGenerator {
         Op::WriteGuarded { token: self.first_tokens[&resource], resource, value }
     }
 
+    /// Returns the next operation of a client without a lock, usually an acquire.
+    fn next_without_lock(&mut self, client: ClientId) -> Op {
+        let lock = self.random.random_range(0..self.spec.locks);
+        match self.percent() {
+            0..15 => {
+                let resource = self.resources.for_read(lock as usize);
+                self.spec.read(resource, Consistency::Linearizable)
+            }
+            15..22 if self.spec.late > 0 && !self.retired.is_empty() => self.outdated_write(),
+            _ => Op::Acquire { lock: lock_key(lock), holder: client, ttl_ms: self.spec.ttl_ms },
+        }
+    }
+
+    /// Records the token of an acknowledged write.
+    fn record_token(&mut self, resource: &Key, token: Token) {
+        let first = *self.first_tokens.entry(resource.clone()).or_insert(token);
+        if token > first {
+            self.fenced.insert(resource.clone());
+        }
+    }
+
     fn percent(&mut self) -> u8 {
         self.random.random_range(0..100)
     }
@@ -185,15 +205,9 @@ impl LockGenerator {
 impl Generator for LockGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let Some(holder) = self.holders.get(&client).copied() else {
-            let lock = self.random.random_range(0..self.spec.locks);
-            return Some(match self.percent() {
-                0..15 => self
-                    .spec
-                    .read(self.resources.for_read(lock as usize), Consistency::Linearizable),
-                15..22 if self.spec.late > 0 && !self.retired.is_empty() => self.outdated_write(),
-                _ => Op::Acquire { lock: lock_key(lock), holder: client, ttl_ms: self.spec.ttl_ms },
-            });
+            return Some(self.next_without_lock(client));
         };
+
         let Holder { lock, token, writes, .. } = holder;
         Some(match (writes, self.percent()) {
             (0, _) => Op::Release { lock: lock_key(lock), holder: client, token },
@@ -205,8 +219,12 @@ impl Generator for LockGenerator {
     fn pause(&mut self, client: ClientId, op: &Op) -> Option<Duration> {
         let holder = self.holders.get(&client)?;
         let is_last = holder.is_late && holder.writes == 1 && !matches!(op, Op::Renew { .. });
+        if !is_last {
+            return None;
+        }
+
         // Sleep past the lock's expiry, long enough for another client to acquire it and write.
-        let percent = is_last.then(|| self.random.random_range(150..300))?;
+        let percent: u64 = self.random.random_range(150..300);
         Some(Duration::from_millis(u64::from(self.spec.ttl_ms) * percent / 100))
     }
 
@@ -219,11 +237,10 @@ impl Generator for LockGenerator {
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
         self.resources.completed(op, outcome);
-        if let (Op::WriteGuarded { resource, token, .. }, Outcome::Ok(Reply::Written)) =
-            (op, outcome)
-            && *token > *self.first_tokens.entry(resource.clone()).or_insert(*token)
+        if let Op::WriteGuarded { resource, token, .. } = op
+            && matches!(outcome, Outcome::Ok(Reply::Written))
         {
-            self.fenced.insert(resource.clone());
+            self.record_token(resource, *token);
         }
 
         match (op, outcome) {

@@ -51,7 +51,7 @@ impl Workload for LogSpec {
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        [OpKind::Send].into_iter().chain((self.polls > 0).then_some(OpKind::Poll)).collect()
+        if self.polls > 0 { vec![OpKind::Send, OpKind::Poll] } else { vec![OpKind::Send] }
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -97,12 +97,15 @@ impl Generator for LogGenerator {
             let from = own.or(self.last_polled.get(&log)).copied().unwrap_or(0);
             return Some(Op::Poll { log, from });
         }
+
+        let value = Value(self.next_value);
         self.next_value += 1;
-        Some(Op::Send { log, value: Value(self.next_value - 1) })
+        Some(Op::Send { log, value })
     }
 
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
-        if let (Op::Poll { from: began, .. }, Outcome::Ok(reply)) = (op, outcome)
+        if let Op::Poll { from: began, .. } = op
+            && let Outcome::Ok(reply) = outcome
             && let Some(Op::Poll { log, from }) = op.continuation(reply)
         {
             self.last_polled.insert(log.clone(), *began);

@@ -214,12 +214,12 @@ type InRange<'a> = (&'a str, u32, u32, u32, &'a str);
 
 /// Returns an error for the first parameter that is out of range.
 fn in_ranges(ranges: &[InRange<'_>]) -> Result<(), String> {
-    match ranges.iter().find(|(_, got, least, most, _)| !(least..=most).contains(&got)) {
-        None => Ok(()),
-        Some((name, got, least, most, why)) => {
-            Err(format!("{name}: expected {least} to {most} ({why}), got {got}"))
+    for &(name, got, least, most, why) in ranges {
+        if !(least..=most).contains(&got) {
+            return Err(format!("{name}: expected {least} to {most} ({why}), got {got}"));
         }
     }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ impl Workload for RegisterSpec {
                 self.keys
             ));
         }
+
         let sum = u32::from(self.reads) + u32::from(self.compare_and_sets);
         if sum > 100 {
             return Err(format!(
@@ -67,6 +68,7 @@ impl Workload for RegisterSpec {
                         writes nothing proves nothing"
                 .to_string());
         }
+
         if self.hot > 100 {
             return Err(format!("hot: expected at most 100 of 100 operations, got {}", self.hot));
         }
@@ -79,14 +81,12 @@ impl Workload for RegisterSpec {
 
     fn kinds(&self) -> Vec<OpKind> {
         let writes = 100 - self.reads.saturating_add(self.compare_and_sets).min(100);
-        [
+        let shares = [
             (OpKind::Read, self.reads),
             (OpKind::Write, writes),
             (OpKind::CompareAndSet, self.compare_and_sets),
-        ]
-        .into_iter()
-        .filter_map(|(kind, share)| (share > 0).then_some(kind))
-        .collect()
+        ];
+        shares.into_iter().filter(|(_, share)| *share > 0).map(|(kind, _)| kind).collect()
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -176,8 +176,9 @@ impl Generator for RegisterGenerator {
             _ => return,
         };
 
-        let register = self.keys.slot_of(op.key()).map(|slot| &mut self.registers[slot]);
-        if let Some(register) = register.filter(|register| register.last != seen) {
+        let Some(slot) = self.keys.slot_of(op.key()) else { return };
+        let register = &mut self.registers[slot];
+        if register.last != seen {
             register.before = register.last;
             register.last = seen;
         }

@@ -130,6 +130,7 @@ impl Workload for SetSpec {
         if self.is_by_key() {
             return Box::new(ByKeyGenerator::new(self, seed.stream("workload")));
         }
+
         // The run's duration is unknown here, so the lists are spaced geometrically, up to the full
         // set. Their total size is then a small multiple of the largest, and a run of any length
         // gets some.
@@ -145,14 +146,18 @@ impl Workload for SetSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        Vec::from_iter((self.removes > 0).then_some(Capability::Delete))
+        if self.removes > 0 { vec![Capability::Delete] } else { Vec::new() }
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        let read = if self.is_by_key() { OpKind::Read } else { OpKind::List };
-        let read = self.is_read_during_load().then_some(read);
-        let remove = (self.removes > 0).then_some(OpKind::Delete);
-        [OpKind::Write].into_iter().chain(read).chain(remove).collect()
+        let mut kinds = vec![OpKind::Write];
+        if self.is_read_during_load() {
+            kinds.push(if self.is_by_key() { OpKind::Read } else { OpKind::List });
+        }
+        if self.removes > 0 {
+            kinds.push(OpKind::Delete);
+        }
+        kinds
     }
 
     fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
@@ -160,8 +165,8 @@ impl Workload for SetSpec {
             return written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect();
         }
 
-        let prefixes = written.iter().filter_map(|key| key.as_str().split_inclusive('/').next());
-        let prefixes: BTreeSet<&str> = prefixes.collect();
+        let prefixes: BTreeSet<&str> =
+            written.iter().filter_map(|key| key.as_str().split_inclusive('/').next()).collect();
         prefixes
             .into_iter()
             .map(|prefix| Op::List { prefix: Key::new(prefix), consistency })
@@ -177,7 +182,9 @@ struct SetGenerator {
     spec: SetSpec,
     lists_left: u32,
     next_element: u32,
+    /// The number of adds at which the next list is due.
     list_at: f64,
+    /// The factor by which `list_at` grows with each list.
     ratio: f64,
 }
 
@@ -194,6 +201,7 @@ impl Generator for SetGenerator {
         if full {
             return None;
         }
+
         let element = self.next_element;
         self.next_element += 1;
         Some(Op::Write { key: self.spec.key(element), value: Value(i64::from(element)) })

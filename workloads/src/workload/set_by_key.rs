@@ -58,32 +58,36 @@ impl ByKeyGenerator {
 impl Generator for ByKeyGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let read = |key| Some(Op::Read { key, consistency: Consistency::Linearizable });
+
+        // Follow up on earlier operations first.
         if let Some(key) = self.removing.remove(&client) {
             return Some(Op::Delete { key });
         }
         if let Some(key) = self.to_add_again.pop() {
             self.added_again += 1;
-            return Some(Op::Write {
-                key,
-                value: Value((SECOND_VALUES + self.added_again).into()),
-            });
+            let value = Value((SECOND_VALUES + self.added_again).into());
+            return Some(Op::Write { key, value });
         }
+
+        // Begin a remove with a read. Each waiting element has the same small chance.
         let index = self.random.random_range(0..REMOVE_DELAY);
         if index < self.to_remove.len() {
             let key = self.to_remove.swap_remove(index);
             self.removing.insert(client, key.clone());
             return read(key);
         }
+
         let is_full = Some(self.added) == self.spec.elements;
-        let is_due = is_full || (self.added > 0 && self.random.random_ratio(READS, 100 + READS));
-        if is_due && self.spec.is_read_during_load() {
-            return read(
-                self.spec.key(self.added - self.random.random_range(0..self.added.min(NEWEST))),
-            );
+        let is_read_due =
+            is_full || (self.added > 0 && self.random.random_ratio(READS, 100 + READS));
+        if is_read_due && self.spec.is_read_during_load() {
+            let age = self.random.random_range(0..self.added.min(NEWEST));
+            return read(self.spec.key(self.added - age));
         }
         if is_full {
             return None;
         }
+
         self.added += 1;
         Some(Op::Write { key: self.spec.key(self.added), value: Value(self.added.into()) })
     }
@@ -91,6 +95,7 @@ impl Generator for ByKeyGenerator {
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
         match (op, outcome) {
             (Op::Read { .. }, Outcome::Ok(Reply::Read(Some(_)))) => {}
+            // The client has not seen the element, so it must not remove it.
             (Op::Read { .. }, _) => drop(self.removing.remove(&client)),
             (Op::Write { key, value }, Outcome::Ok(_))
                 if value.0 <= SECOND_VALUES.into()

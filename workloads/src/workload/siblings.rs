@@ -113,6 +113,7 @@ impl Generator for SiblingsGenerator {
                 (self.keys.for_write(slot), Box::default())
             }
         };
+
         let value = Value(self.next_value);
         self.next_value += 1;
         Some(Op::WriteSiblings { key, value, seen })

@@ -65,13 +65,19 @@ impl Workload for WatchSpec {
     }
 
     fn needs(&self) -> Vec<Capability> {
-        let deletes = (self.deletes > 0).then_some(Capability::Delete);
-        [Capability::Watch].into_iter().chain(deletes).collect()
+        if self.deletes > 0 {
+            vec![Capability::Watch, Capability::Delete]
+        } else {
+            vec![Capability::Watch]
+        }
     }
 
     fn kinds(&self) -> Vec<OpKind> {
-        let deletes = (self.deletes > 0).then_some(OpKind::Delete);
-        [OpKind::Write].into_iter().chain(deletes).chain([OpKind::Watch]).collect()
+        if self.deletes > 0 {
+            vec![OpKind::Write, OpKind::Delete, OpKind::Watch]
+        } else {
+            vec![OpKind::Write, OpKind::Watch]
+        }
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -88,9 +94,12 @@ impl Workload for WatchSpec {
 
     /// The keys are read too, so that the events can be compared with the data.
     fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
-        let reads = written.iter().map(|key| Op::Read { key: key.clone(), consistency });
-        let watch = (consistency != Consistency::Local).then(|| watch(1, FINAL_WAIT_MS));
-        reads.chain(watch).collect()
+        let mut reads: Vec<Op> =
+            written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect();
+        if consistency != Consistency::Local {
+            reads.push(watch(1, FINAL_WAIT_MS));
+        }
+        reads
     }
 }
 
@@ -120,18 +129,28 @@ struct WatchGenerator {
     newest: u64,
 }
 
+impl WatchGenerator {
+    /// Gives the client the first idle watcher from the index `first` on, wrapping around, and returns
+    /// its watch; `None` if all are busy.
+    fn continue_watcher(&mut self, client: ClientId, first: usize) -> Option<Op> {
+        let (before, after) = self.watchers.split_at_mut(first);
+        let watcher = after.iter_mut().chain(before).find(|watcher| watcher.client.is_none())?;
+        watcher.client = Some(client);
+
+        let around =
+            self.newest.saturating_sub(JUMP_MAX).max(1)..=self.newest.saturating_add(JUMP_MAX);
+        let from = watcher.next.unwrap_or_else(|| self.random.random_range(around));
+        Some(watch(from, self.spec.wait_ms))
+    }
+}
+
 impl Generator for WatchGenerator {
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let first = self.random.random_range(0..self.watchers.len());
-        let (before, after) = self.watchers.split_at_mut(first);
         if self.random.random_range(0..100) < WATCHES
-            && let Some(watcher) = after.iter_mut().chain(before).find(|one| one.client.is_none())
+            && let Some(op) = self.continue_watcher(client, first)
         {
-            watcher.client = Some(client);
-            let around =
-                self.newest.saturating_sub(JUMP_MAX).max(1)..=self.newest.saturating_add(JUMP_MAX);
-            let from = watcher.next.unwrap_or_else(|| self.random.random_range(around));
-            return Some(watch(from, self.spec.wait_ms));
+            return Some(op);
         }
 
         // Only the deletion of an existing key is a change.
@@ -140,8 +159,9 @@ impl Generator for WatchGenerator {
             return Some(Op::Delete { key: self.keys.retire(slot) });
         }
 
+        let value = Value(self.next_value);
         self.next_value += 1;
-        Some(Op::Write { key: self.keys.for_write(slot), value: Value(self.next_value - 1) })
+        Some(Op::Write { key: self.keys.for_write(slot), value })
     }
 
     fn retire_keys(&mut self) {
@@ -152,12 +172,16 @@ impl Generator for WatchGenerator {
         self.keys.completed(op, outcome);
 
         let mut watchers = self.watchers.iter_mut().enumerate();
-        let Some((index, watcher)) = watchers.find(|(_, one)| one.client == Some(client)) else {
+        let Some((index, watcher)) = watchers.find(|(_, watcher)| watcher.client == Some(client))
+        else {
             return;
         };
         watcher.client = None;
+
         let Outcome::Ok(reply @ Reply::Watched(watched)) = outcome else { return };
         self.newest = watched.events.iter().map(|event| event.revision).fold(self.newest, u64::max);
+
+        // A watcher with an odd index goes on at a random revision, unless it met a compaction.
         if index % 2 == 1 && watched.compacted.is_none() {
             watcher.next = None;
         } else if let Some(Op::Watch { from, .. }) = op.continuation(reply) {

@@ -4,6 +4,7 @@
 use bumpalo::Bump;
 
 use super::shortened;
+use crate::checker::observation::Observation;
 use crate::history::{HistoryError, Micros};
 use crate::import::edn::Edn;
 use crate::import::forms::{ConsumerFields, Position};
@@ -44,6 +45,36 @@ pub(crate) struct RawOperation<'a> {
 }
 
 impl<'a> RawOperation<'a> {
+    /// Returns whether the completion is `:ok`.
+    pub(crate) fn is_ok(&self) -> bool {
+        matches!(self.end, Completion::Ok(_))
+    }
+
+    /// Returns whether the operation may or may not have taken effect.
+    pub(crate) fn is_indeterminate(&self) -> bool {
+        matches!(self.end, Completion::Info | Completion::Open)
+    }
+
+    /// Returns the value of the completion, if that is `:ok`.
+    pub(crate) fn answer(&self) -> Option<Edn<'a>> {
+        match self.end {
+            Completion::Ok(answer) => Some(answer),
+            _ => None,
+        }
+    }
+
+    /// Multiplies the sequence numbers by `factor`, to make room for more events in between.
+    pub(crate) fn spread(self, factor: u64) -> Self {
+        let ended = self.ended.map(|ended| ended * factor);
+        RawOperation { began: self.began * factor, ended, ..self }
+    }
+
+    /// Combines the client and the timing of this operation with its conversion.
+    pub(crate) fn to_observation<T>(self, what: T) -> Observation<T> {
+        let RawOperation { client, began, ended, end, .. } = self;
+        Observation { client, began, ended, is_failed: end == Completion::Fail, what }
+    }
+
     /// Returns the line of the completion, or else of the invocation.
     pub(crate) fn end_line(&self) -> u64 {
         self.end_position.unwrap_or(self.position).line

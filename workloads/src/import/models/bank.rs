@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 
 use rustc_hash::FxHashMap;
 
-use super::{Keys, initial, no_answer};
+use super::{Keys, initial, no_answer, outcome};
 use crate::history::{History, HistoryError, Kind, Operation, SEQ_MAX};
 use crate::import::Remark;
 use crate::import::edn::Edn;
@@ -26,63 +26,60 @@ pub(super) fn operation(
     keys: &mut Keys,
 ) -> Result<(Op, Outcome), HistoryError> {
     match raw.function {
-        // A read covers the accounts that it lists; the checker detects missing ones.
-        "read" => {
-            let balances = match raw.end {
-                Completion::Ok(Edn::Map(balances)) => balances,
-                Completion::Ok(Edn::Nil) => &[],
-                Completion::Ok(other) => {
-                    return Err(
-                        raw.malformed("balances such as {0 97, 1 3} as what was read", &other)
-                    );
-                }
-                _ => return Ok((Op::transaction(Vec::new()), no_answer(raw))),
-            };
-            let mut results = Vec::with_capacity(balances.len());
-            for (_, balance) in balances {
-                results.push(StepReply::Read(match balance {
-                    Edn::Int(amount) => Some(Value(*amount)),
-                    Edn::Nil => None,
-                    other => return Err(raw.malformed("whole numbers as balances", other)),
-                }));
-            }
-            let steps =
-                balances.iter().map(|(account, _)| Step::Read(key(account, keys))).collect();
-            Ok((
-                Op::transaction(steps),
-                Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-            ))
-        }
-        "transfer" => {
-            let part = |name: &str| raw.argument.get(name);
-            let (Some(from), Some(to), Some(Edn::Int(amount))) =
-                (part("from"), part("to"), part("amount"))
-            else {
-                let what = "a transfer such as {:from 1, :to 0, :amount 5}";
-                return Err(raw.malformed(what, &raw.argument));
-            };
-            let steps = vec![
-                Step::Increment(key(from, keys), amount.wrapping_neg()),
-                Step::Increment(key(to, keys), *amount),
-            ];
-            let outcome = match &raw.end {
-                Completion::Ok(_) => {
-                    let results = vec![StepReply::Done, StepReply::Done];
-                    Outcome::Ok(Reply::Transacted { succeeded: true, results })
-                }
-                _ => no_answer(raw),
-            };
-            Ok((Op::transaction(steps), outcome))
-        }
+        "read" => read_accounts(raw, keys),
+        "transfer" => transfer(raw, keys),
         _ => Err(raw.malformed("a function of a bank: transfer or read", &raw.argument)),
     }
+}
+
+/// Converts a read. It covers the accounts that it lists; the checker detects missing ones.
+fn read_accounts(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+    let balances = match raw.end {
+        Completion::Ok(Edn::Map(balances)) => balances,
+        Completion::Ok(Edn::Nil) => &[],
+        Completion::Ok(other) => {
+            return Err(raw.malformed("balances such as {0 97, 1 3} as what was read", &other));
+        }
+        _ => return Ok((Op::transaction(Vec::new()), no_answer(raw))),
+    };
+
+    let mut results = Vec::with_capacity(balances.len());
+    for (_, balance) in balances {
+        results.push(StepReply::Read(match balance {
+            Edn::Int(amount) => Some(Value(*amount)),
+            Edn::Nil => None,
+            other => return Err(raw.malformed("whole numbers as balances", other)),
+        }));
+    }
+
+    let steps = balances.iter().map(|(account, _)| Step::Read(key(account, keys))).collect();
+    Ok((Op::transaction(steps), Outcome::Ok(Reply::Transacted { succeeded: true, results })))
+}
+
+/// Converts a transfer to a transaction of two increments.
+fn transfer(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
+    let field = |name: &str| raw.argument.get(name);
+    let (Some(from), Some(to), Some(Edn::Int(amount))) =
+        (field("from"), field("to"), field("amount"))
+    else {
+        let what = "a transfer such as {:from 1, :to 0, :amount 5}";
+        return Err(raw.malformed(what, &raw.argument));
+    };
+
+    let steps = vec![
+        Step::Increment(key(from, keys), amount.wrapping_neg()),
+        Step::Increment(key(to, keys), *amount),
+    ];
+    let reply =
+        Reply::Transacted { succeeded: true, results: vec![StepReply::Done, StepReply::Done] };
+    Ok((Op::transaction(steps), outcome(raw, reply)))
 }
 
 /// Returns an account's key. In JSON, reads name accounts by strings and transfers by numbers.
 fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
     match account {
-        Edn::Text(name) => keys.of(&name.parse().map_or(*account, Edn::Int)),
-        _ => keys.of(account),
+        Edn::Text(name) => keys.intern(&name.parse().map_or(*account, Edn::Int)),
+        _ => keys.intern(account),
     }
 }
 
@@ -93,72 +90,94 @@ pub(super) fn with_opening(
     total: Option<&str>,
     remarks: &mut Vec<Remark>,
 ) -> Result<History, HistoryError> {
-    let total = total.map(|text| {
-        text.parse::<i64>().map_err(|_| {
-            initial::invalid_value("a whole number, the total of all accounts of a bank", text)
-        })
-    });
-    let total = total.transpose()?;
-    let reads =
-        history.operations.iter().filter(|read| read.op.is_read() && !seen(read).is_empty());
-    // Ignore reads without any balance, unless there are no others.
-    let has_balance =
-        |read: &&Operation| seen(read).iter().any(|seen| *seen != StepReply::Read(None));
-    let any_has_balance = reads.clone().any(|read| has_balance(&read));
-    let reads = reads.filter(|read| !any_has_balance || has_balance(read));
-    // For each total, the number of reads that have it, and the first of them.
-    let mut totals: FxHashMap<i128, (usize, Reverse<u64>, &Operation)> = FxHashMap::default();
-    for read in reads {
-        let ended = Reverse(read.ended().unwrap_or(SEQ_MAX));
-        let (count, first, by) = totals.entry(sum(read)).or_insert((0, ended, read));
-        *count += 1;
-        if ended > *first {
-            (*first, *by) = (ended, read);
-        }
+    let total = total.map(parse_total).transpose()?;
+    let Some(majority) = most_common_total(&history.operations) else { return Ok(history) };
+    if total.is_none() {
+        remarks.push(remark_on_total(&majority, &history.header.kind));
     }
-    let most =
-        totals.into_values().max_by_key(|(count, first, read)| (*count, seen(read).len(), *first));
-    if let (None, Some((count, _, read))) = (total, most) {
-        let help = "give it with --initial TOTAL";
-        remarks.push(match sum(read) {
-            _ if count == 1 => Remark::NoPass(format!(
-                "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
-            )),
-            0 if history.header.kind == Kind::SolventBank => Remark::NoPass(format!(
-                "the reads find no money, and the total with which the bank began is not known; {help}"
-            )),
-            sum => Remark::Initial(format!("a total of {sum}, as most reads have it")),
-        });
-    }
-    let first = most.map(|(.., read)| read);
-    let Some((Op::Transaction(read), Some(Reply::Transacted { results, .. }))) =
-        first.map(|read| (&read.op, read.reply()))
-    else {
-        return Ok(history);
-    };
-    // If the read's total is not the given one, its balances cannot be trusted.
-    let total = total.filter(|total| first.map(sum) != Some(i128::from(*total)));
-    let balance = |(index, (step, seen)): (usize, (&Step, &StepReply))| {
-        let value = match (total, seen) {
-            (Some(total), _) => Value(if index == 0 { total } else { 0 }),
+
+    let Op::Transaction(read) = &majority.first.op else { return Ok(history) };
+    // If the read's total is not the given one, its balances cannot be trusted. The first account
+    // then gets all the money.
+    let other_total = total.filter(|total| sum(majority.first) != i128::from(*total));
+    let mut then = Vec::new();
+    for (index, (step, seen)) in read.then.iter().zip(balances(majority.first)).enumerate() {
+        let balance = match (other_total, seen) {
+            (Some(total), _) if index == 0 => Value(total),
             (None, StepReply::Read(Some(seen))) => *seen,
             _ => Value(0),
         };
-        Step::Write(step.key().clone(), value)
-    };
-    let then: Vec<Step> = read.then.iter().zip(results).enumerate().map(balance).collect();
+        then.push(Step::Write(step.key().clone(), balance));
+    }
+
     let conditions = then.iter().map(|step| Condition(step.key().clone(), None)).collect();
-    let results = then.iter().map(|_| StepReply::Done).collect();
+    let reply = Reply::Transacted { succeeded: true, results: vec![StepReply::Done; then.len()] };
     let transaction = Transaction { conditions, then, ..Transaction::default() };
-    let reply = Reply::Transacted { succeeded: true, results };
-    Ok(super::initial::prepend(
-        [(Op::Transaction(Box::new(transaction)), reply)].into_iter(),
-        history,
-    ))
+    Ok(initial::prepend([(Op::Transaction(Box::new(transaction)), reply)], history))
+}
+
+/// Parses the argument of `--initial`.
+fn parse_total(text: &str) -> Result<i64, HistoryError> {
+    text.parse().map_err(|_| {
+        initial::invalid_value("a whole number, the total of all accounts of a bank", text)
+    })
+}
+
+/// The reads that have the same total.
+struct ReadsOfTotal<'h> {
+    count: usize,
+    /// The one that ended first.
+    first: &'h Operation,
+}
+
+/// Returns the reads with the most common total. A tie goes to the total whose first read has more
+/// accounts, and then to the one that was read first.
+fn most_common_total(operations: &[Operation]) -> Option<ReadsOfTotal<'_>> {
+    let mut reads: Vec<&Operation> =
+        operations.iter().filter(|read| read.op.is_read() && !balances(read).is_empty()).collect();
+    // Ignore reads without any balance, unless there are no others.
+    if reads.iter().any(|read| has_balance(read)) {
+        reads.retain(|read| has_balance(read));
+    }
+
+    let ended = |read: &Operation| read.ended().unwrap_or(SEQ_MAX);
+    let mut totals: FxHashMap<i128, ReadsOfTotal<'_>> = FxHashMap::default();
+    for read in reads {
+        let group = totals.entry(sum(read)).or_insert(ReadsOfTotal { count: 0, first: read });
+        group.count += 1;
+        if ended(read) < ended(group.first) {
+            group.first = read;
+        }
+    }
+
+    totals
+        .into_values()
+        .max_by_key(|group| (group.count, balances(group.first).len(), Reverse(ended(group.first))))
+}
+
+/// Says which total was assumed, or why the reads do not establish one.
+fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Remark {
+    let help = "give it with --initial TOTAL";
+    let sum = sum(majority.first);
+    if majority.count == 1 {
+        Remark::NoPass(format!(
+            "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
+        ))
+    } else if sum == 0 && *kind == Kind::SolventBank {
+        Remark::NoPass(format!(
+            "the reads find no money, and the total with which the bank began is not known; {help}"
+        ))
+    } else {
+        Remark::Initial(format!("a total of {sum}, as most reads have it"))
+    }
+}
+
+fn has_balance(read: &Operation) -> bool {
+    balances(read).iter().any(|balance| *balance != StepReply::Read(None))
 }
 
 /// Returns the balances that a read returned.
-fn seen(read: &Operation) -> &[StepReply] {
+fn balances(read: &Operation) -> &[StepReply] {
     match read.reply() {
         Some(Reply::Transacted { results, .. }) => results,
         _ => &[],
@@ -167,7 +186,7 @@ fn seen(read: &Operation) -> &[StepReply] {
 
 /// Returns the total of a read.
 fn sum(read: &Operation) -> i128 {
-    let held = seen(read).iter().map(|seen| match seen {
+    let held = balances(read).iter().map(|seen| match seen {
         StepReply::Read(Some(value)) => i128::from(value.0),
         _ => 0,
     });

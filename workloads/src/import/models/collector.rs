@@ -7,12 +7,12 @@
 use bumpalo::Bump;
 
 use super::register::RegisterConverter;
-use super::{Keys, bank, has_step, list_append, model_of, rw_register};
+use super::{Keys, bank, has_step, infer_model, list_append, rw_register};
 use crate::history::{HistoryError, Operation, OperationId};
 use crate::import::ModelName;
 use crate::import::clients::ClientRenumbering;
 use crate::import::edn::Edn;
-use crate::import::events::{Completion, RawOperation};
+use crate::import::events::RawOperation;
 use crate::import::options::Choices;
 
 /// The operations read so far.
@@ -31,8 +31,8 @@ pub(super) struct Collector<'f> {
     /// The first `:key`, for models that support only one object.
     object: Option<Edn<'f>>,
     /// Whether a scalar was written, and whether one was read. Only registers have both.
-    wrote: bool,
-    read: bool,
+    wrote_scalar: bool,
+    read_scalar: bool,
     /// Whether Elle's short step names or inserts occur, which implies that registers are initially
     /// absent.
     is_elle: bool,
@@ -61,8 +61,8 @@ impl<'f> Collector<'f> {
             choices,
             registers: RegisterConverter::default(),
             object: None,
-            wrote: false,
-            read: false,
+            wrote_scalar: false,
+            read_scalar: false,
             is_elle: false,
         }
     }
@@ -73,13 +73,12 @@ impl<'f> Collector<'f> {
             self.model = self.model_implied_by(raw);
         }
         self.is_elle = self.is_elle || raw.function == "insert" || has_step(raw, &["r", "w"]);
+
         if !self.converts_eagerly() {
             self.raw.push(raw.copied_to(self.arena));
             return Ok(());
         }
-        for raw in std::mem::take(&mut self.raw) {
-            self.encode(&raw)?;
-        }
+        self.encode_buffered()?;
         self.encode(raw)
     }
 
@@ -91,34 +90,21 @@ impl<'f> Collector<'f> {
         self.raw.sort_by_key(|raw| raw.number);
         let model = match self.model {
             Some(model) => model,
-            None => model_of(&self.raw)?,
+            None => infer_model(&self.raw)?,
         };
         self.model = Some(model);
         if self.converts_eagerly() {
-            for raw in std::mem::take(&mut self.raw) {
-                self.encode(&raw)?;
-            }
+            self.encode_buffered()?;
         }
+        self.registers.finish(self.choices)?;
+
         for raw in &mut self.raw {
             renumbering.correct(raw.number, &mut raw.client);
         }
-        self.registers.finish(self.choices)?;
-        // This `collect` reuses the allocation.
-        let operations = self.operations.into_iter();
-        let operations =
-            operations.map(|slot| slot.expect("every number was given to one operation"));
-        let mut operations: Vec<Operation> = operations.collect();
-        for (number, operation) in operations.iter_mut().enumerate() {
-            renumbering.correct(number, &mut operation.client);
-        }
         // In a completions-only history, operations are numbered in completion order.
         self.raw.sort_by_key(|raw| raw.began);
-        if !operations.is_sorted_by_key(|operation| operation.invoked.seq) {
-            operations.sort_by_key(|operation| operation.invoked.seq);
-            for (operation, id) in operations.iter_mut().zip(0..) {
-                operation.id = OperationId(id);
-            }
-        }
+
+        let operations = in_invocation_order(self.operations, renumbering);
         Ok(CollectedOperations {
             model,
             raw: self.raw,
@@ -130,19 +116,18 @@ impl<'f> Collector<'f> {
 
     /// Returns the model if this operation determines it, regardless of the rest of the file.
     fn model_implied_by(&mut self, raw: &RawOperation<'_>) -> Option<ModelName> {
-        let is_value = |edn: &Edn<'_>| !matches!(edn, Edn::Nil | Edn::Sequence(_) | Edn::Map(_));
-        match (raw.function, &raw.end) {
-            ("txn", _) if has_step(raw, &["append"]) => Some(ModelName::ListAppend),
-            ("init", _) => Some(ModelName::Predicate),
-            ("txn", _) if has_step(raw, &["rp"]) => Some(ModelName::Predicate),
-            ("txn", _) if has_step(raw, &["w", "write"]) => Some(ModelName::MultiRegister),
-            ("insert", _) => Some(ModelName::MultiRegister),
-            ("transfer", _) => Some(ModelName::Bank),
-            ("read" | "write", end) => {
-                self.wrote |= raw.function == "write" && is_value(&raw.argument);
-                self.read |=
-                    matches!(end, Completion::Ok(seen) if raw.function == "read" && is_value(seen));
-                (self.wrote && self.read).then_some(ModelName::Register)
+        match raw.function {
+            "txn" if has_step(raw, &["append"]) => Some(ModelName::ListAppend),
+            "init" => Some(ModelName::Predicate),
+            "txn" if has_step(raw, &["rp"]) => Some(ModelName::Predicate),
+            "txn" if has_step(raw, &["w", "write"]) => Some(ModelName::MultiRegister),
+            "insert" => Some(ModelName::MultiRegister),
+            "transfer" => Some(ModelName::Bank),
+            "read" | "write" => {
+                self.wrote_scalar |= raw.function == "write" && raw.argument.is_scalar();
+                self.read_scalar |=
+                    raw.function == "read" && raw.answer().is_some_and(|seen| seen.is_scalar());
+                (self.wrote_scalar && self.read_scalar).then_some(ModelName::Register)
             }
             _ => None,
         }
@@ -154,8 +139,19 @@ impl<'f> Collector<'f> {
         matches!(self.model, Some(Register | ListAppend | MultiRegister | Bank | BankWithDebts))
     }
 
+    /// Converts the operations that were read before the model was certain.
+    fn encode_buffered(&mut self) -> Result<(), HistoryError> {
+        for raw in std::mem::take(&mut self.raw) {
+            self.encode(&raw)?;
+        }
+        Ok(())
+    }
+
+    /// Converts an operation, and stores it under its number.
     fn encode(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
-        if let (Some(key), Some(model)) = (raw.key, self.model)
+        // Only registers support several objects that `:key` names.
+        if let Some(key) = raw.key
+            && let Some(model) = self.model
             && model != ModelName::Register
         {
             let first = self.object.get_or_insert_with(|| key.copied_to(self.arena));
@@ -163,6 +159,7 @@ impl<'f> Collector<'f> {
                 return Err(super::objects::several(raw, model, first, &key));
             }
         }
+
         let keys = &mut self.keys;
         let encoded = match self.model {
             Some(ModelName::ListAppend) => list_append::operation(raw, keys)?,
@@ -172,10 +169,34 @@ impl<'f> Collector<'f> {
             Some(ModelName::Bank | ModelName::BankWithDebts) => bank::operation(raw, keys)?,
             _ => self.registers.operation(raw, keys, self.choices.get())?,
         };
+
         if self.operations.len() <= raw.number {
             self.operations.resize_with(raw.number + 1, || None);
         }
         self.operations[raw.number] = Some(super::operation(raw, encoded));
         Ok(())
     }
+}
+
+/// Gives the converted operations their final clients and IDs, and sorts them by invocation.
+fn in_invocation_order(
+    by_number: Vec<Option<Operation>>,
+    renumbering: &ClientRenumbering,
+) -> Vec<Operation> {
+    // This `collect` reuses the allocation.
+    let mut operations: Vec<Operation> = by_number
+        .into_iter()
+        .map(|slot| slot.expect("every number was given to one operation"))
+        .collect();
+    for (number, operation) in operations.iter_mut().enumerate() {
+        renumbering.correct(number, &mut operation.client);
+    }
+
+    if !operations.is_sorted_by_key(|operation| operation.invoked.seq) {
+        operations.sort_by_key(|operation| operation.invoked.seq);
+        for (operation, id) in operations.iter_mut().zip(0..) {
+            operation.id = OperationId(id);
+        }
+    }
+    operations
 }

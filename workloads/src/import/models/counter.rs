@@ -5,7 +5,7 @@
 //! {:process 1, :type :ok, :f :read, :value 7}
 //! ```
 
-use super::{Keys, calls, initial};
+use super::{Keys, ModelCall, calls, initial};
 use crate::history::HistoryError;
 use crate::import::Calls;
 use crate::import::edn::Edn;
@@ -29,39 +29,32 @@ pub(super) fn history(
     initial: Option<&str>,
     keys: &mut Keys,
 ) -> Result<Calls<Counter>, HistoryError> {
-    let initial = initial.unwrap_or("0");
-    let initial = initial
-        .parse()
-        .map_err(|_| initial::invalid_value("a whole number, for a counter", initial))?;
+    let text = initial.unwrap_or("0");
+    let initial =
+        text.parse().map_err(|_| initial::invalid_value("a whole number, for a counter", text))?;
     calls(Counter { initial }, raw, |raw| call(raw, keys))
 }
 
-fn call<'t>(
-    raw: &RawOperation<'t>,
-    keys: &mut Keys,
-) -> Result<Option<(Input, Option<Output>)>, HistoryError> {
-    let split = |edn: &Edn<'t>| match edn {
-        Edn::Sequence(items) if items.len() == 2 => (Some(items[0]), items[1]),
-        other => (None, *other),
-    };
-    let number = |edn: &Edn<'_>| match edn {
-        Edn::Int(number) => Ok(*number),
-        other => Err(raw.malformed("whole numbers as the values of a counter", other)),
-    };
-    let (key, argument) = split(&raw.argument);
-    let (seen_key, seen) = match &raw.end {
-        Completion::Ok(seen) => split(seen),
-        _ => (None, Edn::Nil),
-    };
-    let is_ok = matches!(raw.end, Completion::Ok(_));
+fn call(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<ModelCall<Counter>, HistoryError> {
+    let (key, argument) = raw.argument.split_key();
+    let (seen_key, seen) = raw.answer().unwrap_or(Edn::Nil).split_key();
+
     let (action, output) = match raw.function {
-        "add" => (Action::Add(number(&argument)?), is_ok.then_some(Output::Done)),
+        "add" => (Action::Add(number(raw, &argument)?), raw.is_ok().then_some(Output::Done)),
+        "read" if !raw.is_ok() => (Action::Read, None),
         // An absent counter is 0.
-        "read" if is_ok && seen == Edn::Nil => (Action::Read, Some(Output::Sum(0))),
-        "read" if is_ok => (Action::Read, Some(Output::Sum(number(&seen)?))),
-        "read" => (Action::Read, None),
+        "read" if seen == Edn::Nil => (Action::Read, Some(Output::Sum(0))),
+        "read" => (Action::Read, Some(Output::Sum(number(raw, &seen)?))),
         _ => return Err(raw.malformed("a function of a counter: add or read", &raw.argument)),
     };
+
     let key = keys.or_only(key.or(seen_key));
     Ok(Some((Input { key, action }, output)))
+}
+
+fn number(raw: &RawOperation<'_>, edn: &Edn<'_>) -> Result<i64, HistoryError> {
+    match edn {
+        Edn::Int(number) => Ok(*number),
+        other => Err(raw.malformed("whole numbers as the values of a counter", other)),
+    }
 }

@@ -4,20 +4,30 @@
 //! {:process 0, :type :ok, :f :generate, :value 10}
 //! ```
 
-use super::{no_answer, value_of};
-use crate::history::HistoryError;
+use super::{history_of, no_answer, value_of};
+use crate::history::{History, HistoryError, Kind};
+use crate::import::Remark;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::operation::{Key, Op, Outcome, Reply};
 
+pub(super) fn history(
+    raw: &[RawOperation<'_>],
+    remarks: &mut Vec<Remark>,
+) -> Result<History, HistoryError> {
+    remarks.extend(no_pass_reason(raw).map(Remark::NoPass));
+    let operations = raw.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
+    Ok(history_of(Kind::UniqueIds, raw, operations))
+}
+
 /// Returns why the history cannot pass, if a request succeeded without an ID.
-pub(super) fn no_pass_reason(raw: &[RawOperation<'_>]) -> Option<String> {
+fn no_pass_reason(raw: &[RawOperation<'_>]) -> Option<String> {
     let line = raw.iter().find(|request| request.end == Completion::Ok(Edn::Nil))?.end_line();
     Some(format!("line {line} is :ok but has no ID, so it is not known whether all IDs differ"))
 }
 
 /// Converts a request for an ID.
-pub(super) fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
+fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
     if raw.function != "generate" {
         return Err(raw.malformed("the function that gives out an id, generate", &raw.argument));
     }

@@ -41,6 +41,7 @@ struct Access<'o> {
     is_write: bool,
 }
 
+/// Calls `take` for each access of the successful operations, in their order.
 fn each_access<'o>(operations: &'o [Operation], mut take: impl FnMut(Access<'o>)) {
     for operation in operations {
         let mut take = |key, value, is_write| take(Access { operation, key, value, is_write });
@@ -65,27 +66,43 @@ fn each_access<'o>(operations: &'o [Operation], mut take: impl FnMut(Access<'o>)
     }
 }
 
-/// Returns the line of the first read of `value` that began after (`is_after`) or before the end of
-/// the first `earlier` access to the same register.
+/// When a read began, relative to the end of another access.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Began {
+    Before,
+    After,
+}
+
+/// Returns the line of the first read of `value` that began before or after the end of the first
+/// access to the same register that satisfies `is_reference`.
 fn first_read(
     operations: &[Operation],
     value: Option<Value>,
-    is_after: bool,
-    earlier: impl Fn(&Access<'_>) -> bool,
+    wanted: Began,
+    is_reference: impl Fn(&Access<'_>) -> bool,
 ) -> Option<u64> {
     let mut first_end: FxHashMap<&Key, u64> = FxHashMap::default();
     let mut found = None;
+
     // Operations are sorted by invocation, so all that ended before a read began are visited before
     // it.
     each_access(operations, |access| {
-        let Some(ended) = access.operation.ended().filter(|_| found.is_none()) else { return };
-        if earlier(&access) {
+        if found.is_some() {
+            return;
+        }
+        let Some(ended) = access.operation.ended() else { return };
+
+        if is_reference(&access) {
             let first = first_end.entry(access.key).or_insert(ended);
             *first = ended.min(*first);
         } else if !access.is_write && access.value == value {
-            let began = access.operation.invoked.seq;
-            let follows = first_end.get(access.key).is_some_and(|first| *first < began);
-            found = (follows == is_after).then(|| line(ended));
+            let began = match first_end.get(access.key) {
+                Some(first) if *first < access.operation.invoked.seq => Began::After,
+                _ => Began::Before,
+            };
+            if began == wanted {
+                found = Some(line(ended));
+            }
         }
     });
     found
@@ -94,12 +111,12 @@ fn first_read(
 /// Returns the line of the first nil read that the register's initial absence cannot explain. All
 /// other nil reads can be linearized first, so their meaning does not matter.
 pub(super) fn late_nil_read(operations: &[Operation]) -> Option<u64> {
-    first_read(operations, None, true, |access| access.value.is_some())
+    first_read(operations, None, Began::After, |access| access.value.is_some())
 }
 
 /// Infers the initial value when `--initial` is not given. `has_nil_reads` also counts reads whose
 /// nil was interpreted as an unknown result.
-pub(super) fn of_registers(
+pub(super) fn infer(
     operations: &[Operation],
     is_knossos: bool,
     has_nil_reads: bool,
@@ -113,9 +130,11 @@ pub(super) fn of_registers(
     if is_knossos {
         return Some("0");
     }
+
+    // A read of 0 that began before a write of 0 ended may have seen an initial value.
     let writes_zero = |access: &Access<'_>| access.is_write && access.value == Some(ZERO);
     if (!has_nil_reads || choices.options.nil_read.is_some())
-        && let Some(line) = first_read(operations, Some(ZERO), false, writes_zero)
+        && let Some(line) = first_read(operations, Some(ZERO), Began::Before, writes_zero)
     {
         choices.ask_initial_zero(line);
     }
@@ -123,14 +142,19 @@ pub(super) fn of_registers(
 }
 
 /// Prepends a write of the initial value to every key.
-pub(super) fn with(history: History, initial: Option<Value>) -> History {
+pub(super) fn prepend_to_all_keys(history: History, initial: Option<Value>) -> History {
     let Some(value) = initial else { return history };
-    let keys: FxHashSet<&Key> =
-        history.operations.iter().map(|operation| operation.op.key()).collect();
-    let mut keys: Vec<Key> = keys.into_iter().cloned().collect();
-    keys.sort();
+    let keys = sorted_keys(history.operations.iter().map(|operation| operation.op.key()));
     let write = |key| (Op::Write { key, value }, Reply::Written);
     prepend(keys.into_iter().map(write), history)
+}
+
+/// Returns the distinct keys in order.
+pub(super) fn sorted_keys<'k>(keys: impl Iterator<Item = &'k Key>) -> Vec<Key> {
+    let distinct: FxHashSet<&Key> = keys.collect();
+    let mut sorted: Vec<Key> = distinct.into_iter().cloned().collect();
+    sorted.sort();
+    sorted
 }
 
 /// Returns a successful transaction of these writes.
@@ -140,22 +164,26 @@ pub(super) fn writes(steps: Vec<Step>) -> (Op, Reply) {
 }
 
 /// Prepends operations of [`ClientId::INITIAL`] that complete before the history begins.
-pub(super) fn prepend(first: impl Iterator<Item = (Op, Reply)>, history: History) -> History {
+pub(super) fn prepend(first: impl IntoIterator<Item = (Op, Reply)>, history: History) -> History {
     let stamp = |seq| Timestamp { seq, at: Micros(0) };
-    let first = first.zip(0..).map(|((op, reply), index)| Operation {
-        id: OperationId(0),
-        client: ClientId::INITIAL,
-        node: None,
-        op,
-        is_final: false,
-        via: None,
-        waited: Micros(0),
-        invoked: stamp(2 * index),
-        completed: Some(stamp(2 * index + 1)),
-        outcome: Outcome::Ok(reply),
-    });
-    let first: Vec<Operation> = first.collect();
-    let shift = 2 * first.len() as u64;
+    let mut prepended = Vec::new();
+    for ((op, reply), index) in first.into_iter().zip(0..) {
+        prepended.push(Operation {
+            id: OperationId(0),
+            client: ClientId::INITIAL,
+            node: None,
+            op,
+            is_final: false,
+            via: None,
+            waited: Micros(0),
+            invoked: stamp(2 * index),
+            completed: Some(stamp(2 * index + 1)),
+            outcome: Outcome::Ok(reply),
+        });
+    }
+
+    // Each prepended operation takes two sequence numbers.
+    let shift = 2 * prepended.len() as u64;
     let mut all = history.operations.into_vec();
     for operation in &mut all {
         operation.invoked.seq += shift;
@@ -163,7 +191,8 @@ pub(super) fn prepend(first: impl Iterator<Item = (Op, Reply)>, history: History
             completed.seq += shift;
         }
     }
-    all.splice(0..0, first);
+
+    all.splice(0..0, prepended);
     for (operation, id) in all.iter_mut().zip(0..) {
         operation.id = OperationId(id);
     }

@@ -15,44 +15,44 @@ use super::value_or_nil;
 use crate::checker::streams::jobs::{Action, Operation};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
-use crate::import::events::{Completion, RawOperation};
+use crate::import::events::RawOperation;
 use crate::operation::Value;
 
 /// Converts an operation; `None` if it carries no information.
 pub(super) fn operation(raw: &RawOperation<'_>) -> Result<Option<Operation>, HistoryError> {
-    let what = match raw.function {
+    let action = match raw.function {
         "add-job" | "submit" => Action::Add(job(raw, &raw.argument)?),
-        // A worker may learn its job only from the response.
-        "run-job" | "run" => match (raw.argument, raw.end) {
-            (
-                Edn::Nil,
-                Completion::Ok(Edn::Nil | Edn::Bool(true))
-                | Completion::Fail
-                | Completion::Info
-                | Completion::Open,
-            ) => {
-                return Ok(None);
-            }
-            (Edn::Nil, Completion::Ok(run)) | (run, _) => Action::Run(job(raw, &run)?),
+        "run-job" | "run" => match job_of_run(raw) {
+            Some(run) => Action::Run(job(raw, &run)?),
+            None => return Ok(None),
         },
-        "read" => Action::Read(match &raw.end {
-            Completion::Ok(Edn::Sequence(runs)) => {
-                let is_over = |run: &&Edn<'_>| run.get("end") != Some(&Edn::Nil);
-                runs.iter().filter(is_over).map(|run| job(raw, run)).collect::<Result<_, _>>()?
-            }
-            Completion::Ok(Edn::Nil) => Vec::new(),
-            Completion::Ok(other) => {
-                return Err(raw.malformed("a list of runs, such as [1 2]", other));
-            }
-            _ => Vec::new(),
-        }),
+        "read" => Action::Read(finished_jobs(raw)?),
         _ => {
             let expected = "a function of jobs: add-job, run-job or read";
             return Err(raw.malformed(expected, &raw.argument));
         }
     };
-    let RawOperation { client, began, ended, .. } = *raw;
-    Ok(Some(Operation { client, began, ended, is_failed: raw.end == Completion::Fail, what }))
+    Ok(Some(raw.to_observation(action)))
+}
+
+/// Returns the job that a run names, if any. A worker may learn its job only from the response.
+fn job_of_run<'t>(raw: &RawOperation<'t>) -> Option<Edn<'t>> {
+    if raw.argument != Edn::Nil {
+        return Some(raw.argument);
+    }
+    raw.answer().filter(|answer| !matches!(answer, Edn::Nil | Edn::Bool(true)))
+}
+
+/// Returns the job of each finished run that a read lists.
+fn finished_jobs(raw: &RawOperation<'_>) -> Result<Vec<Value>, HistoryError> {
+    match raw.answer() {
+        None | Some(Edn::Nil) => Ok(Vec::new()),
+        Some(Edn::Sequence(runs)) => {
+            let finished = runs.iter().filter(|run| run.get("end") != Some(&Edn::Nil));
+            finished.map(|run| job(raw, run)).collect()
+        }
+        Some(other) => Err(raw.malformed("a list of runs, such as [1 2]", &other)),
+    }
 }
 
 /// Returns a job's ID.

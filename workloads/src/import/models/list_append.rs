@@ -23,22 +23,24 @@ pub(super) fn operation(
     let Edn::Sequence(argument) = &raw.argument else {
         return Err(raw.malformed(EXPECTED, &raw.argument));
     };
-    let done = match &raw.end {
+    let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => {
             return Err(raw.malformed("an answer to each step of its transaction", other));
         }
         _ => argument,
     };
+
     // Allocate exactly: spare capacity adds up over a million transactions.
-    let mut then = Vec::with_capacity(done.len());
-    for step in *done {
+    let mut then = Vec::with_capacity(steps.len());
+    for step in *steps {
         then.push(self::step(raw, step, keys)?);
     }
+
     let outcome = match &raw.end {
         Completion::Ok(_) => {
-            let mut results = Vec::with_capacity(done.len());
-            for (step, answer) in then.iter().zip(*done) {
+            let mut results = Vec::with_capacity(steps.len());
+            for (step, answer) in then.iter().zip(*steps) {
                 results.push(reply(raw, step, answer)?);
             }
             Outcome::Ok(Reply::Transacted { succeeded: true, results })
@@ -52,10 +54,10 @@ fn step(raw: &RawOperation<'_>, step: &Edn<'_>, keys: &mut Keys) -> Result<Step,
     let Edn::Sequence(parts) = step else { return Err(raw.malformed(EXPECTED, step)) };
     match parts {
         [what, key, ..] if what.is_named("r") || what.is_named("read") => {
-            Ok(Step::ReadList(keys.of(key)))
+            Ok(Step::ReadList(keys.intern(key)))
         }
         [what, key, value] if what.is_named("append") => match value_of(value) {
-            Some(value) => Ok(Step::Append(keys.of(key), value)),
+            Some(value) => Ok(Step::Append(keys.intern(key), value)),
             None => Err(raw.malformed("a value to append", step)),
         },
         _ => Err(raw.malformed("a step such as [:append :x 1] or [:r :y nil]", step)),
@@ -65,11 +67,9 @@ fn step(raw: &RawOperation<'_>, step: &Edn<'_>, keys: &mut Keys) -> Result<Step,
 /// Converts the result of a step.
 fn reply(raw: &RawOperation<'_>, step: &Step, answer: &Edn<'_>) -> Result<StepReply, HistoryError> {
     let Step::ReadList(_) = step else { return Ok(StepReply::Done) };
-    let seen = match answer {
-        Edn::Sequence(parts) => parts.get(2).unwrap_or(&Edn::Nil),
-        _ => &Edn::Nil,
-    };
-    match seen {
+
+    // The answer is `[:r key list]`.
+    match answer.items().get(2).unwrap_or(&Edn::Nil) {
         Edn::Nil => Ok(StepReply::Listed(Vec::new())),
         Edn::Sequence(elements) => {
             // Allocate once: list elements make up most of a file.

@@ -13,7 +13,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{text_key, value_or_nil};
-use crate::checker::streams::log::{Action, AssignMode, History, LogId, Message, Operation, Step};
+use crate::checker::streams::log::{Action, AssignMode, History, LogId, Message, Step};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
@@ -22,24 +22,24 @@ use crate::operation::{Key, Value};
 const STEPS: &str = "steps such as [[:send x 1]] or [[:poll]]";
 
 pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
-    let mut reader = Reader::default();
+    let mut converter = LogConverter::default();
     for raw in raw {
-        if let Some(what) = reader.action(raw)? {
-            let is_failed = raw.end == Completion::Fail;
-            let RawOperation { client, began, ended, .. } = *raw;
-            reader.history.operations.push(Operation { client, began, ended, is_failed, what });
+        if let Some(action) = converter.action(raw)? {
+            converter.history.operations.push(raw.to_observation(action));
         }
     }
-    Ok(reader.history)
+    Ok(converter.history)
 }
 
+/// Converts operations, and numbers the logs that they name.
 #[derive(Default)]
-struct Reader {
+struct LogConverter {
     history: History,
     logs: FxHashMap<Key, LogId>,
 }
 
-impl Reader {
+impl LogConverter {
+    /// Returns the ID of a log, which is allocated when its name first occurs.
     fn log(&mut self, key: &Edn<'_>) -> LogId {
         let key = text_key(key);
         let names = &mut self.history.logs;
@@ -49,6 +49,7 @@ impl Reader {
         })
     }
 
+    /// Returns the IDs of a list of logs; `None` if the form is not a list.
     fn logs(&mut self, keys: &Edn<'_>) -> Option<Vec<LogId>> {
         match keys {
             Edn::Nil => Some(Vec::new()),
@@ -57,6 +58,7 @@ impl Reader {
         }
     }
 
+    /// Converts an operation; `None` if it is ignored.
     fn action(&mut self, raw: &RawOperation<'_>) -> Result<Option<Action>, HistoryError> {
         let mode = match raw.function {
             "debug-topic-partitions" => return Ok(None),
@@ -73,43 +75,31 @@ impl Reader {
                 return Err(raw.malformed(expected, &raw.argument));
             }
         };
-        let logs = self.logs(&raw.argument);
-        let logs = logs.ok_or_else(|| raw.malformed("logs such as [x y]", &raw.argument))?;
+
+        let logs = self
+            .logs(&raw.argument)
+            .ok_or_else(|| raw.malformed("logs such as [x y]", &raw.argument))?;
         Ok(Some(Action::Assign { logs, mode }))
     }
 
+    /// Converts a send, a poll, or a transaction of both.
     fn transaction(&mut self, raw: &RawOperation<'_>) -> Result<Action, HistoryError> {
-        let argument = match (&raw.argument, &raw.end) {
+        let request = match (&raw.argument, &raw.end) {
             (Edn::Nil, Completion::Ok(answer)) => answer,
             (argument, _) => argument,
         };
-        let argument = steps(argument).ok_or_else(|| raw.malformed(STEPS, argument))?;
-        let answer = match &raw.end {
-            Completion::Ok(answer) => Some(answer),
-            // The results before the failure or timeout.
-            _ => Some(&raw.error_value).filter(|value| matches!(value, Edn::Sequence(_))),
-        };
-        let answered = match answer {
-            None | Some(Edn::Nil) => argument,
-            Some(answer) => {
-                // One poll operation may contain several polls.
-                let fits = |answered: &&[Edn<'_>]| {
-                    answered.len() == argument.len()
-                        || [*answered, argument].iter().all(|steps| only_polls(steps))
-                };
-                let answered = steps(answer).filter(fits);
-                let expected = "an answer to each step of the transaction";
-                answered.ok_or_else(|| raw.malformed(expected, answer))?
-            }
-        };
+        let requested = steps(request).ok_or_else(|| raw.malformed(STEPS, request))?;
+        let answered = answered_steps(raw, requested)?;
+
         // In a completions-only history, the request is just a copy of the response.
-        let is_asked =
+        let has_request =
             raw.argument != Edn::Nil && (raw.end_position.is_some() || raw.end == Completion::Open);
-        let steps = answered.iter().enumerate().map(|(at, answered)| {
-            let argument = argument.get(at).filter(|_| is_asked);
-            self.step(raw, argument, answered)
-        });
-        let steps = steps.collect::<Result<Vec<_>, _>>()?;
+        let mut steps = Vec::with_capacity(answered.len());
+        for (at, answer) in answered.iter().enumerate() {
+            let request = if has_request { requested.get(at) } else { None };
+            steps.push(self.step(raw, request, answer)?);
+        }
+
         let mut rebalanced = Vec::new();
         if let Some(Edn::Sequence(events)) = raw.consumer.rebalances {
             self.history.records_rebalances = true;
@@ -120,82 +110,126 @@ impl Reader {
         Ok(Action::Transaction { steps, rebalanced })
     }
 
+    /// Converts one step. `request` is the same step in the invocation, if that is known.
     fn step(
         &mut self,
         raw: &RawOperation<'_>,
-        argument: Option<&Edn<'_>>,
-        answered: &Edn<'_>,
+        request: Option<&Edn<'_>>,
+        answer: &Edn<'_>,
     ) -> Result<Step, HistoryError> {
-        match answered.items() {
+        match answer.items() {
             [what, log, message] if what.is_named("send") => {
-                let was_asked =
-                    argument.is_some_and(|argument| argument.items().get(2) == Some(message));
-                let (offset, value) = match message {
-                    // If the invocation has the same pair, the pair is the message, not an offset
-                    // and a message.
-                    Edn::Sequence(pair) if pair.len() == 2 && !was_asked => {
-                        (self.offset(raw, &pair[0])?, value_or_nil(&pair[1]))
-                    }
-                    message => (None, value_or_nil(message)),
-                };
-                let sent = argument
-                    .and_then(|argument| argument.items().get(2))
-                    .filter(|sent| **sent != Edn::Nil);
-                if let Some(sent) = sent.filter(|sent| !message.holds(sent)) {
-                    let expected = format!("the message {sent} that was sent, after its offset");
-                    return Err(raw.malformed(&expected, answered));
-                }
-                if let Some(key) = argument.and_then(|argument| argument.items().get(1))
-                    && key != log
-                {
-                    return Err(raw.malformed(&format!("an answer for the log {key}"), answered));
-                }
+                let requested = request.map(Edn::items).unwrap_or_default();
+                let (offset, value) = sent_message(raw, requested.get(2), message)?;
+                expect_same_send(raw, requested, answer, log, message)?;
                 Ok(Step::Send { log: self.log(log), value, offset })
             }
-            [] if *answered == Edn::Nil => Ok(Step::Poll(Vec::new())),
+            [] if *answer == Edn::Nil => Ok(Step::Poll(Vec::new())),
             [what] | [what, Edn::Nil] if what.is_named("poll") => Ok(Step::Poll(Vec::new())),
-            [what, Edn::Map(logs)] if what.is_named("poll") => {
-                let mut all = Vec::new();
-                for (log, messages) in *logs {
-                    let log = self.log(log);
-                    let Edn::Sequence(messages) = messages else {
-                        return Err(raw.malformed("messages such as [[0 a] [1 b]]", messages));
-                    };
-                    for message in *messages {
-                        let (offset, value) = self.message(raw, message)?;
-                        all.push(Message { log, offset, value });
-                    }
-                }
-                Ok(Step::Poll(all))
+            [what, Edn::Map(logs)] if what.is_named("poll") => self.poll(raw, logs),
+            _ => Err(raw.malformed(STEPS, answer)),
+        }
+    }
+
+    /// Converts the result of a poll, which maps each log to its messages.
+    fn poll(
+        &mut self,
+        raw: &RawOperation<'_>,
+        logs: &[(Edn<'_>, Edn<'_>)],
+    ) -> Result<Step, HistoryError> {
+        let mut polled = Vec::new();
+        for (log, messages) in logs {
+            let log = self.log(log);
+            let Edn::Sequence(messages) = messages else {
+                return Err(raw.malformed("messages such as [[0 a] [1 b]]", messages));
+            };
+            for message in *messages {
+                polled.push(polled_message(raw, log, message)?);
             }
-            _ => Err(raw.malformed(STEPS, answered)),
         }
+        Ok(Step::Poll(polled))
+    }
+}
+
+/// Returns the steps of the completion, or the `requested` ones if it has none.
+fn answered_steps<'t>(
+    raw: &'t RawOperation<'t>,
+    requested: &'t [Edn<'t>],
+) -> Result<&'t [Edn<'t>], HistoryError> {
+    let answer = match &raw.end {
+        Completion::Ok(Edn::Nil) => return Ok(requested),
+        Completion::Ok(answer) => answer,
+        // The results before the failure or timeout.
+        _ if matches!(raw.error_value, Edn::Sequence(_)) => &raw.error_value,
+        _ => return Ok(requested),
+    };
+
+    match steps(answer) {
+        Some(answered) if answered.len() == requested.len() => Ok(answered),
+        // One poll operation may contain several polls.
+        Some(answered) if only_polls(answered) && only_polls(requested) => Ok(answered),
+        _ => Err(raw.malformed("an answer to each step of the transaction", answer)),
+    }
+}
+
+/// Returns the offset, if any, and the value of the message in the answer to a send. `requested` is
+/// the message in the invocation.
+fn sent_message(
+    raw: &RawOperation<'_>,
+    requested: Option<&Edn<'_>>,
+    message: &Edn<'_>,
+) -> Result<(Option<u64>, Value), HistoryError> {
+    match message {
+        // If the invocation has the same pair, the pair is the message, not an offset and a message.
+        Edn::Sequence([offset, value]) if requested != Some(message) => {
+            Ok((parse_offset(raw, offset)?, value_or_nil(value)))
+        }
+        message => Ok((None, value_or_nil(message))),
+    }
+}
+
+/// Rejects the `answer` to a send if its `log` or its `message` is not that of the `requested` step.
+fn expect_same_send(
+    raw: &RawOperation<'_>,
+    requested: &[Edn<'_>],
+    answer: &Edn<'_>,
+    log: &Edn<'_>,
+    message: &Edn<'_>,
+) -> Result<(), HistoryError> {
+    if let Some(sent) = requested.get(2)
+        && *sent != Edn::Nil
+        && !message.holds(sent)
+    {
+        let expected = format!("the message {sent} that was sent, after its offset");
+        return Err(raw.malformed(&expected, answer));
     }
 
-    fn message(
-        &self,
-        raw: &RawOperation<'_>,
-        message: &Edn<'_>,
-    ) -> Result<(u64, Value), HistoryError> {
-        if let Edn::Sequence(pair) = message
-            && let [offset, value] = *pair
-            && let Some(offset) = self.offset(raw, offset)?
-        {
-            return Ok((offset, value_or_nil(value)));
-        }
-        Err(raw.malformed("a message after its offset, such as [0 a]", message))
+    if let Some(key) = requested.get(1)
+        && key != log
+    {
+        return Err(raw.malformed(&format!("an answer for the log {key}"), answer));
     }
+    Ok(())
+}
 
-    fn offset(
-        &self,
-        raw: &RawOperation<'_>,
-        offset: &Edn<'_>,
-    ) -> Result<Option<u64>, HistoryError> {
-        match offset {
-            Edn::Nil => Ok(None),
-            Edn::Int(number) if *number >= 0 => Ok(Some(number.unsigned_abs())),
-            other => Err(raw.malformed("an offset, a whole number from 0 on", other)),
-        }
+fn polled_message(
+    raw: &RawOperation<'_>,
+    log: LogId,
+    message: &Edn<'_>,
+) -> Result<Message, HistoryError> {
+    if let [offset, value] = message.items()
+        && let Some(offset) = parse_offset(raw, offset)?
+    {
+        return Ok(Message { log, offset, value: value_or_nil(value) });
+    }
+    Err(raw.malformed("a message after its offset, such as [0 a]", message))
+}
+
+fn parse_offset(raw: &RawOperation<'_>, offset: &Edn<'_>) -> Result<Option<u64>, HistoryError> {
+    match offset {
+        Edn::Nil => Ok(None),
+        Edn::Int(number) if *number >= 0 => Ok(Some(number.unsigned_abs())),
+        other => Err(raw.malformed("an offset, a whole number from 0 on", other)),
     }
 }
 

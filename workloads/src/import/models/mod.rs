@@ -18,6 +18,7 @@ mod ids;
 mod initial;
 mod insertion_order;
 mod jobs;
+mod key_value;
 mod list_append;
 mod log;
 mod monotonic;
@@ -33,8 +34,11 @@ mod watches;
 use std::io::BufRead;
 use std::sync::Arc;
 
+use bumpalo::Bump;
+use rustc_hash::{FxHashMap, FxHashSet};
+
 use self::collector::{CollectedOperations, Collector};
-use super::answers::{are_steps, is_step};
+use super::answers::{ResponseSummary, are_steps, is_step};
 use super::edn::{Edn, Notation};
 use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
@@ -43,13 +47,8 @@ use crate::history::{
     Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use crate::import::{Calls, Format, ModelName, ParsedHistory, Remark};
-use crate::model::ONLY_KEY;
-use bumpalo::Bump;
-use rustc_hash::{FxHashMap, FxHashSet};
-
-use crate::model::key_value::{self, KeyValue};
-use crate::model::{Call, CallOf, Model};
-use crate::operation::{Key, Op, Outcome, Reason, Value};
+use crate::model::{Call, CallOf, Model, ONLY_KEY};
+use crate::operation::{Key, Op, Outcome, Reason, Reply, Value};
 
 /// Reads a file of events. Returns the history and the exact format, and adds remarks on its
 /// interpretation.
@@ -59,125 +58,155 @@ pub(crate) fn read(
     choices: &Choices<'_>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(ParsedHistory, Format), HistoryError> {
-    let initial = choices.options.initial.as_deref();
     let arena = Bump::new();
     let mut collector = Collector::new(choices, &arena);
     let events = events::read(input, notation, choices, |raw| collector.take(raw))?;
     let FileSummary { are_enclosed, cut_off, remarks: found, renumbering, answers } = events;
     remarks.extend(found);
-    let CollectedOperations { model, mut raw, operations, mut keys, is_elle } =
-        collector.finish(&renumbering)?;
-    let format = choices.options.format.unwrap_or(match (notation, model, are_enclosed) {
-        (Notation::Json, ..) => Format::JepsenJson,
-        (Notation::Log, ..) => Format::JepsenLog,
-        (_, ModelName::KeyValue, _) => Format::PorcupineKv,
-        (_, _, true) => Format::Knossos,
-        (_, _, false) => Format::JepsenEdn,
-    });
-    let has_initial_value = {
-        use ModelName::{Bank, BankWithDebts, Counter, KeyValue, MultiRegister, Mutex, Register};
-        [Register, KeyValue, MultiRegister, Mutex, Bank, BankWithDebts, Counter].contains(&model)
-    };
-    if initial.is_some() && !has_initial_value {
-        let what =
-            format!("the model {} always begins empty; help: leave out --initial", model.name());
-        return Err(incompatible(what));
+    let collected = collector.finish(&renumbering)?;
+
+    let model = collected.model;
+    let format = choices.options.format.unwrap_or(exact_format(notation, model, are_enclosed));
+    if choices.options.initial.is_some() {
+        expect_initial_applies(model)?;
     }
     if model != ModelName::KeyValue {
-        objects::expect_one(model, &raw)?;
+        objects::expect_one(model, &collected.raw)?;
     }
-    // Knossos initializes registers to 0, but enclosing brackets alone do not prove that a file is
-    // from Knossos. With Elle's short step names, an unwritten key reads as nil.
-    let is_knossos = choices.options.format == Some(Format::Knossos) && !is_elle;
-    let of_registers =
-        || initial::of_registers(&operations, is_knossos, answers.nil_read.is_some(), choices);
-    let initial = match model {
-        ModelName::Register | ModelName::MultiRegister => initial.or_else(of_registers),
-        _ => initial,
-    };
-    let nil_read = match model {
-        // If keys are deleted, a nil read shows the deletion.
-        _ if answers.has_deletes => None,
-        ModelName::Register
-            if answers.has_values && !is_knossos && initial::value(initial).is_none() =>
-        {
-            answers.nil_read.and_then(|_| initial::late_nil_read(&operations))
-        }
-        _ => answers.nil_read,
-    };
-    if let Some(line) = nil_read {
+
+    let initial = initial_value(&collected, &answers, choices);
+    if let Some(line) = ambiguous_nil_read(&collected, initial, &answers, choices) {
         // If all reads are nil, even a pass depends on their meaning.
         choices.ask_with::<NilRead>(line, answers.has_values);
     }
-    if answers.show_nothing() {
-        let why = "clients asked what is there and no answer showed it, so nothing can be checked";
-        remarks.push(Remark::NoPass(why.to_string()));
+    answers.report_caveats(remarks);
+
+    let mut parsed = convert(collected, initial, &arena, remarks)?;
+    if let Some(error) = cut_off {
+        remarks.push(Remark::CutOff(error.to_string()));
+        parsed = parsed.into_truncated().ok_or(error)?;
     }
-    if let Some(line) = answers.unknown_effect() {
-        remarks.push(Remark::NoProof(format!(
-            "the operation of line {line} has an unknown outcome and does not say what it wrote"
-        )));
+    Ok((parsed, format))
+}
+
+/// Detects the format of a file that has been read completely.
+fn exact_format(notation: Notation, model: ModelName, are_enclosed: bool) -> Format {
+    match notation {
+        Notation::Json => Format::JepsenJson,
+        Notation::Log => Format::JepsenLog,
+        Notation::Edn if model == ModelName::KeyValue => Format::PorcupineKv,
+        Notation::Edn if are_enclosed => Format::Knossos,
+        Notation::Edn => Format::JepsenEdn,
     }
-    match model {
-        ModelName::FifoQueue | ModelName::UnorderedQueue => queue::empty_as_nil(&mut raw),
-        ModelName::UniqueIds => remarks.extend(ids::no_pass_reason(&raw).map(Remark::NoPass)),
-        _ => {}
+}
+
+/// Rejects `--initial` for a model that has no initial value.
+fn expect_initial_applies(model: ModelName) -> Result<(), HistoryError> {
+    use ModelName::{Bank, BankWithDebts, Counter, KeyValue, MultiRegister, Mutex, Register};
+    if [Register, KeyValue, MultiRegister, Mutex, Bank, BankWithDebts, Counter].contains(&model) {
+        return Ok(());
     }
-    let parsed = match model {
+
+    let what = format!("the model {} always begins empty; help: leave out --initial", model.name());
+    Err(incompatible(what))
+}
+
+/// Returns whether the file follows Knossos, which initializes registers to 0. Enclosing brackets
+/// alone do not prove that. With Elle's short step names, an unwritten key reads as nil.
+fn is_knossos(collected: &CollectedOperations<'_>, choices: &Choices<'_>) -> bool {
+    choices.options.format == Some(Format::Knossos) && !collected.is_elle
+}
+
+/// Returns the argument of `--initial`, or else the inferred initial value of registers.
+fn initial_value<'r>(
+    collected: &CollectedOperations<'_>,
+    answers: &ResponseSummary,
+    choices: &Choices<'r>,
+) -> Option<&'r str> {
+    let given = choices.options.initial.as_deref();
+    let has_registers = matches!(collected.model, ModelName::Register | ModelName::MultiRegister);
+    if given.is_some() || !has_registers {
+        return given;
+    }
+
+    let has_nil_reads = answers.nil_read.is_some();
+    initial::infer(&collected.operations, is_knossos(collected, choices), has_nil_reads, choices)
+}
+
+/// Returns the line of the first read of nil whose meaning can change the verdict.
+fn ambiguous_nil_read(
+    collected: &CollectedOperations<'_>,
+    initial: Option<&str>,
+    answers: &ResponseSummary,
+    choices: &Choices<'_>,
+) -> Option<u64> {
+    // If keys are deleted, a nil read shows the deletion.
+    if answers.has_deletes {
+        return None;
+    }
+
+    if collected.model == ModelName::Register
+        && answers.has_values
+        && !is_knossos(collected, choices)
+        && initial::value(initial).is_none()
+    {
+        // The registers begin absent, which explains the nil reads before the first value.
+        return answers.nil_read.and_then(|_| initial::late_nil_read(&collected.operations));
+    }
+    answers.nil_read
+}
+
+/// Builds the history in the representation that its model's checker needs.
+fn convert<'f>(
+    collected: CollectedOperations<'f>,
+    initial: Option<&str>,
+    arena: &'f Bump,
+    remarks: &mut Vec<Remark>,
+) -> Result<ParsedHistory, HistoryError> {
+    let CollectedOperations { model, mut raw, operations, mut keys, .. } = collected;
+    Ok(match model {
+        // The collector has already converted the operations of these models.
         ModelName::Register => {
             let history = history(Kind::Register, operations);
-            ParsedHistory::Operations(initial::with(history, initial::value(initial)))
-        }
-        ModelName::KeyValue => {
-            let model = KeyValue { initial: Arc::from(initial.unwrap_or_default()) };
-            ParsedHistory::KeyValue(calls(model, &raw, |raw| key_value_call(raw, &mut keys))?)
+            ParsedHistory::Operations(initial::prepend_to_all_keys(
+                history,
+                initial::value(initial),
+            ))
         }
         ModelName::MultiRegister => {
             let history = history(Kind::RwRegister, operations);
             ParsedHistory::Operations(rw_register::with_initial(history, initial)?)
         }
-        ModelName::Predicate => ParsedHistory::Operations(predicates::history(&raw)?),
-        ModelName::Mutex => {
-            let held = match initial {
-                None | Some("free") => false,
-                Some("held") => true,
-                Some(other) => {
-                    return Err(initial::invalid_value("free or held, for a mutex", other));
-                }
-            };
-            ParsedHistory::Mutex(mutex::history(&raw, held)?)
-        }
         ModelName::ListAppend => ParsedHistory::Operations(history(Kind::Append, operations)),
+        ModelName::Bank | ModelName::BankWithDebts => {
+            let kind = if model == ModelName::Bank { Kind::SolventBank } else { Kind::Bank };
+            let history = history(kind, operations);
+            ParsedHistory::Operations(bank::with_opening(history, initial, remarks)?)
+        }
+
+        // These models convert all raw operations at once.
+        ModelName::KeyValue => {
+            ParsedHistory::KeyValue(key_value::history(&raw, initial, &mut keys)?)
+        }
+        ModelName::Predicate => ParsedHistory::Operations(predicates::history(&raw)?),
+        ModelName::Mutex => ParsedHistory::Mutex(mutex::history(&raw, initial)?),
         ModelName::Set => {
-            for raw in &mut raw {
-                raw.function = match raw.function {
-                    "write" => "add",
-                    "delete" => "remove",
-                    other => other,
-                };
-            }
-            set::parsed(&raw, &mut keys)?
+            set::resolve_aliases(&mut raw);
+            set::history(&raw, &mut keys)?
         }
-        ModelName::UniqueIds => {
-            let operations = raw.iter().map(ids::operation).collect::<Result<Vec<_>, _>>()?;
-            ParsedHistory::Operations(history_of(Kind::UniqueIds, &raw, operations))
-        }
-        ModelName::Bank => ParsedHistory::Operations(bank::with_opening(
-            history(Kind::SolventBank, operations),
-            initial,
-            remarks,
-        )?),
-        ModelName::BankWithDebts => ParsedHistory::Operations(bank::with_opening(
-            history(Kind::Bank, operations),
-            initial,
-            remarks,
-        )?),
+        ModelName::UniqueIds => ParsedHistory::Operations(ids::history(&raw, remarks)?),
         ModelName::Monotonic => ParsedHistory::Operations(monotonic::history(&raw, remarks)?),
         ModelName::Counter => ParsedHistory::Counter(counter::history(&raw, initial, &mut keys)?),
-        ModelName::FifoQueue => ParsedHistory::Operations(queue::in_order(&raw)?),
-        ModelName::UnorderedQueue => ParsedHistory::UnorderedQueue(queue::in_any_order(&raw)?),
+        ModelName::FifoQueue => {
+            queue::empty_as_nil(&mut raw);
+            ParsedHistory::Operations(queue::in_order(&raw)?)
+        }
+        ModelName::UnorderedQueue => {
+            queue::empty_as_nil(&mut raw);
+            ParsedHistory::UnorderedQueue(queue::in_any_order(&raw)?)
+        }
         ModelName::InsertionOrder => {
-            ParsedHistory::Operations(insertion_order::history(&raw, &arena)?)
+            ParsedHistory::Operations(insertion_order::history(&raw, arena)?)
         }
         ModelName::Log => ParsedHistory::Log(log::history(&raw)?),
         ModelName::Jobs => {
@@ -188,39 +217,22 @@ pub(crate) fn read(
             let operations = raw.iter().map(watches::operation).collect::<Result<_, _>>()?;
             ParsedHistory::Watch(operations)
         }
-    };
-    let parsed = match cut_off {
-        None => parsed,
-        Some(error) => {
-            remarks.push(Remark::CutOff(error.to_string()));
-            parsed.into_truncated().ok_or(error)?
-        }
-    };
-    Ok((parsed, format))
+    })
 }
 
 /// Infers the model from the function names, and from the values where names such as `read` and
 /// `add` are ambiguous.
-fn model_of(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
+fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
     if raw.iter().any(|op| matches!(op.function, "watch" | "final-watch")) {
         return Ok(ModelName::Watch);
     }
     if raw.iter().any(|op| op.function == "init" || has_step(op, &["rp"])) {
         return Ok(ModelName::Predicate);
     }
-    let mut named = raw.iter().filter(|raw| !matches!(raw.function, "read" | "delete"));
-    let Some(first) = named.next() else {
-        return Ok(if raw.iter().any(is_transaction) {
-            ModelName::MultiRegister
-        } else if raw.iter().any(reads_zeros) {
-            ModelName::Monotonic
-        } else if raw.iter().any(|op| matches!(op.end, Completion::Ok(Edn::Map(_)))) {
-            ModelName::Bank
-        } else if raw.iter().any(reads_all) {
-            ModelName::Set
-        } else {
-            ModelName::Register
-        });
+
+    // Many models have reads and deletes, so the first other function decides.
+    let Some(first) = raw.iter().find(|op| !matches!(op.function, "read" | "delete")) else {
+        return Ok(infer_model_from_reads(raw));
     };
     Ok(match first.function {
         "txn" if raw.iter().any(|op| has_step(op, &["send", "poll"])) => ModelName::Log,
@@ -254,14 +266,27 @@ fn model_of(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
     })
 }
 
+/// Infers the model of a file with only reads and deletes from the shape of their values.
+fn infer_model_from_reads(raw: &[RawOperation<'_>]) -> ModelName {
+    if raw.iter().any(is_transaction) {
+        ModelName::MultiRegister
+    } else if raw.iter().any(reads_zeros) {
+        ModelName::Monotonic
+    } else if raw.iter().any(|op| matches!(op.end, Completion::Ok(Edn::Map(_)))) {
+        ModelName::Bank
+    } else if raw.iter().any(reads_all) {
+        ModelName::Set
+    } else {
+        ModelName::Register
+    }
+}
+
 /// Returns whether an operation read a collection, possibly after a key.
 fn reads_all(raw: &RawOperation<'_>) -> bool {
     let Completion::Ok(Edn::Sequence(seen)) = &raw.end else { return false };
     match &raw.argument {
         Edn::Nil => true,
-        Edn::Sequence(items) if items.len() == 2 => {
-            matches!(seen, [_, Edn::Sequence(_)])
-        }
+        Edn::Sequence([_, _]) => matches!(seen, [_, Edn::Sequence(_)]),
         _ => false,
     }
 }
@@ -275,10 +300,7 @@ fn reads_zeros(raw: &RawOperation<'_>) -> bool {
 /// Returns whether a step of the transaction returned a list.
 fn reads_list(raw: &RawOperation<'_>) -> bool {
     let Completion::Ok(Edn::Sequence(steps)) = &raw.end else { return false };
-    steps.iter().any(|step| {
-        matches!(step, Edn::Sequence(parts)
-            if matches!(parts, [_, _, Edn::Sequence(_)]))
-    })
+    steps.iter().any(|step| matches!(step.items(), [_, _, Edn::Sequence(_)]))
 }
 
 /// Returns whether the operation is a transaction on registers or lists.
@@ -299,8 +321,8 @@ fn history(kind: Kind, operations: Vec<Operation>) -> History {
 
 /// Builds a history from raw operations and their conversions.
 fn history_of(kind: Kind, raw: &[RawOperation<'_>], encoded: Vec<(Op, Outcome)>) -> History {
-    let operations = raw.iter().zip(encoded).zip(0..);
-    let operations = operations
+    let numbered = raw.iter().zip(encoded).zip(0..);
+    let operations = numbered
         .map(|((raw, encoded), id)| Operation { id: OperationId(id), ..operation(raw, encoded) });
     history(kind, operations.collect())
 }
@@ -319,6 +341,11 @@ fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation 
         completed: raw.ended.map(|seq| Timestamp { seq, at: raw.completed_at }),
         outcome,
     }
+}
+
+/// Returns the outcome of an operation that has this reply if it is `:ok`.
+fn outcome(raw: &RawOperation<'_>, reply: Reply) -> Outcome {
+    if raw.is_ok() { Outcome::Ok(reply) } else { no_answer(raw) }
 }
 
 /// Returns the outcome of an operation without a usable response.
@@ -387,7 +414,7 @@ impl Keys {
     }
 
     #[inline]
-    fn of(&mut self, key: &Edn<'_>) -> Key {
+    fn intern(&mut self, key: &Edn<'_>) -> Key {
         let known = match key {
             Edn::Int(number) => self.numbers.get(number),
             Edn::Text(word) => self.texts.get(*word),
@@ -400,7 +427,7 @@ impl Keys {
     /// Returns an operation's key, or the default key if it has none.
     fn or_only(&mut self, key: Option<Edn<'_>>) -> Key {
         match key {
-            Some(key) => self.of(&key),
+            Some(key) => self.intern(&key),
             None => self.only.clone(),
         }
     }
@@ -415,6 +442,7 @@ impl Keys {
         while !self.taken.insert(name.clone()) {
             name = Arc::from(format!("{name}'"));
         }
+
         let named = Key(name);
         match key {
             Edn::Int(number) => drop(self.numbers.insert(*number, named.clone())),
@@ -452,48 +480,27 @@ fn calls<M: Model>(
     for raw in raw {
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
+
         let outcome = match raw.end {
             Completion::Ok(_) => FinalOutcome::Answered,
             Completion::Fail => FinalOutcome::Failed,
             _ => FinalOutcome::Unknown,
         };
         let key = encoded.as_ref().and_then(|(input, _)| model.partition(input));
-        unanswered.record(raw.client, raw.is_final.then_some((key, outcome)));
+        let final_read = if raw.is_final { Some((key, outcome)) } else { None };
+        unanswered.record(raw.client, final_read);
 
-        let Some((input, output)) = encoded.filter(|_| raw.end != Completion::Fail) else {
+        let Some((input, output)) = encoded else { continue };
+        if raw.end == Completion::Fail {
             continue;
-        };
+        }
+        if raw.is_final {
+            finals.push(calls.len());
+        }
         let client = raw.client;
-        finals.extend(raw.is_final.then_some(calls.len()));
         calls.push(Call { client, input, output, began: raw.began, ended: raw.ended });
     }
 
     let final_doubt = unanswered.doubt();
     Ok(Calls { model, calls, finals, final_doubt, operations: raw.len(), no_pass_reason: None })
-}
-
-fn key_value_call(
-    raw: &RawOperation<'_>,
-    keys: &mut Keys,
-) -> Result<ModelCall<KeyValue>, HistoryError> {
-    let malformed =
-        |what: &str| raw.position.malformed(format!("expected {what}, got :{}", raw.function));
-    let key = raw.key.as_ref().ok_or_else(|| malformed("an event with :key"))?;
-    // An absent key holds the empty string.
-    let string = |edn: &Edn<'_>| if *edn == Edn::Nil { Arc::from("") } else { text(edn) };
-    let action = match (raw.function, &raw.argument) {
-        ("get", _) => key_value::Action::Get,
-        ("put", value) => key_value::Action::Put(string(value)),
-        ("append", value) => key_value::Action::Append(string(value)),
-        ("delete", _) => key_value::Action::Put(string(&Edn::Nil)),
-        _ => return Err(malformed("a function of a map of strings: get, put, append or delete")),
-    };
-    let output = match (&action, &raw.end) {
-        (key_value::Action::Get, Completion::Ok(seen)) => {
-            Some(key_value::Output::Got(string(seen)))
-        }
-        (_, Completion::Ok(_)) => Some(key_value::Output::Done),
-        _ => None,
-    };
-    Ok(Some((key_value::Input { key: keys.of(key), action }, output)))
 }

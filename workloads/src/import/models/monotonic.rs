@@ -12,9 +12,7 @@
 //! A read may see a value without a matching increment, whose response was lost or not recorded.
 //! For each such value, an indeterminate increment by an extra client is added.
 
-use std::collections::BTreeMap;
-
-use rustc_hash::FxHashSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{history_of, initial, no_answer, text_key};
 use crate::history::{History, HistoryError, Kind, Operations};
@@ -25,6 +23,9 @@ use crate::operation::{
     ClientId, Condition, Key, Op, Outcome, Reason, Reply, Step, StepReply, Transaction, Value,
 };
 
+/// The value of each counter in a response; `None` if it is absent.
+type Observed = Vec<(Key, Option<i64>)>;
+
 /// The known values of a counter (`None`: absent), and whether an increment in the file produced
 /// each.
 type Values = BTreeMap<Option<i64>, bool>;
@@ -33,89 +34,143 @@ pub(super) fn history(
     raw: &[RawOperation<'_>],
     remarks: &mut Vec<Remark>,
 ) -> Result<History, HistoryError> {
-    let mut counters: BTreeMap<Key, Values> = BTreeMap::new();
-    let mut made: FxHashSet<(Key, i64)> = FxHashSet::default();
+    let observations = observations(raw)?;
+    let mut counters = Counters::default();
     let mut operations = Vec::with_capacity(raw.len());
     let mut no_pass_reason = None;
-    let all = raw.iter().map(seen).collect::<Result<Vec<_>, _>>()?;
-    let absent: BTreeMap<Key, Option<i64>> =
-        all.iter().flatten().map(|(key, _)| (key.clone(), None)).collect();
-    for (operation, mut seen) in raw.iter().zip(all) {
-        if operation.function == "read" && operation.end == Completion::Ok(Edn::Nil) {
-            seen.extend(absent.clone());
-        }
-        let mut steps = Vec::new();
-        for (key, value) in seen {
-            let values = counters.entry(key.clone()).or_default();
-            if operation.function == "read" {
-                values.entry(value).or_insert(false);
-                steps.push(read(key, value));
-                continue;
-            }
-            let value = value
-                .ok_or_else(|| operation.malformed("what became of the counter", &Edn::Nil))?;
-            let before = value.saturating_sub(1);
-            values.entry(Some(before)).or_insert(false);
-            values.insert(Some(value), true);
-            steps.push(read(key.clone(), Some(before)));
-            // Two increments with the same result must remain distinct versions.
-            let left = match made.insert((key.clone(), value)) {
-                true => Value::number(value),
-                false => Value::intern(&format!("{value} again")),
-            };
-            steps.push((Step::Write(key, left), StepReply::Done));
-        }
-        if operation.function == "inc"
-            && matches!(operation.end, Completion::Ok(_))
-            && steps.is_empty()
-        {
+    for (operation, observed) in raw.iter().zip(observations) {
+        let is_silent = observed.is_empty();
+        if is_silent && operation.function == "inc" && operation.is_ok() {
             no_pass_reason =
                 Some("an increment does not say what it made of its counter".to_string());
         }
-        let is_silent = steps.is_empty();
-        let (op, done) = transaction(steps);
-        operations.push((op, if is_silent { no_answer(operation) } else { Outcome::Ok(done) }));
+
+        let (op, reply) = transaction(counters.steps_of(operation, observed)?);
+        operations.push((op, if is_silent { no_answer(operation) } else { Outcome::Ok(reply) }));
     }
-    let (mut first, mut others) = (Vec::new(), Vec::new());
-    for (key, values) in &counters {
-        if let Some((Some(value), _)) = values.first_key_value() {
-            first.push(Step::Write(key.clone(), Value::number(*value)));
-        }
-        for ((before, _), (after, is_made)) in values.iter().zip(values.iter().skip(1)) {
-            if let (Some(after), false) = (after, is_made) {
-                let conditions = vec![Condition(key.clone(), before.map(Value::number))];
-                let then = vec![Step::Write(key.clone(), Value::number(*after))];
-                others.push(Transaction { conditions, then, ..Transaction::default() });
-            }
-        }
-    }
-    let count = others.len();
+
+    let (initial_writes, missing) = counters.unexplained();
+    let count = missing.len();
     if count > 0 {
         remarks.push(Remark::Clients(format!(
             "{count} more, each for a value to which no increment of the file had counted"
         )));
     }
+
     let mut history = history_of(Kind::RwRegister, raw, operations);
     history.header.no_pass_reason = no_pass_reason;
-    let clients = history.operations.iter().map(|op| op.client.0 + 1).max().unwrap_or_default();
-    let done = || Reply::Transacted { succeeded: true, results: vec![StepReply::Done] };
-    let others =
-        others.into_iter().map(|transaction| (Op::Transaction(Box::new(transaction)), done()));
-    let history = initial::prepend([initial::writes(first)].into_iter().chain(others), history);
-    let mut all = history.operations.into_vec();
-    for (other, client) in all[1..=count].iter_mut().zip(clients..) {
-        other.client = ClientId(client);
-        other.completed = None;
-        other.outcome = Outcome::Info(Reason::new("not in the file"));
+    Ok(prepend_unexplained(history, initial_writes, missing))
+}
+
+/// The values of all counters that the operations have shown so far.
+#[derive(Default)]
+struct Counters {
+    values: BTreeMap<Key, Values>,
+}
+
+impl Counters {
+    /// Records the values that a read or an increment returned, and converts them to steps.
+    fn steps_of(
+        &mut self,
+        raw: &RawOperation<'_>,
+        observed: Observed,
+    ) -> Result<Vec<(Step, StepReply)>, HistoryError> {
+        let mut steps = Vec::new();
+        for (key, value) in observed {
+            let values = self.values.entry(key.clone()).or_default();
+            if raw.function == "read" {
+                values.entry(value).or_insert(false);
+                steps.push(read(key, value));
+                continue;
+            }
+
+            let value =
+                value.ok_or_else(|| raw.malformed("what became of the counter", &Edn::Nil))?;
+            let before = value.saturating_sub(1);
+            values.entry(Some(before)).or_insert(false);
+            steps.push(read(key.clone(), Some(before)));
+
+            // Two increments with the same result must remain distinct versions.
+            let is_repeated = values.insert(Some(value), true) == Some(true);
+            let written = if is_repeated {
+                Value::intern(&format!("{value} again"))
+            } else {
+                Value::number(value)
+            };
+            steps.push((Step::Write(key, written), StepReply::Done));
+        }
+        Ok(steps)
     }
-    Ok(History { operations: Operations::in_order(all), ..history })
+
+    /// Explains the values that no increment of the file produced. Returns the writes of the lowest
+    /// values, and for each higher one a transaction that replaces the next lower value with it.
+    fn unexplained(&self) -> (Vec<Step>, Vec<Transaction>) {
+        let mut initial_writes = Vec::new();
+        let mut missing = Vec::new();
+        for (key, values) in &self.values {
+            if let Some((Some(lowest), _)) = values.first_key_value() {
+                initial_writes.push(Step::Write(key.clone(), Value::number(*lowest)));
+            }
+
+            for (before, (after, is_produced)) in values.keys().zip(values.iter().skip(1)) {
+                if !is_produced && let Some(after) = after {
+                    let conditions = vec![Condition(key.clone(), before.map(Value::number))];
+                    let then = vec![Step::Write(key.clone(), Value::number(*after))];
+                    missing.push(Transaction { conditions, then, ..Transaction::default() });
+                }
+            }
+        }
+        (initial_writes, missing)
+    }
+}
+
+/// Prepends the initial writes, and each missing increment as an indeterminate operation of an
+/// extra client.
+fn prepend_unexplained(
+    history: History,
+    initial_writes: Vec<Step>,
+    missing: Vec<Transaction>,
+) -> History {
+    let count = missing.len();
+    let first_client =
+        history.operations.iter().map(|op| op.client.0 + 1).max().unwrap_or_default();
+
+    let mut prepended = vec![initial::writes(initial_writes)];
+    for increment in missing {
+        let reply = Reply::Transacted { succeeded: true, results: vec![StepReply::Done] };
+        prepended.push((Op::Transaction(Box::new(increment)), reply));
+    }
+    let history = initial::prepend(prepended, history);
+
+    // The increments were prepended as successful operations, after the initial writes.
+    let mut all = history.operations.into_vec();
+    for (increment, client) in all[1..=count].iter_mut().zip(first_client..) {
+        increment.client = ClientId(client);
+        increment.completed = None;
+        increment.outcome = Outcome::Info(Reason::new("not in the file"));
+    }
+    History { operations: Operations::in_order(all), ..history }
+}
+
+/// Returns what each operation observed. A read of nil found every counter absent.
+fn observations(raw: &[RawOperation<'_>]) -> Result<Vec<Observed>, HistoryError> {
+    let mut observations = raw.iter().map(seen).collect::<Result<Vec<_>, _>>()?;
+    let keys: BTreeSet<Key> = observations.iter().flatten().map(|(key, _)| key.clone()).collect();
+
+    for (operation, observed) in raw.iter().zip(&mut observations) {
+        if operation.function == "read" && operation.end == Completion::Ok(Edn::Nil) {
+            observed.extend(keys.iter().map(|key| (key.clone(), None)));
+        }
+    }
+    Ok(observations)
 }
 
 /// Returns the counter values in a response.
-fn seen(raw: &RawOperation<'_>) -> Result<Vec<(Key, Option<i64>)>, HistoryError> {
+fn seen(raw: &RawOperation<'_>) -> Result<Observed, HistoryError> {
     if !matches!(raw.function, "read" | "inc") {
         return Err(raw.malformed("a function of counters that grow: inc or read", &raw.argument));
     }
+
     let counters = match &raw.end {
         Completion::Ok(Edn::Map(counters)) => *counters,
         Completion::Ok(other) if raw.function == "read" && *other != Edn::Nil => {
@@ -123,6 +178,7 @@ fn seen(raw: &RawOperation<'_>) -> Result<Vec<(Key, Option<i64>)>, HistoryError>
         }
         _ => &[],
     };
+
     let value = |(key, value): &(Edn<'_>, Edn<'_>)| match value {
         Edn::Int(number) => Ok((text_key(key), Some(*number))),
         Edn::Nil => Ok((text_key(key), None)),

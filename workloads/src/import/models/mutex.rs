@@ -8,14 +8,23 @@
 //! An acquire may return a fencing token: a number, or a field `:fence` or `:token`. The model has
 //! no tokens, so a history in which they do not increase cannot pass.
 
-use super::{ModelCall, calls};
+use super::{ModelCall, calls, initial};
 use crate::history::HistoryError;
 use crate::import::Calls;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::model::mutex::{Input, Mutex};
 
-pub(super) fn history(raw: &[RawOperation<'_>], held: bool) -> Result<Calls<Mutex>, HistoryError> {
+pub(super) fn history(
+    raw: &[RawOperation<'_>],
+    initial: Option<&str>,
+) -> Result<Calls<Mutex>, HistoryError> {
+    let held = match initial {
+        None | Some("free") => false,
+        Some("held") => true,
+        Some(other) => return Err(initial::invalid_value("free or held, for a mutex", other)),
+    };
+
     let mut all = calls(Mutex { held }, raw, call)?;
     all.no_pass_reason = non_increasing_token(raw);
     Ok(all)
@@ -32,17 +41,18 @@ fn call(raw: &RawOperation<'_>) -> Result<ModelCall<Mutex>, HistoryError> {
             return Err(raw.position.malformed(what));
         }
     };
-    Ok(Some((input, matches!(raw.end, Completion::Ok(_)).then_some(()))))
+    Ok(Some((input, raw.is_ok().then_some(()))))
 }
 
 /// Describes the first acquire whose token is not greater than the previous holder's. Successive
 /// holders complete their acquires in the order in which they held the lock.
 fn non_increasing_token(raw: &[RawOperation<'_>]) -> Option<String> {
-    let acquired =
+    let acquires =
         raw.iter().filter(|acquire| acquire.function == "acquire" && acquire.argument == Edn::Nil);
     let mut acquired: Vec<(&RawOperation<'_>, i64)> =
-        acquired.filter_map(|acquire| Some((acquire, token(acquire)?))).collect();
+        acquires.filter_map(|acquire| Some((acquire, token(acquire)?))).collect();
     acquired.sort_by_key(|(acquire, _)| acquire.ended);
+
     let pair = acquired.windows(2).find(|pair| pair[0].1 >= pair[1].1)?;
     let [(_, before), (acquire, token)] = pair else { return None };
     Some(format!(

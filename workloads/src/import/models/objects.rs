@@ -9,28 +9,29 @@ use crate::import::edn::Edn;
 use crate::import::events::RawOperation;
 
 /// Fails at the first operation on a second object.
-pub(super) fn expect_one<'t>(
-    model: ModelName,
-    raw: &[RawOperation<'t>],
-) -> Result<(), HistoryError> {
+pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(), HistoryError> {
     // Sets and counters with values `[key value]` are checked per key. A queue element may be a
     // pair too, but a request `[1 nil]` always means a key.
     let may_be_keyed =
         matches!(model, ModelName::Mutex | ModelName::FifoQueue | ModelName::UnorderedQueue);
     let asks_by_key = |op: &RawOperation<'_>| matches!(op.argument, Edn::Sequence([_, Edn::Nil]));
     let are_keyed = may_be_keyed && raw.iter().any(asks_by_key);
-    // The argument of an acquire names a lock.
-    let are_named = model == ModelName::Mutex;
-    let object = |op: &RawOperation<'t>| match op.argument {
-        Edn::Text(_) | Edn::Keyword(_) if are_named => Some(op.argument),
-        Edn::Sequence([key, _]) if are_keyed => Some(*key),
-        _ => op.key,
-    };
-    let mut named = raw.iter().filter_map(|op| Some((op, object(op)?)));
+
+    let mut named = raw.iter().filter_map(|op| Some((op, object_of(op, model, are_keyed)?)));
     let Some((_, first)) = named.next() else { return Ok(()) };
     match named.find(|(_, object)| *object != first) {
         None => Ok(()),
         Some((raw, other)) => Err(several(raw, model, &first, &other)),
+    }
+}
+
+/// Returns the object that an operation names. `are_keyed` says whether pairs are `[key value]`.
+fn object_of<'t>(raw: &RawOperation<'t>, model: ModelName, are_keyed: bool) -> Option<Edn<'t>> {
+    match raw.argument {
+        // The argument of an acquire names a lock.
+        Edn::Text(_) | Edn::Keyword(_) if model == ModelName::Mutex => Some(raw.argument),
+        Edn::Sequence([key, _]) if are_keyed => Some(*key),
+        _ => raw.key,
     }
 }
 

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{history_of, initial, no_answer, text_key, value_or_nil};
+use super::{history_of, initial, outcome, text_key, value_or_nil};
 use crate::history::{History, HistoryError, Kind};
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
@@ -26,7 +26,7 @@ const STEPS: &str =
 /// The values that a row can have. `nil` means absent.
 #[derive(Default)]
 struct Row<'t> {
-    first: Option<Edn<'t>>,
+    initial: Option<Edn<'t>>,
     written: Vec<Edn<'t>>,
 }
 
@@ -37,50 +37,73 @@ enum RowValue {
 }
 
 pub(super) fn history(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
-    let mut rows: BTreeMap<Key, Row<'_>> = BTreeMap::new();
-    let (opening, rest): (Vec<&RawOperation<'_>>, Vec<&RawOperation<'_>>) =
-        raw.iter().partition(|operation| operation.function == "init");
-    for operation in &opening {
-        let Edn::Map(all) = &operation.argument else {
-            return Err(operation.malformed("rows such as {:x 0}", &operation.argument));
-        };
-        for (key, value) in *all {
-            rows.entry(text_key(key)).or_default().first = Some(*value);
-        }
+    let (inits, transactions): (Vec<RawOperation<'_>>, Vec<RawOperation<'_>>) =
+        raw.iter().copied().partition(|operation| operation.function == "init");
+    let mut rows = initial_rows(&inits)?;
+    for transaction in &transactions {
+        add_rows(transaction, &mut rows)?;
     }
-    for operation in &rest {
-        for step in steps(operation)? {
-            match step.items() {
-                [what, _, Edn::Map(seen)] if what.is_named("rp") => {
-                    for (key, _) in *seen {
-                        rows.entry(text_key(key)).or_default();
-                    }
-                }
-                [what, _] | [what, _, Edn::Nil] if what.is_named("rp") => {}
-                [what, key] | [what, key, _] if what.is_named("r") => {
-                    rows.entry(text_key(key)).or_default();
-                }
-                [what, key, value] if what.is_named("w") || what.is_named("insert") => {
-                    rows.entry(text_key(key)).or_default().written.push(*value);
-                }
-                [what, key] if what.is_named("delete") => {
-                    rows.entry(text_key(key)).or_default().written.push(Edn::Nil);
-                }
-                _ => return Err(operation.malformed(STEPS, step)),
-            }
-        }
-    }
+
     let mut no_pass_reason = None;
-    let operations = rest.iter().map(|raw| operation(raw, &rows, &mut no_pass_reason));
-    let operations = operations.collect::<Result<Vec<_>, _>>()?;
-    let rest: Vec<RawOperation<'_>> = rest.into_iter().copied().collect();
-    let first = rows.iter().filter_map(|(key, row)| Some((key.clone(), row.first?)));
-    let then: Vec<Step> =
-        first.map(|(key, value)| Step::Write(key, value_or_nil(&value))).collect();
-    let mut history = history_of(Kind::RwRegister, &rest, operations);
+    let mut operations = Vec::with_capacity(transactions.len());
+    for transaction in &transactions {
+        let converter = TransactionConverter::new(transaction, &rows, &mut no_pass_reason);
+        operations.push(converter.convert()?);
+    }
+
+    let mut initial_writes = Vec::new();
+    for (key, row) in &rows {
+        if let Some(value) = &row.initial {
+            initial_writes.push(Step::Write(key.clone(), value_or_nil(value)));
+        }
+    }
+
+    let mut history = history_of(Kind::RwRegister, &transactions, operations);
     history.header.reads_by_condition = true;
     history.header.no_pass_reason = no_pass_reason;
-    Ok(initial::prepend([initial::writes(then)].into_iter(), history))
+    Ok(initial::prepend([initial::writes(initial_writes)], history))
+}
+
+/// Returns the rows that the `:init` operations create.
+fn initial_rows<'t>(inits: &[RawOperation<'t>]) -> Result<BTreeMap<Key, Row<'t>>, HistoryError> {
+    let mut rows: BTreeMap<Key, Row<'t>> = BTreeMap::new();
+    for init in inits {
+        let Edn::Map(entries) = init.argument else {
+            return Err(init.malformed("rows such as {:x 0}", &init.argument));
+        };
+        for (key, value) in entries {
+            rows.entry(text_key(key)).or_default().initial = Some(*value);
+        }
+    }
+    Ok(rows)
+}
+
+/// Adds the rows that a transaction names, and the values that it writes to them.
+fn add_rows<'t>(
+    raw: &RawOperation<'t>,
+    rows: &mut BTreeMap<Key, Row<'t>>,
+) -> Result<(), HistoryError> {
+    for step in steps(raw)? {
+        match step.items() {
+            [what, _, Edn::Map(seen)] if what.is_named("rp") => {
+                for (key, _) in *seen {
+                    rows.entry(text_key(key)).or_default();
+                }
+            }
+            [what, _] | [what, _, Edn::Nil] if what.is_named("rp") => {}
+            [what, key] | [what, key, _] if what.is_named("r") => {
+                rows.entry(text_key(key)).or_default();
+            }
+            [what, key, value] if what.is_named("w") || what.is_named("insert") => {
+                rows.entry(text_key(key)).or_default().written.push(*value);
+            }
+            [what, key] if what.is_named("delete") => {
+                rows.entry(text_key(key)).or_default().written.push(Edn::Nil);
+            }
+            _ => return Err(raw.malformed(STEPS, step)),
+        }
+    }
+    Ok(())
 }
 
 /// Returns the steps of the completion, or those of the invocation if there is no response.
@@ -99,66 +122,108 @@ fn steps<'t>(raw: &RawOperation<'t>) -> Result<&'t [Edn<'t>], HistoryError> {
     }
 }
 
-/// Converts a transaction. Sets `no_pass_reason` if a read had to be dropped.
-fn operation(
-    raw: &RawOperation<'_>,
-    rows: &BTreeMap<Key, Row<'_>>,
-    no_pass_reason: &mut Option<String>,
-) -> Result<(Op, Outcome), HistoryError> {
-    let is_ok = matches!(raw.end, Completion::Ok(_));
-    let mut all: Vec<(Step, StepReply)> = Vec::new();
-    let mut read = |all: &mut Vec<_>, key: &Key, seen: RowValue| match seen {
-        RowValue::Held(_) if !is_ok => {}
-        RowValue::Held(value) => all.push((Step::Read(key.clone()), StepReply::Read(value))),
-        RowValue::OneOfSeveral => {
-            no_pass_reason
-                .get_or_insert_with(|| format!("an answer does not show which value {key} had"));
-        }
-    };
-    let mut own: BTreeMap<Key, Edn<'_>> = BTreeMap::new();
-    for step in steps(raw)? {
-        match step.items() {
-            [what, condition, rest @ ..] if what.is_named("rp") => {
-                let shown = match rest {
-                    [Edn::Map(shown)] => *shown,
-                    _ if is_ok => {
-                        return Err(raw.malformed("the rows that match, such as {:x 1}", step));
-                    }
-                    _ => continue,
-                };
-                for (key, row) in rows {
-                    let seen = match shown.iter().find(|(shown, _)| text_key(shown) == *key) {
-                        Some((_, value)) if matches(raw, condition, value)? => row.held(value),
-                        // A value that does not match cannot have been returned.
-                        Some((_, value)) => impossible(&format!("{value} for {condition}")),
-                        None => row.unmatched(raw, condition, own.get(key))?,
-                    };
-                    read(&mut all, key, seen);
-                }
-            }
-            [what, key, rest @ ..] if what.is_named("r") => {
-                let key = text_key(key);
-                let seen = rows[&key].held(rest.first().unwrap_or(&Edn::Nil));
-                read(&mut all, &key, seen);
-            }
-            [what, key, rest @ ..] => {
-                let (key, value) = (text_key(key), rest.first().copied().unwrap_or(Edn::Nil));
-                if what.is_named("insert") && !own.contains_key(&key) {
-                    read(&mut all, &key, rows[&key].held(&Edn::Nil));
-                }
-                let left = if value == Edn::Nil { deleted() } else { value_or_nil(&value) };
-                own.insert(key.clone(), value);
-                all.push((Step::Write(key, left), StepReply::Done));
-            }
-            _ => return Err(raw.malformed(STEPS, step)),
+/// Converts one transaction on rows to a transaction on registers.
+struct TransactionConverter<'c, 't> {
+    raw: &'c RawOperation<'t>,
+    /// All rows of the history.
+    rows: &'c BTreeMap<Key, Row<'t>>,
+    /// Set if a read of the history had to be dropped.
+    no_pass_reason: &'c mut Option<String>,
+    /// The transaction's latest write to each row.
+    own_writes: BTreeMap<Key, Edn<'t>>,
+    converted: Vec<(Step, StepReply)>,
+}
+
+impl<'c, 't> TransactionConverter<'c, 't> {
+    fn new(
+        raw: &'c RawOperation<'t>,
+        rows: &'c BTreeMap<Key, Row<'t>>,
+        no_pass_reason: &'c mut Option<String>,
+    ) -> Self {
+        TransactionConverter {
+            raw,
+            rows,
+            no_pass_reason,
+            own_writes: BTreeMap::new(),
+            converted: Vec::new(),
         }
     }
-    let (then, results) = all.into_iter().unzip();
-    let outcome = match is_ok {
-        true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        false => no_answer(raw),
-    };
-    Ok((Op::transaction(then), outcome))
+
+    fn convert(mut self) -> Result<(Op, Outcome), HistoryError> {
+        let raw = self.raw;
+        for step in steps(raw)? {
+            match step.items() {
+                [what, condition, rest @ ..] if what.is_named("rp") => {
+                    if let [Edn::Map(returned)] = rest {
+                        self.read_by_condition(condition, returned)?;
+                    } else if raw.is_ok() {
+                        return Err(raw.malformed("the rows that match, such as {:x 1}", step));
+                    }
+                }
+                [what, key, rest @ ..] if what.is_named("r") => {
+                    self.read_row(&text_key(key), rest.first().unwrap_or(&Edn::Nil));
+                }
+                // A write, an insert, or a delete, which has no value.
+                [what, key, rest @ ..] => {
+                    let key = text_key(key);
+                    if what.is_named("insert") && !self.own_writes.contains_key(&key) {
+                        self.read_row(&key, &Edn::Nil);
+                    }
+                    self.write_row(key, rest.first().copied().unwrap_or(Edn::Nil));
+                }
+                _ => return Err(raw.malformed(STEPS, step)),
+            }
+        }
+
+        let (then, results) = self.converted.into_iter().unzip();
+        Ok((Op::transaction(then), outcome(raw, Reply::Transacted { succeeded: true, results })))
+    }
+
+    /// Converts a predicate read to a read of every row.
+    fn read_by_condition(
+        &mut self,
+        condition: &Edn<'_>,
+        returned: &[(Edn<'_>, Edn<'_>)],
+    ) -> Result<(), HistoryError> {
+        let rows = self.rows;
+        for (key, row) in rows {
+            let seen = match returned.iter().find(|(name, _)| text_key(name) == *key) {
+                Some((_, value)) if matches(self.raw, condition, value)? => row.held(value),
+                // A value that does not match cannot have been returned.
+                Some((_, value)) => impossible(&format!("{value} for {condition}")),
+                None => row.unmatched(self.raw, condition, self.own_writes.get(key))?,
+            };
+            self.read_register(key, seen);
+        }
+        Ok(())
+    }
+
+    fn read_row(&mut self, key: &Key, value: &Edn<'_>) {
+        let seen = self.rows[key].held(value);
+        self.read_register(key, seen);
+    }
+
+    /// Adds a read, unless the transaction has no answer or the value is not certain.
+    fn read_register(&mut self, key: &Key, seen: RowValue) {
+        match seen {
+            RowValue::Held(_) if !self.raw.is_ok() => {}
+            RowValue::Held(value) => {
+                self.converted.push((Step::Read(key.clone()), StepReply::Read(value)))
+            }
+            RowValue::OneOfSeveral => {
+                self.no_pass_reason.get_or_insert_with(|| {
+                    format!("an answer does not show which value {key} had")
+                });
+            }
+        }
+    }
+
+    /// Adds a write. A value of nil deletes the row.
+    fn write_row(&mut self, key: Key, value: Edn<'t>) {
+        let written = if value == Edn::Nil { deleted() } else { value_or_nil(&value) };
+        self.own_writes.insert(key.clone(), value);
+        self.converted.push((Step::Write(key, written), StepReply::Done));
+    }
 }
 
 /// Returns the register value of a deleted row.
@@ -177,7 +242,10 @@ impl<'t> Row<'t> {
         if *value != Edn::Nil {
             return RowValue::Held(Some(value_or_nil(value)));
         }
-        match (self.written.contains(&Edn::Nil), self.first) {
+
+        // A row can be absent because it was not yet created, or because it was deleted.
+        let is_ever_deleted = self.written.contains(&Edn::Nil);
+        match (is_ever_deleted, self.initial) {
             (false, None) => RowValue::Held(None),
             (false, Some(_)) => impossible("absent"),
             (true, Some(_)) => RowValue::Held(Some(deleted())),
@@ -193,18 +261,22 @@ impl<'t> Row<'t> {
         condition: &Edn<'_>,
         own: Option<&Edn<'t>>,
     ) -> Result<RowValue, HistoryError> {
-        let mut values = vec![self.first.unwrap_or(Edn::Nil)];
-        values.extend(&self.written);
+        let mut possible = Vec::new();
         if let Some(own) = own {
-            values = vec![*own];
+            possible.push(*own);
+        } else {
+            possible.push(self.initial.unwrap_or(Edn::Nil));
+            possible.extend_from_slice(&self.written);
         }
+
         let mut unmatched: Vec<Edn<'_>> = Vec::new();
-        for value in values {
+        for value in possible {
             let is_new = !unmatched.contains(&value);
             if is_new && (value == Edn::Nil || !matches(raw, condition, &value)?) {
                 unmatched.push(value);
             }
         }
+
         Ok(match *unmatched {
             // Every possible value matches, so the row should have been returned.
             [] => impossible("absent"),

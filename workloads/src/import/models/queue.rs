@@ -12,7 +12,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{calls, incompatible, no_answer, value_or_nil};
+use super::{ModelCall, calls, incompatible, outcome, value_or_nil};
 use crate::history::{History, HistoryError, Kind};
 use crate::import::Calls;
 use crate::import::edn::Edn;
@@ -23,16 +23,20 @@ use crate::operation::{Key, Op, Outcome, Reply};
 
 /// Converts the history of a FIFO queue.
 pub(super) fn in_order(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
-    let drains = raw.iter().filter(|op| op.function == "drain");
-    let is_open = |op: &&RawOperation<'_>| matches!(op.end, Completion::Info | Completion::Open);
-    let unknown = if drains.clone().any(|op| is_open(&op)) { remaining(raw) } else { 0 };
+    let drains: Vec<&RawOperation<'_>> = raw.iter().filter(|op| op.function == "drain").collect();
+    let mut longest_drain = drains.iter().copied().map(removed).max().unwrap_or(0);
+    if drains.iter().any(|drain| drain.is_indeterminate()) {
+        longest_drain = longest_drain.max(remaining(raw));
+    }
+
     // After each event, reserve two sequence numbers for each dequeue of each drain.
-    let each = 2 * (drains.clone().map(removed).max().unwrap_or(0).max(unknown) as u64 + 1);
-    let drains = drains.count() as u64;
-    let mut raw = drained(raw, drains * each + 1, each)?;
-    raw.sort_by_key(|op| op.began);
-    let operations = raw.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
-    Ok(super::history_of(Kind::Queue, &raw, operations))
+    let per_drain = 2 * (longest_drain as u64 + 1);
+    let spread = drains.len() as u64 * per_drain + 1;
+    let mut expanded = expand_drains(raw, spread, per_drain)?;
+    expanded.sort_by_key(|op| op.began);
+
+    let operations = expanded.iter().map(operation).collect::<Result<Vec<_>, _>>()?;
+    Ok(super::history_of(Kind::Queue, &expanded, operations))
 }
 
 /// Treats `:empty` as the result of a dequeue like `nil`, unless it was enqueued as an element.
@@ -71,8 +75,10 @@ fn remaining(raw: &[RawOperation<'_>]) -> usize {
 }
 
 fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
+    let queue = Key::new("queue");
     // Imported operations have no queue position.
-    let (queue, at) = (Key::new("queue"), 0);
+    let at = 0;
+
     let (op, reply) = match (raw.function, &raw.end) {
         ("enqueue", _) => {
             (Op::Enqueue { queue, value: value_or_nil(&raw.argument), at }, Reply::Enqueued)
@@ -84,8 +90,7 @@ fn operation(raw: &RawOperation<'_>) -> Result<(Op, Outcome), HistoryError> {
         ("dequeue", _) => (Op::Dequeue { queue, at }, Reply::Dequeued(None)),
         _ => return Err(no_function(raw)),
     };
-    let is_answered = matches!(raw.end, Completion::Ok(_));
-    Ok((op, if is_answered { Outcome::Ok(reply) } else { no_answer(raw) }))
+    Ok((op, outcome(raw, reply)))
 }
 
 fn no_function(raw: &RawOperation<'_>) -> HistoryError {
@@ -94,82 +99,124 @@ fn no_function(raw: &RawOperation<'_>) -> HistoryError {
 
 /// Converts the history of an unordered queue.
 pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, HistoryError> {
-    let operations = raw.len();
-    let raw = drained(raw, 1, 0)?;
-    let takes = |op: &&RawOperation<'_>| op.function == "dequeue";
-    let is_open = |op: &&RawOperation<'_>| matches!(op.end, Completion::Info | Completion::Open);
-    let open: Vec<&RawOperation<'_>> = raw.iter().filter(takes).filter(is_open).collect();
-    let is_empty = |op: &&RawOperation<'_>| op.end == Completion::Ok(Edn::Nil);
-    let empty = EmptyDequeues::of(raw.iter().filter(takes).filter(is_empty));
-    let is_added_meanwhile = raw.iter().any(|op| op.function == "enqueue" && empty.overlaps(op));
-    let order = match is_added_meanwhile && open.is_empty() {
-        true => Order::Any,
-        false => Order::AnyNeverEmpty,
+    let expanded = expand_drains(raw, 1, 0)?;
+    let dequeues = || expanded.iter().filter(|op| op.function == "dequeue");
+    let indeterminate: Vec<&RawOperation<'_>> =
+        dequeues().filter(|op| op.is_indeterminate()).collect();
+    let empty = EmptyDequeues::new(dequeues().filter(|op| op.end == Completion::Ok(Edn::Nil)));
+
+    // Elements are checked separately if possible. That is not exact if the queue was found empty
+    // during an enqueue, but the search over the whole queue cannot take indeterminate dequeues.
+    let is_added_meanwhile =
+        expanded.iter().any(|op| op.function == "enqueue" && empty.overlaps(op));
+    let order = if is_added_meanwhile && indeterminate.is_empty() {
+        Order::Any
+    } else {
+        Order::AnyNeverEmpty
     };
-    let mut all = calls(Queue { order }, &raw, |raw| call(raw, order))?;
-    all.operations = operations;
-    if order == Order::AnyNeverEmpty {
-        missing(&mut all, &raw, &empty, open)?;
-        all.no_pass_reason = is_added_meanwhile.then(|| {
-            "the queue was found empty while elements were added, and it is not known what some \
-             dequeues took"
-                .to_string()
-        });
+    let mut history = calls(Queue { order }, &expanded, |raw| call(raw, order))?;
+    history.operations = raw.len();
+    if order == Order::Any {
+        return Ok(history);
     }
-    Ok(all)
+
+    let missing = add_absences(&mut history, &expanded, &empty, &indeterminate)?;
+    assign_indeterminate_dequeues(&mut history, missing, indeterminate);
+    if is_added_meanwhile {
+        let reason = "the queue was found empty while elements were added, and it is not known what some \
+                      dequeues took";
+        history.no_pass_reason = Some(reason.to_string());
+    }
+    Ok(history)
 }
 
-/// Adds, for each element, a call that finds it absent when the queue was next found empty.
+/// How often an element was enqueued, and how often it is known to have been dequeued.
+#[derive(Clone, Copy, Default)]
+struct ElementCounts {
+    enqueued: usize,
+    dequeued: usize,
+}
+
+fn count_elements(history: &Calls<Queue>) -> FxHashMap<Key, ElementCounts> {
+    let mut counts: FxHashMap<Key, ElementCounts> = FxHashMap::default();
+    for call in &history.calls {
+        match &call.input {
+            Input::Enqueue(element) => counts.entry(element.clone()).or_default().enqueued += 1,
+            Input::Dequeue(Some(element)) => {
+                counts.entry(element.clone()).or_default().dequeued += 1
+            }
+            _ => {}
+        }
+    }
+    counts
+}
+
+/// An element that was gone when the queue was found empty, although no dequeue returned it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MissingElement {
+    /// The completion of the dequeue that found the queue empty.
+    deadline: Option<u64>,
+    element: Key,
+}
+
+/// Adds, for each element, a call that finds it absent when the queue was next found empty. Returns
+/// the elements that only an indeterminate dequeue can have removed by then.
+fn add_absences(
+    history: &mut Calls<Queue>,
+    raw: &[RawOperation<'_>],
+    empty: &EmptyDequeues<'_>,
+    indeterminate: &[&RawOperation<'_>],
+) -> Result<Vec<MissingElement>, HistoryError> {
+    let counts = count_elements(history);
+    let mut missing = Vec::new();
+    for enqueue in raw.iter().filter(|op| op.function == "enqueue" && op.is_ok()) {
+        let Some(found_empty) = enqueue.ended.and_then(|ended| empty.next_after(ended)) else {
+            continue;
+        };
+        let element = element_of(&enqueue.argument);
+
+        let ElementCounts { enqueued, dequeued } = counts[&element];
+        if dequeued < enqueued {
+            if enqueued > 1
+                && let Some(dequeue) = indeterminate.first()
+            {
+                return Err(incompatible(format!(
+                    "line {}: {element} was added more than once, and it is not known what the \
+                     dequeue of line {} took; expected different elements",
+                    enqueue.position.line, dequeue.position.line
+                )));
+            }
+            missing.push(MissingElement { deadline: found_empty.ended, element: element.clone() });
+        }
+
+        let input = Input::Dequeue(Some(element));
+        let RawOperation { client, began, ended, .. } = *found_empty;
+        history.calls.push(Call { client, input, output: Some(Output::Took(None)), began, ended });
+    }
+    Ok(missing)
+}
+
+/// Adds a call for each indeterminate dequeue that is needed to remove a missing element.
 ///
 /// Elements are checked separately, so indeterminate dequeues must be assigned to elements here.
 /// The element with the earliest deadline goes to the earliest dequeue. If this greedy assignment
 /// fails, every assignment does.
-fn missing(
-    all: &mut Calls<Queue>,
-    raw: &[RawOperation<'_>],
-    empty: &EmptyDequeues<'_>,
-    mut open: Vec<&RawOperation<'_>>,
-) -> Result<(), HistoryError> {
-    let mut added: FxHashMap<Key, (usize, usize)> = FxHashMap::default();
-    for call in &all.calls {
-        match &call.input {
-            Input::Enqueue(element) => added.entry(element.clone()).or_default().0 += 1,
-            Input::Dequeue(Some(element)) => added.entry(element.clone()).or_default().1 += 1,
-            _ => {}
-        }
-    }
-    let mut remaining = Vec::new();
-    let is_added =
-        |op: &&RawOperation<'_>| op.function == "enqueue" && matches!(op.end, Completion::Ok(_));
-    for op in raw.iter().filter(is_added) {
-        let Some(found) = op.ended.and_then(|ended| empty.next_after(ended)) else { continue };
-        let element = element_of(&op.argument);
-        let (times, taken) = added[&element];
-        if taken < times {
-            if times > 1 && !open.is_empty() {
-                return Err(incompatible(format!(
-                    "line {}: {element} was added more than once, and it is not known what the \
-                     dequeue of line {} took; expected different elements",
-                    op.position.line, open[0].position.line
-                )));
-            }
-            remaining.push((found.ended, element.clone()));
-        }
-        let (input, output) = (Input::Dequeue(Some(element)), Some(Output::Took(None)));
-        let RawOperation { client, began, ended, .. } = *found;
-        all.calls.push(Call { client, input, output, began, ended });
-    }
-    remaining.sort();
-    open.sort_by_key(|op| op.began);
-    let mut open = open.into_iter().peekable();
-    for (until, element) in remaining {
-        if let Some(by) = open.next_if(|by| Some(by.began) < until) {
+fn assign_indeterminate_dequeues(
+    history: &mut Calls<Queue>,
+    mut missing: Vec<MissingElement>,
+    mut dequeues: Vec<&RawOperation<'_>>,
+) {
+    missing.sort();
+    dequeues.sort_by_key(|op| op.began);
+
+    let mut unassigned = dequeues.into_iter().peekable();
+    for MissingElement { deadline, element } in missing {
+        if let Some(dequeue) = unassigned.next_if(|dequeue| Some(dequeue.began) < deadline) {
             let input = Input::Dequeue(Some(element));
-            let RawOperation { client, began, .. } = *by;
-            all.calls.push(Call { client, input, output: None, began, ended: None });
+            let RawOperation { client, began, .. } = *dequeue;
+            history.calls.push(Call { client, input, output: None, began, ended: None });
         }
     }
-    Ok(())
 }
 
 /// The dequeues that found the queue empty, sorted by invocation.
@@ -182,14 +229,16 @@ struct EmptyDequeues<'t> {
 }
 
 impl<'t> EmptyDequeues<'t> {
-    fn of(found: impl Iterator<Item = &'t RawOperation<'t>>) -> Self {
+    fn new(found: impl Iterator<Item = &'t RawOperation<'t>>) -> Self {
         let mut found: Vec<&RawOperation<'_>> = found.collect();
         found.sort_by_key(|op| op.began);
+
         let mut latest: Vec<Option<u64>> = found.iter().map(|op| op.ended).collect();
-        let mut first: Vec<usize> = (0..found.len()).collect();
         for index in 1..found.len() {
             latest[index] = latest[index].max(latest[index - 1]);
         }
+
+        let mut first: Vec<usize> = (0..found.len()).collect();
         for index in (1..found.len()).rev() {
             if found[first[index]].ended < found[first[index - 1]].ended {
                 first[index - 1] = first[index];
@@ -201,9 +250,7 @@ impl<'t> EmptyDequeues<'t> {
     /// Returns whether any of these dequeues was concurrent with a successful operation.
     fn overlaps(&self, raw: &RawOperation<'_>) -> bool {
         let before = self.found.partition_point(|op| Some(op.began) < raw.ended);
-        matches!(raw.end, Completion::Ok(_))
-            && before > 0
-            && self.latest[before - 1] > Some(raw.began)
+        raw.is_ok() && before > 0 && self.latest[before - 1] > Some(raw.began)
     }
 
     /// Returns the first to complete of those invoked after `seq`.
@@ -215,87 +262,134 @@ impl<'t> EmptyDequeues<'t> {
 
 /// Expands drains into dequeues.
 ///
-/// An element cannot be dequeued before its enqueue begins, so each dequeue begins no earlier than
-/// that, and no earlier than the previous one. Sequence numbers are multiplied by `spread`, and
-/// each drain gets `each` of the new ones, so they stay distinct. If no other event lies within a
-/// drain, its dequeues are sequential.
-fn drained<'f>(
+/// Sequence numbers are multiplied by `spread`, and each drain gets `per_drain` of the new ones, so
+/// that they stay distinct. With `per_drain` 0, they need not.
+fn expand_drains<'f>(
     raw: &[RawOperation<'f>],
     spread: u64,
-    each: u64,
+    per_drain: u64,
 ) -> Result<Vec<RawOperation<'f>>, HistoryError> {
-    let mut offset = 0;
-    let mut added: FxHashMap<Key, u64> = FxHashMap::default();
-    for op in raw.iter().filter(|op| op.function == "enqueue") {
-        let began = added.entry(element_of(&op.argument)).or_insert(op.began);
-        *began = op.began.min(*began);
-    }
     let remaining = remaining(raw);
-    let mut all = Vec::with_capacity(raw.len());
-    for raw in raw {
-        let mut raw = *raw;
-        raw.began *= spread;
-        raw.ended = raw.ended.map(|ended| ended * spread);
-        let raw = &raw;
-        match (raw.function, &raw.end) {
-            ("drain", Completion::Ok(Edn::Nil | Edn::Sequence(_))) => {
-                let removed: &[Edn<'_>] = match &raw.end {
-                    Completion::Ok(Edn::Sequence(elements)) => elements,
-                    _ => &[],
-                };
-                let is_alone = raw.ended == Some(raw.began + spread);
-                let (mut since_all, all_ended) = (raw.began, raw.ended.unwrap_or(raw.began));
-                for (taken, at) in removed.iter().chain([&Edn::Nil]).zip(0..) {
-                    let since = added.get(&element_of(taken)).map_or(0, |began| began * spread);
-                    since_all = since_all.max(since).min(all_ended);
-                    let (mut began, mut ended) = (since_all, all_ended);
-                    if each > 0 {
-                        began += offset + 2 * at + 1;
-                        ended = if is_alone { began + 1 } else { ended + offset + 2 * at + 2 };
-                    }
-                    all.push(RawOperation {
-                        function: "dequeue",
-                        end: Completion::Ok(*taken),
-                        began,
-                        ended: Some(ended),
-                        ..*raw
-                    });
-                }
-                offset += each;
+    let mut expander =
+        DrainExpander { spread, per_drain, offset: 0, first_enqueues: first_enqueues(raw) };
+
+    let mut expanded = Vec::with_capacity(raw.len());
+    for operation in raw {
+        let operation = operation.spread(spread);
+        match (operation.function, operation.end) {
+            ("drain", Completion::Ok(elements @ (Edn::Nil | Edn::Sequence(_)))) => {
+                expanded.extend(expander.expand_answered(&operation, elements.items()));
             }
             ("drain", Completion::Ok(other)) => {
-                return Err(raw.malformed("the elements that were drained", other));
+                return Err(operation.malformed("the elements that were drained", &other));
             }
             ("drain", Completion::Fail) => {}
             ("drain", Completion::Info | Completion::Open) => {
-                for at in 0..remaining {
-                    let began = raw.began + if each > 0 { offset + 2 * at as u64 + 1 } else { 0 };
-                    all.push(RawOperation { function: "dequeue", began, ..*raw });
-                }
-                offset += each;
+                expanded.extend(expander.expand_indeterminate(&operation, remaining));
             }
-            _ => all.push(*raw),
+            _ => expanded.push(operation),
         }
     }
-    Ok(all)
+    Ok(expanded)
 }
 
-fn call(
-    raw: &RawOperation<'_>,
-    order: Order,
-) -> Result<Option<(Input, Option<Output>)>, HistoryError> {
-    let is_ok = matches!(raw.end, Completion::Ok(_));
+/// Returns when the first enqueue of each element began.
+fn first_enqueues(raw: &[RawOperation<'_>]) -> FxHashMap<Key, u64> {
+    let mut first: FxHashMap<Key, u64> = FxHashMap::default();
+    for enqueue in raw.iter().filter(|op| op.function == "enqueue") {
+        let began = first.entry(element_of(&enqueue.argument)).or_insert(enqueue.began);
+        *began = enqueue.began.min(*began);
+    }
+    first
+}
+
+/// Gives the dequeues of each drain their sequence numbers; see [`expand_drains`].
+struct DrainExpander {
+    spread: u64,
+    per_drain: u64,
+    /// How many of the new sequence numbers after each event belong to earlier drains.
+    offset: u64,
+    /// When the first enqueue of each element began, before the numbers were spread.
+    first_enqueues: FxHashMap<Key, u64>,
+}
+
+impl DrainExpander {
+    /// Returns a dequeue of each element, and a last one that finds the queue empty.
+    ///
+    /// An element cannot be dequeued before its enqueue begins, so each dequeue begins no earlier
+    /// than that, and no earlier than the previous one. If no other event lies within the drain, its
+    /// dequeues are sequential.
+    fn expand_answered<'f>(
+        &mut self,
+        drain: &RawOperation<'f>,
+        elements: &[Edn<'f>],
+    ) -> Vec<RawOperation<'f>> {
+        let is_alone = drain.ended == Some(drain.began + self.spread);
+        let drain_ended = drain.ended.unwrap_or(drain.began);
+
+        let mut dequeues = Vec::with_capacity(elements.len() + 1);
+        let mut earliest = drain.began;
+        for (index, taken) in elements.iter().copied().chain([Edn::Nil]).enumerate() {
+            let first_enqueue = self.first_enqueues.get(&element_of(&taken)).copied().unwrap_or(0);
+            earliest = earliest.max(first_enqueue * self.spread).min(drain_ended);
+
+            let began = earliest + self.shift(index);
+            let ended = if self.per_drain == 0 {
+                drain_ended
+            } else if is_alone {
+                began + 1
+            } else {
+                drain_ended + self.shift(index) + 1
+            };
+
+            let end = Completion::Ok(taken);
+            dequeues.push(RawOperation {
+                function: "dequeue",
+                end,
+                began,
+                ended: Some(ended),
+                ..*drain
+            });
+        }
+
+        self.offset += self.per_drain;
+        dequeues
+    }
+
+    /// Returns `count` indeterminate dequeues.
+    fn expand_indeterminate<'f>(
+        &mut self,
+        drain: &RawOperation<'f>,
+        count: usize,
+    ) -> Vec<RawOperation<'f>> {
+        let mut dequeues = Vec::with_capacity(count);
+        for index in 0..count {
+            let began = drain.began + self.shift(index);
+            dequeues.push(RawOperation { function: "dequeue", began, ..*drain });
+        }
+
+        self.offset += self.per_drain;
+        dequeues
+    }
+
+    /// Returns how far after an event of the file a dequeue of the current drain begins.
+    fn shift(&self, index: usize) -> u64 {
+        if self.per_drain == 0 { 0 } else { self.offset + 2 * index as u64 + 1 }
+    }
+}
+
+fn call(raw: &RawOperation<'_>, order: Order) -> Result<ModelCall<Queue>, HistoryError> {
     Ok(match (raw.function, &raw.end) {
         ("enqueue", _) => {
-            Some((Input::Enqueue(element_of(&raw.argument)), is_ok.then_some(Output::Done)))
+            Some((Input::Enqueue(element_of(&raw.argument)), raw.is_ok().then_some(Output::Done)))
         }
-        // `missing` adds one such call for each element.
+        // `add_absences` adds one such call for each element.
         ("dequeue", Completion::Ok(Edn::Nil)) if order == Order::AnyNeverEmpty => None,
         ("dequeue", Completion::Ok(taken)) => {
             let taken: Option<Key> = (*taken != Edn::Nil).then(|| element_of(taken));
             Some((Input::Dequeue(taken.clone()), Some(Output::Took(taken))))
         }
-        // `missing` decides which element an indeterminate dequeue removed.
+        // `assign_indeterminate_dequeues` decides which element such a dequeue removed.
         ("dequeue", _) => None,
         _ => return Err(no_function(raw)),
     })

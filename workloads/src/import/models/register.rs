@@ -10,13 +10,13 @@
 //! With several registers, `:key` names one, or the value is `[key value]` as with Jepsen's
 //! `independent`.
 
-use super::{Keys, no_answer, value_of};
+use super::{Keys, outcome, value_of};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
 use crate::import::forms::Position;
 use crate::import::options::{Choices, Pairs};
-use crate::operation::{Consistency, Op, Outcome, Reason, Reply};
+use crate::operation::{Consistency, Key, Op, Outcome, Reason, Reply};
 
 /// Converts register operations, and tracks how the file writes keys and values.
 #[derive(Default)]
@@ -42,49 +42,61 @@ impl RegisterConverter {
         pairs: Pairs,
     ) -> Result<(Op, Outcome), HistoryError> {
         let (key, value) = self.split(raw, pairs)?;
-        if value != Edn::Nil || raw.function != "read" && matches!(raw.end, Completion::Ok(_)) {
+
+        // Only a value or an acknowledged update shows whether the file uses keys.
+        if value != Edn::Nil || (raw.function != "read" && raw.is_ok()) {
             let first = if key.is_some() { &mut self.keyed } else { &mut self.unkeyed };
             first.get_or_insert(raw.position);
         }
+
         let key = keys.or_only(key);
-        let (op, reply) =
-            match (raw.function, value_of(&value).filter(|_| raw.function != "delete")) {
-                ("read", seen) => {
-                    if value.has_parts() && self.read_collection.is_none() {
-                        let expected = "a number, a word or nil as the value of a register";
-                        self.read_collection = Some(raw.malformed(expected, &value));
-                    }
-                    (Op::Read { key, consistency: Consistency::Linearizable }, Reply::Read(seen))
-                }
-                ("write", Some(written)) => {
-                    self.writes_collections |= value.has_parts();
-                    (Op::Write { key, value: written }, Reply::Written)
-                }
-                ("write" | "delete", _) => (Op::Delete { key }, Reply::Deleted),
-                ("cas", _) => {
-                    let Edn::Sequence([from, to]) = value else {
-                        return Err(raw.malformed("two values, [from to]", &value));
-                    };
-                    self.writes_collections |= to.has_parts();
-                    let expect = value_of(from);
-                    let value =
-                        value_of(to).ok_or_else(|| raw.malformed("a value to set", &value))?;
-                    let reply = Reply::Compared { swapped: true, observed: expect };
-                    (Op::CompareAndSet { key, expect, value }, reply)
-                }
-                _ => {
-                    let expected = "a function of a register: read, write, cas or delete";
-                    return Err(raw.malformed(expected, &raw.argument));
-                }
-            };
-        let outcome = match raw.end {
-            Completion::Ok(Edn::Bool(false)) if raw.function == "cas" => {
-                Outcome::Fail(Reason::new(Reason::MISMATCH))
+        let (op, reply) = match (raw.function, value_of(&value)) {
+            ("read", seen) => {
+                self.record_read(raw, value);
+                (Op::Read { key, consistency: Consistency::Linearizable }, Reply::Read(seen))
             }
-            Completion::Ok(_) => Outcome::Ok(reply),
-            _ => no_answer(raw),
+            ("write", Some(written)) => {
+                self.writes_collections |= value.has_parts();
+                (Op::Write { key, value: written }, Reply::Written)
+            }
+            // A write of nil is a delete.
+            ("write" | "delete", _) => (Op::Delete { key }, Reply::Deleted),
+            ("cas", _) => self.compare_and_set(raw, key, value)?,
+            _ => {
+                let expected = "a function of a register: read, write, cas or delete";
+                return Err(raw.malformed(expected, &raw.argument));
+            }
         };
-        Ok((op, outcome))
+
+        if raw.function == "cas" && raw.end == Completion::Ok(Edn::Bool(false)) {
+            return Ok((op, Outcome::Fail(Reason::new(Reason::MISMATCH))));
+        }
+        Ok((op, outcome(raw, reply)))
+    }
+
+    /// Prepares the error for the first read of a collection.
+    fn record_read(&mut self, raw: &RawOperation<'_>, seen: Edn<'_>) {
+        if seen.has_parts() && self.read_collection.is_none() {
+            let expected = "a number, a word or nil as the value of a register";
+            self.read_collection = Some(raw.malformed(expected, &seen));
+        }
+    }
+
+    fn compare_and_set(
+        &mut self,
+        raw: &RawOperation<'_>,
+        key: Key,
+        pair: Edn<'_>,
+    ) -> Result<(Op, Reply), HistoryError> {
+        let Edn::Sequence([from, to]) = pair else {
+            return Err(raw.malformed("two values, [from to]", &pair));
+        };
+        self.writes_collections |= to.has_parts();
+
+        let expect = value_of(from);
+        let value = value_of(to).ok_or_else(|| raw.malformed("a value to set", &pair))?;
+        let reply = Reply::Compared { swapped: true, observed: expect };
+        Ok((Op::CompareAndSet { key, expect, value }, reply))
     }
 
     /// Returns the key, if any, and the value that was written or read.
@@ -93,37 +105,42 @@ impl RegisterConverter {
         raw: &RawOperation<'t>,
         pairs: Pairs,
     ) -> Result<(Option<Edn<'t>>, Edn<'t>), HistoryError> {
-        let seen = match raw.end {
-            Completion::Ok(seen) => seen,
-            _ => Edn::Nil,
-        };
+        let seen = raw.answer().unwrap_or(Edn::Nil);
         if raw.key.is_some() || pairs == Pairs::Values {
             return Ok((raw.key, if raw.function == "read" { seen } else { raw.argument }));
         }
-        Ok(match (raw.function, raw.argument, seen) {
+
+        Ok(match (raw.function, raw.argument) {
+            ("read", _) => self.split_read(raw, seen)?,
+            ("write" | "delete", Edn::Sequence([key, value]))
+            | ("cas", Edn::Sequence([key, value @ Edn::Sequence([_, _])])) => (Some(*key), *value),
+            ("delete", key) if key != Edn::Nil => (Some(key), Edn::Nil),
+            (_, value) => (None, value),
+        })
+    }
+
+    /// Returns the key of a read, from its request or else from its answer `seen`, and the value.
+    fn split_read<'t>(
+        &mut self,
+        raw: &RawOperation<'t>,
+        seen: Edn<'t>,
+    ) -> Result<(Option<Edn<'t>>, Edn<'t>), HistoryError> {
+        let (requested_key, placeholder) = raw.argument.split_key();
+        let (answered_key, value) = seen.split_key();
+
+        if requested_key.is_some() {
             // For example `[key [version value]]`, which is not a register of plain values.
-            ("read", Edn::Sequence([_, Edn::Sequence(parts)]), _) if parts.contains(&Edn::Nil) => {
+            if placeholder.items().contains(&Edn::Nil) {
                 return Err(raw.malformed("nil or [key nil] as the value of a read", &raw.argument));
             }
-            ("read", Edn::Sequence([key, _]), seen) => {
-                self.asks_by_key = true;
-                let value = if let Edn::Sequence([_, value]) = seen { *value } else { seen };
-                (Some(*key), value)
-            }
-            ("read", _, Edn::Sequence([key, value])) => {
-                if !raw.repeats_result {
-                    self.key_in_answer.get_or_insert(raw.end_line());
-                }
-                (Some(*key), *value)
-            }
-            ("read", _, seen) => (None, seen),
-            ("write" | "delete", Edn::Sequence([key, value]), _)
-            | ("cas", Edn::Sequence([key, value @ Edn::Sequence([_, _])]), _) => {
-                (Some(*key), *value)
-            }
-            ("delete", key, _) if key != Edn::Nil => (Some(key), Edn::Nil),
-            (_, value, _) => (None, value),
-        })
+            self.asks_by_key = true;
+            return Ok((requested_key, value));
+        }
+
+        if answered_key.is_some() && !raw.repeats_result {
+            self.key_in_answer.get_or_insert(raw.end_line());
+        }
+        Ok((answered_key, value))
     }
 
     /// Runs the checks that need the whole file. Fails if only some operations have keys, or if
@@ -136,9 +153,16 @@ impl RegisterConverter {
                 unkeyed.line
             )));
         }
-        if let Some(line) = self.key_in_answer.filter(|_| !self.asks_by_key) {
+
+        if let Some(line) = self.key_in_answer
+            && !self.asks_by_key
+        {
             choices.ask::<Pairs>(line);
         }
-        self.read_collection.filter(|_| !self.writes_collections).map_or(Ok(()), Err)
+
+        match self.read_collection {
+            Some(error) if !self.writes_collections => Err(error),
+            _ => Ok(()),
+        }
     }
 }

@@ -17,14 +17,12 @@
 //! {:process 0, :type :ok, :f :insert, :value [7 [1 nil]]}      read 7/a, read 7/b, write 7/a=1
 //! ```
 
-use rustc_hash::FxHashSet;
-
-use super::{Keys, initial, no_answer, value_of as value};
+use super::{Keys, initial, outcome, value_of};
 use crate::history::{History, HistoryError};
 use crate::import::NilRead;
 use crate::import::edn::Edn;
 use crate::import::events::{Completion, RawOperation};
-use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
+use crate::operation::{Key, Op, Outcome, Reply, Step, StepReply};
 
 const EXPECTED: &str = "a :txn of steps such as [[:read :x nil] [:write :y 1]]";
 
@@ -33,35 +31,41 @@ pub(super) fn with_initial(
     history: History,
     initial: Option<&str>,
 ) -> Result<History, HistoryError> {
-    let first = match initial {
+    let writes = match initial {
         None => Vec::new(),
-        Some(pairs) if pairs.contains('=') => {
-            let pair = |pair: &str| match pair.split_once('=') {
-                Some((key, value)) => {
-                    Ok((Key::new(key.trim()), initial::value(Some(value.trim()))))
-                }
-                None => Err(initial::invalid_value("values such as x=0,y=0", pair)),
-            };
-            pairs.split(',').map(pair).collect::<Result<Vec<_>, _>>()?
-        }
-        Some(value) => {
-            let value = initial::value(Some(value));
-            let steps = history.operations.iter().filter_map(|operation| match &operation.op {
-                Op::Transaction(transaction) => Some(&transaction.then),
-                _ => None,
-            });
-            let keys: FxHashSet<&Key> = steps.flatten().map(Step::key).collect();
-            let mut keys: Vec<Key> = keys.into_iter().cloned().collect();
-            keys.sort();
-            keys.into_iter().map(|key| (key, value)).collect()
-        }
+        Some(pairs) if pairs.contains('=') => writes_of_pairs(pairs)?,
+        Some(value) => writes_to_all_keys(&history, value),
     };
-    let write = |(key, value): (Key, Option<Value>)| Some(Step::Write(key, value?));
-    let then: Vec<Step> = first.into_iter().filter_map(write).collect();
-    if then.is_empty() {
+    if writes.is_empty() {
         return Ok(history);
     }
-    Ok(initial::prepend([initial::writes(then)].into_iter(), history))
+    Ok(initial::prepend([initial::writes(writes)], history))
+}
+
+/// Parses initial values such as `x=0,y=1`. An absent value needs no write.
+fn writes_of_pairs(pairs: &str) -> Result<Vec<Step>, HistoryError> {
+    let mut writes = Vec::new();
+    for pair in pairs.split(',') {
+        let Some((key, text)) = pair.split_once('=') else {
+            return Err(initial::invalid_value("values such as x=0,y=0", pair));
+        };
+        if let Some(value) = initial::value(Some(text.trim())) {
+            writes.push(Step::Write(Key::new(key.trim()), value));
+        }
+    }
+    Ok(writes)
+}
+
+/// Returns a write of the initial value `text` to each register of the history.
+fn writes_to_all_keys(history: &History, text: &str) -> Vec<Step> {
+    let Some(value) = initial::value(Some(text)) else { return Vec::new() };
+    let steps = history.operations.iter().filter_map(|operation| match &operation.op {
+        Op::Transaction(transaction) => Some(&transaction.then),
+        _ => None,
+    });
+
+    let keys = initial::sorted_keys(steps.flatten().map(Step::key));
+    keys.into_iter().map(|key| Step::Write(key, value)).collect()
 }
 
 /// Converts a conditional insert of `jepsen.tests.adya`.
@@ -71,22 +75,20 @@ fn insert(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), Hist
     let Edn::Sequence([key, Edn::Sequence([first, second])]) = &raw.argument else {
         return Err(malformed());
     };
+
     let [a, b] = ["a", "b"].map(|table| {
         let name = format!("{}/{table}", super::text(key));
-        keys.of(&Edn::Text(&name))
+        keys.intern(&Edn::Text(&name))
     });
-    let write = match (value(first), value(second)) {
+    let write = match (value_of(first), value_of(second)) {
         (Some(row), None) => Step::Write(a.clone(), row),
         (None, Some(row)) => Step::Write(b.clone(), row),
         _ => return Err(malformed()),
     };
+
     let then = vec![Step::Read(a), Step::Read(b), write];
     let results = vec![StepReply::Read(None), StepReply::Read(None), StepReply::Done];
-    let outcome = match raw.end {
-        Completion::Ok(_) => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        _ => no_answer(raw),
-    };
-    Ok((Op::transaction(then), outcome))
+    Ok((Op::transaction(then), outcome(raw, Reply::Transacted { succeeded: true, results })))
 }
 
 /// Converts a transaction.
@@ -98,46 +100,56 @@ pub(super) fn operation(
     if raw.function == "insert" {
         return insert(raw, keys);
     }
+
     let Edn::Sequence(argument) = &raw.argument else {
         return Err(raw.malformed(EXPECTED, &raw.argument));
     };
-    let done = match &raw.end {
+    let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => return Err(raw.malformed(EXPECTED, other)),
         _ => argument,
     };
-    let is_ok = matches!(raw.end, Completion::Ok(_));
-    let (mut then, mut results) = (Vec::with_capacity(done.len()), Vec::with_capacity(done.len()));
-    for step in done.iter() {
-        let Edn::Sequence(parts) = step else { return Err(raw.malformed(EXPECTED, step)) };
-        let (step, result) = match parts {
-            [what, key] | [what, key, _] if what.is_named("r") || what.is_named("read") => {
-                let seen = value(parts.get(2).unwrap_or(&Edn::Nil));
-                if is_ok && seen.is_none() && what.is_named("read") && nil_read == NilRead::Unknown
-                {
-                    continue;
-                }
-                (Step::Read(keys.of(key)), StepReply::Read(seen))
-            }
-            [what, key, written] if what.is_named("w") || what.is_named("write") => {
-                let key = keys.of(key);
-                let step = match value(written) {
-                    Some(value) => Step::Write(key, value),
-                    None => Step::Delete(key),
-                };
-                (step, StepReply::Done)
-            }
-            [what, key] | [what, key, Edn::Nil] if what.is_named("delete") => {
-                (Step::Delete(keys.of(key)), StepReply::Done)
-            }
-            _ => return Err(raw.malformed(EXPECTED, step)),
-        };
-        then.push(step);
-        results.push(result);
+
+    let mut then = Vec::with_capacity(steps.len());
+    let mut results = Vec::with_capacity(steps.len());
+    for form in *steps {
+        if let Some((step, result)) = step(raw, form, keys, nil_read)? {
+            then.push(step);
+            results.push(result);
+        }
     }
-    let outcome = match is_ok {
-        true => Outcome::Ok(Reply::Transacted { succeeded: true, results }),
-        false => no_answer(raw),
-    };
-    Ok((Op::transaction(then), outcome))
+    Ok((Op::transaction(then), outcome(raw, Reply::Transacted { succeeded: true, results })))
+}
+
+/// Converts a step and its result; `None` for a read whose result is unknown.
+fn step(
+    raw: &RawOperation<'_>,
+    form: &Edn<'_>,
+    keys: &mut Keys,
+    nil_read: NilRead,
+) -> Result<Option<(Step, StepReply)>, HistoryError> {
+    // A step is `[function key value]`. A read or a delete may omit the value.
+    let parts = form.items();
+
+    Ok(Some(match parts {
+        [what, key] | [what, key, _] if what.is_named("r") || what.is_named("read") => {
+            let seen = parts.get(2).and_then(value_of);
+            let nil_is_unknown = what.is_named("read") && nil_read == NilRead::Unknown;
+            if raw.is_ok() && seen.is_none() && nil_is_unknown {
+                return Ok(None);
+            }
+            (Step::Read(keys.intern(key)), StepReply::Read(seen))
+        }
+        [what, key, written] if what.is_named("w") || what.is_named("write") => {
+            let key = keys.intern(key);
+            match value_of(written) {
+                Some(value) => (Step::Write(key, value), StepReply::Done),
+                None => (Step::Delete(key), StepReply::Done),
+            }
+        }
+        [what, key] | [what, key, Edn::Nil] if what.is_named("delete") => {
+            (Step::Delete(keys.intern(key)), StepReply::Done)
+        }
+        _ => return Err(raw.malformed(EXPECTED, form)),
+    }))
 }

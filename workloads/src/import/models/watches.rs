@@ -13,43 +13,41 @@ use super::value_or_nil;
 use crate::checker::streams::watches::{Action, Change, Operation, Span};
 use crate::history::HistoryError;
 use crate::import::edn::Edn;
-use crate::import::events::{Completion, RawOperation};
+use crate::import::events::RawOperation;
 
 /// The error that a client records when it sees an older revision after a newer one.
 const BACKWARDS: &str = "nonmonotonic-watch";
 
 /// Converts a write or a watch.
 pub(super) fn operation(raw: &RawOperation<'_>) -> Result<Operation, HistoryError> {
-    let what = match raw.function {
+    let action = match raw.function {
         "write" => Action::Write(Change::Value(value_or_nil(&raw.argument))),
-        "watch" | "final-watch" => {
-            let answer = match &raw.end {
-                Completion::Ok(answer) => answer,
-                _ => &Edn::Nil,
-            };
-            let seen = match answer.get("log").unwrap_or(answer) {
-                Edn::Nil => Vec::new(),
-                Edn::Sequence(values) => {
-                    values.iter().map(value_or_nil).map(Change::Value).collect()
-                }
-                _ => {
-                    let expected = "what was seen, such as {:revision 4, :log [1 2]}";
-                    return Err(raw.malformed(expected, answer));
-                }
-            };
-            let revision = match answer.get("revision") {
-                Some(Edn::Int(revision)) => Some(*revision),
-                _ => None,
-            };
-            let is_backwards = raw.error.as_ref().is_some_and(|error| error.contains(BACKWARDS));
-            let span = Span::Resumed { revision, is_backwards };
-            Action::Watch { seen, span, is_final: raw.function == "final-watch" }
-        }
+        "watch" | "final-watch" => watch(raw)?,
         _ => {
             let expected = "a function of a watched key: write, watch or final-watch";
             return Err(raw.malformed(expected, &raw.argument));
         }
     };
-    let RawOperation { client, began, ended, .. } = *raw;
-    Ok(Operation { client, began, ended, is_failed: raw.end == Completion::Fail, what })
+    Ok(raw.to_observation(action))
+}
+
+/// Converts a watch. Without an answer, it has seen nothing.
+fn watch(raw: &RawOperation<'_>) -> Result<Action, HistoryError> {
+    let answer = raw.answer().unwrap_or(Edn::Nil);
+    let seen = match answer.get("log").unwrap_or(&answer) {
+        Edn::Nil => Vec::new(),
+        Edn::Sequence(values) => values.iter().map(value_or_nil).map(Change::Value).collect(),
+        _ => {
+            let expected = "what was seen, such as {:revision 4, :log [1 2]}";
+            return Err(raw.malformed(expected, &answer));
+        }
+    };
+
+    let revision = match answer.get("revision") {
+        Some(Edn::Int(revision)) => Some(*revision),
+        _ => None,
+    };
+    let is_backwards = raw.error.is_some_and(|error| error.contains(BACKWARDS));
+    let span = Span::Resumed { revision, is_backwards };
+    Ok(Action::Watch { seen, span, is_final: raw.function == "final-watch" })
 }

@@ -1,0 +1,216 @@
+//! Matches each completion to its invocation, one event at a time.
+
+use bumpalo::Bump;
+
+use super::client_event::{ClientEvent, Process, client_function, event_type};
+use super::processes::{ProcessState, Processes};
+use super::sessions::SessionTracker;
+use super::{FileSummary, RawOperation};
+use crate::history::{HistoryError, Micros, Timestamp};
+use crate::import::Remark;
+use crate::import::answers::ResponseSummary;
+use crate::import::edn::{Edn, Notation};
+use crate::import::forms::{Event, FileEnd, Position};
+use crate::import::indices::{IndexDisorder, Indices};
+use crate::import::options::{Choices, EventOrder};
+use crate::import::timeline::{self, TimeOrderCheck, Timeline};
+
+/// The state for matching completions to invocations.
+pub(super) struct Pairing<'c> {
+    notation: Notation,
+    choices: &'c Choices<'c>,
+    answers: ResponseSummary,
+    processes: Processes,
+    sessions: SessionTracker,
+    indices: Indices,
+    clock: EventClock,
+    /// Notes on how the events were interpreted.
+    remarks: Vec<Remark>,
+    /// Holds the forms of the current operation.
+    arena: Bump,
+}
+
+impl<'c> Pairing<'c> {
+    pub(super) fn new(notation: Notation, choices: &'c Choices<'c>) -> Self {
+        Pairing {
+            notation,
+            choices,
+            answers: ResponseSummary::default(),
+            processes: Processes::default(),
+            sessions: SessionTracker::new(choices.get()),
+            indices: Indices::default(),
+            clock: EventClock { counts_lines: true, ..EventClock::default() },
+            remarks: Vec::new(),
+            arena: Bump::new(),
+        }
+    }
+
+    /// Processes an event, and emits the operation that it completes.
+    pub(super) fn pair(
+        &mut self,
+        position: Position,
+        event: &Event<'_>,
+        emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
+    ) -> Result<(), HistoryError> {
+        let error = match self.take(position, event) {
+            Ok(Some(raw)) => return emit(&raw),
+            Ok(None) => return Ok(()),
+            Err(error) => error,
+        };
+        Err(self.root_cause(error))
+    }
+
+    /// Sorts the buffered events by time, and processes them all.
+    pub(super) fn pair_in_time_order(
+        &mut self,
+        timeline: Timeline<'_>,
+        emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
+    ) -> Result<(), HistoryError> {
+        self.clock.counts_lines = false;
+        if timeline.is_one_moment() {
+            let why = "all operations have the same times, so the file does not show their order";
+            self.remarks.push(Remark::NoPass(why.to_string()));
+        }
+
+        for (position, event) in timeline.sorted() {
+            self.pair(position, &event, emit)?;
+        }
+
+        let order = "that of their times; a \"line\" below is the number of an event in this order";
+        self.remarks.push(Remark::Order(order.to_string()));
+        Ok(())
+    }
+
+    /// Runs the checks that need the whole file, and emits the operations that never completed.
+    pub(super) fn finish(
+        mut self,
+        end: FileEnd,
+        emit: &mut impl FnMut(&RawOperation<'_>) -> Result<(), HistoryError>,
+    ) -> Result<FileSummary, HistoryError> {
+        if let Some(error) = self.processes.missing_completion() {
+            return Err(self.root_cause(error));
+        }
+
+        let mut remarks = self.remarks;
+        remarks.extend(self.indices.finish()?.map(Remark::Order));
+        self.clock.report_contradiction(self.choices, &mut remarks);
+        self.sessions.report_assumptions(self.choices, &mut remarks);
+        if self.clock.lacks_times {
+            remarks.push(Remark::NoTimes);
+        }
+
+        for mut raw in self.processes.open_operations(self.notation, &self.arena) {
+            self.answers.take(&mut raw, self.choices, &self.arena)?;
+            emit(&raw)?;
+        }
+
+        Ok(FileSummary {
+            are_enclosed: end.are_enclosed,
+            cut_off: end.cut_off,
+            remarks,
+            renumbering: self.sessions.into_renumbering(),
+            answers: self.answers,
+        })
+    }
+
+    /// Returns the error to report. Misordered indices are the best explanation for events that do
+    /// not match.
+    fn root_cause(&mut self, error: HistoryError) -> HistoryError {
+        self.indices.disorder.take().map_or(error, IndexDisorder::into_error)
+    }
+
+    /// Processes an event. Returns the operation that it completes.
+    fn take<'a>(
+        &'a mut self,
+        position: Position,
+        fields: &Event<'a>,
+    ) -> Result<Option<RawOperation<'a>>, HistoryError> {
+        let process = Process::from_event(position, fields)?;
+        let ProcessState { session, open, last_index } = self.processes.state_of(process);
+        if let Some(Edn::Int(index)) = fields.index {
+            // Events without `:process` may come from several processes.
+            let previous = if process == Process::Unnamed { None } else { *last_index };
+            self.indices.take(position, index, previous);
+            *last_index = Some(index);
+        }
+
+        let kind = event_type(position, fields)?;
+        let is_open = open.latest.is_some();
+        let Some(function) = client_function(position, fields, process, kind, is_open)? else {
+            return Ok(None);
+        };
+        let stamp = self.clock.stamp(position, kind == "invoke", fields);
+        let event = ClientEvent { position, process, kind, function, stamp, fields };
+
+        self.sessions.detach_indeterminate(session, &event);
+        if event.is_invocation() {
+            self.sessions.begin_operation(session, open, &event)?;
+            return Ok(None);
+        }
+
+        let end = event.completion()?;
+        self.arena.reset();
+        let mut raw = match open.take_completed(&event, self.notation, &self.arena)? {
+            Some(raw) => raw,
+            None => self.sessions.infer_invocation(session, &event)?,
+        };
+
+        event.complete(&mut raw, end, &self.arena)?;
+        self.answers.take(&mut raw, self.choices, &self.arena)?;
+        self.sessions.end_operation(session, &mut raw, &event);
+        Ok(Some(raw))
+    }
+}
+
+/// Gives each client event a sequence number and a time.
+#[derive(Default)]
+struct EventClock {
+    /// The sequence number of the last event.
+    last: u64,
+    /// Whether sequence numbers follow line numbers.
+    counts_lines: bool,
+    /// Whether any event lacks a time.
+    lacks_times: bool,
+    time_order: TimeOrderCheck,
+}
+
+impl EventClock {
+    /// Returns the sequence number and the time of the next event.
+    fn stamp(&mut self, position: Position, is_invocation: bool, event: &Event<'_>) -> Timestamp {
+        // Line order is event order, but two events on one line need distinct sequence numbers.
+        self.last += 1;
+        if self.counts_lines {
+            self.last = self.last.max(position.line);
+        }
+
+        self.time_order.take(position, is_invocation, event.moment().and_then(timeline::time));
+        let at = match event.time {
+            Some(Edn::Int(nanoseconds)) => Micros(u64::try_from(nanoseconds).unwrap_or(0) / 1000),
+            _ => {
+                self.lacks_times = true;
+                Micros(self.last * 1000)
+            }
+        };
+        Timestamp { seq: self.last, at }
+    }
+
+    /// Reports the ambiguity if `:time` contradicts the order of the lines.
+    fn report_contradiction(&self, choices: &Choices<'_>, remarks: &mut Vec<Remark>) {
+        let Some(line) = self.time_order.contradiction else { return };
+        choices.ask::<EventOrder>(line);
+        let order = format!("that of the lines, although :time runs backwards in line {line}");
+        remarks.push(Remark::Order(order));
+
+        // Without all times the file cannot be judged in time order, so the two orders cannot be
+        // compared.
+        if let Some(untimed) = self.time_order.untimed
+            && choices.options.order.is_none()
+        {
+            let why = format!(
+                "in line {line} :time contradicts the order of the lines, and line {untimed} has no \
+                 time; if the lines are in order, say so with --order lines"
+            );
+            remarks.extend([Remark::NoPass(why.clone()), Remark::NoProof(why)]);
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! Gives each operation a number and a client, and infers when it began if the file has no
+//! invocations.
+
+use super::processes::{Invocation, OpenOperations, Session};
+use super::{ClientEvent, Completion, Process, RawOperation};
+use crate::history::{HistoryError, Micros, Timestamp};
+use crate::import::Remark;
+use crate::import::answers;
+use crate::import::clients::{ClientRenumbering, Clients};
+use crate::import::edn::Edn;
+use crate::import::forms::{ConsumerFields, Event, Position};
+use crate::import::options::{Choices, Sessions};
+use crate::operation::ClientId;
+
+/// The maximum number of operations. All are held in memory, and their IDs must fit into 32 bits.
+const OPERATIONS_MAX: usize = 100_000_000;
+
+/// The first sequence number of the completions in a completions-only history. Each line has three:
+/// the invocation of a final read, the completion, and the invocation of the process's next
+/// operation.
+const COMPLETIONS_BASE: u64 = OPERATIONS_MAX as u64;
+
+/// Returns the sequence number of a line's completion in a completions-only history.
+fn completion_seq(line: u64) -> u64 {
+    COMPLETIONS_BASE + 3 * line + 1
+}
+
+/// Returns the line of the event with a sequence number.
+pub(crate) fn line(seq: u64) -> u64 {
+    if seq > COMPLETIONS_BASE { (seq - COMPLETIONS_BASE) / 3 } else { seq }
+}
+
+/// Groups the operations of all processes into sessions, and remembers what it had to assume.
+pub(super) struct SessionTracker {
+    /// The value of `--sessions`.
+    mode: Sessions,
+    /// The number of operations so far.
+    count: usize,
+    clients: Clients,
+    /// Set if the first event is a completion. Either the history has only completions, or its
+    /// start is missing; a later invocation shows the latter and raises this error.
+    completions_only: Option<HistoryError>,
+    /// In a completions-only history, the first line that is not the first of its process.
+    second_completion: Option<u64>,
+    /// In a completions-only history, the last completion of any process.
+    last_end: Option<Timestamp>,
+    /// In a completions-only history, the first line whose operation is assumed to overlap its
+    /// predecessor.
+    assumed_overlap: Option<u64>,
+    /// The first process that continued its session after an indeterminate operation.
+    continued_after_info: Option<String>,
+    /// The first process that had several operations open at once.
+    overlapping: Option<String>,
+}
+
+impl SessionTracker {
+    pub(super) fn new(mode: Sessions) -> Self {
+        SessionTracker {
+            mode,
+            count: 0,
+            clients: Clients::default(),
+            completions_only: None,
+            second_completion: None,
+            last_end: None,
+            assumed_overlap: None,
+            continued_after_info: None,
+            overlapping: None,
+        }
+    }
+
+    /// If the event begins an operation after an indeterminate one, moves the latter to a client of
+    /// its own: it may still take effect, and a client has one open operation at a time.
+    pub(super) fn detach_indeterminate(
+        &mut self,
+        session: &mut Session,
+        event: &ClientEvent<'_, '_>,
+    ) {
+        let begins_operation = event.is_invocation() || self.completions_only.is_some();
+        if begins_operation && let Some(number) = session.indeterminate.take() {
+            self.clients.detach(number);
+            self.continued_after_info.get_or_insert_with(|| event.process.to_string());
+        }
+    }
+
+    /// Opens the operation that an event invokes.
+    pub(super) fn begin_operation(
+        &mut self,
+        session: &mut Session,
+        open: &mut OpenOperations,
+        event: &ClientEvent<'_, '_>,
+    ) -> Result<(), HistoryError> {
+        if let Some(error) = self.completions_only.take() {
+            return Err(error);
+        }
+
+        if let Some(earlier) = open.latest.take() {
+            self.overlapping.get_or_insert_with(|| event.process.to_string());
+            open.overlaps.put_aside(earlier, &mut open.arguments, event.position)?;
+        }
+
+        // A client has one open operation at a time.
+        let client = if open.overlaps.is_empty() {
+            self.client_of(session, event.process)
+        } else {
+            self.clients.next(event.process)
+        };
+        let number = self.allocate_number(event.position)?;
+        open.arguments.replace(event.function, event.fields);
+        open.latest = Some(Invocation::new(event, client, number));
+        Ok(())
+    }
+
+    /// Returns the open operation for a completion without an invocation. Fails unless the history
+    /// has only completions.
+    pub(super) fn infer_invocation<'a>(
+        &mut self,
+        session: &mut Session,
+        event: &ClientEvent<'_, 'a>,
+    ) -> Result<RawOperation<'a>, HistoryError> {
+        self.expect_completions_only(event)?;
+        expect_no_other_times(event.position, event.fields)?;
+
+        let number = self.allocate_number(event.position)?;
+        if event.process == Process::Unnamed || self.mode == Sessions::None {
+            // The operation is a session of its own.
+            session.client = Some(ClientId(number as u32));
+            session.last_end = None;
+        }
+        let client = self.client_of(session, event.process);
+
+        let predecessor = self.record_completion(session, event);
+        Ok(without_invocation(event, client, number, predecessor))
+    }
+
+    /// Sets when an operation ended, if its outcome is known, and decides whether its session
+    /// continues.
+    pub(super) fn end_operation(
+        &self,
+        session: &mut Session,
+        raw: &mut RawOperation<'_>,
+        event: &ClientEvent<'_, '_>,
+    ) {
+        let has_only_completions = self.completions_only.is_some();
+        let seq = event.stamp.seq;
+        let ended = if has_only_completions { completion_seq(seq) } else { seq };
+        raw.ended = if raw.is_indeterminate() { None } else { Some(ended) };
+
+        // An operation that overlapped others of its process has its own client.
+        if session.client != Some(raw.client) {
+            return;
+        }
+
+        let is_unknown = raw.end == Completion::Info;
+        let connects_again =
+            is_unknown && (self.mode == Sessions::UntilInfo || answers::has_position(raw));
+        let is_own_session = self.mode == Sessions::None
+            || (has_only_completions && event.process == Process::Unnamed);
+        if is_own_session || connects_again {
+            session.client = None;
+        } else if is_unknown && !answers::is_read_only(raw) {
+            session.indeterminate = Some(raw.number);
+        }
+    }
+
+    /// Reports what was assumed about the order of the operations and about their clients.
+    pub(super) fn report_assumptions(&self, choices: &Choices<'_>, remarks: &mut Vec<Remark>) {
+        if self.completions_only.is_some() {
+            let order = "that in which operations ended, as nothing says when they began";
+            remarks.push(Remark::Order(order.to_string()));
+            if let Some(line) = self.second_completion {
+                choices.ask::<Sessions>(line);
+            }
+            if let Some(line) = self.assumed_overlap {
+                choices.ask_serial(line);
+            }
+        }
+
+        if let Some(process) = &self.overlapping {
+            remarks.push(Remark::Clients(format!(
+                "{process} had several operations open at once, so each of them counts as a client"
+            )));
+        }
+        if let Some(process) = &self.continued_after_info {
+            remarks.push(Remark::Clients(format!(
+                "{process} goes on after an operation of unknown outcome and stays one session; if it \
+                 connected again, say so with --sessions until-info"
+            )));
+        }
+    }
+
+    pub(super) fn into_renumbering(self) -> ClientRenumbering {
+        self.clients.renumbering()
+    }
+
+    /// Returns the client of a session, which is allocated at the session's first operation.
+    fn client_of(&mut self, session: &mut Session, process: Process<'_>) -> ClientId {
+        *session.client.get_or_insert_with(|| self.clients.next(process))
+    }
+
+    /// Allocates the next operation number.
+    fn allocate_number(&mut self, position: Position) -> Result<usize, HistoryError> {
+        if self.count == OPERATIONS_MAX {
+            return Err(position.malformed(format!("more than {OPERATIONS_MAX} operations")));
+        }
+        self.count += 1;
+        Ok(self.count - 1)
+    }
+
+    /// Accepts a completion without an invocation only if the first client event was one too.
+    fn expect_completions_only(&mut self, event: &ClientEvent<'_, '_>) -> Result<(), HistoryError> {
+        if self.completions_only.is_some() {
+            return Ok(());
+        }
+
+        let process = event.process;
+        let error = event.position.malformed(format!(
+            "{process} ends an operation that it has not begun; help: a line before this one \
+             may be missing"
+        ));
+        if self.count > 0 {
+            return Err(error);
+        }
+        self.completions_only = Some(error);
+        Ok(())
+    }
+
+    /// Records a completion without an invocation. Returns the earlier completion at which its
+    /// operation is assumed to have begun.
+    fn record_completion(
+        &mut self,
+        session: &mut Session,
+        event: &ClientEvent<'_, '_>,
+    ) -> Option<Timestamp> {
+        let previous_of_process = session.last_end.replace(event.stamp);
+        let previous_of_file = self.last_end.replace(event.stamp);
+        if previous_of_process.is_some() {
+            self.second_completion.get_or_insert(event.position.line);
+        }
+
+        if self.mode == Sessions::Serial {
+            return previous_of_file;
+        }
+        if previous_of_process != previous_of_file {
+            self.assumed_overlap.get_or_insert(event.position.line);
+        }
+        previous_of_process
+    }
+}
+
+/// Builds the open operation for a completion without an invocation. It begins just after
+/// `predecessor`, or else at the start of the file. A final read begins just before it ends.
+fn without_invocation<'a>(
+    event: &ClientEvent<'_, 'a>,
+    client: ClientId,
+    number: usize,
+    predecessor: Option<Timestamp>,
+) -> RawOperation<'a> {
+    let (began, invoked_at) = match predecessor {
+        _ if event.is_final() => (completion_seq(event.stamp.seq) - 1, event.stamp.at),
+        Some(Timestamp { seq, at }) => (completion_seq(seq) + 1, at),
+        None => (number as u64, Micros(0)),
+    };
+
+    RawOperation {
+        client,
+        position: event.position,
+        function: event.function,
+        key: None,
+        argument: event.value(),
+        repeats_result: false,
+        end: Completion::Open,
+        end_position: None,
+        error: None,
+        error_value: Edn::Nil,
+        consumer: ConsumerFields::default(),
+        is_final: false,
+        number,
+        began,
+        ended: None,
+        invoked_at,
+        completed_at: event.stamp.at,
+    }
+}
+
+/// Rejects a completion without an invocation whose unknown fields look like start and end times.
+/// Ignoring them would make all operations overlap, and nearly every history would pass.
+fn expect_no_other_times(position: Position, event: &Event<'_>) -> Result<(), HistoryError> {
+    let time = event.time.map(|_| &b"time"[..]);
+    let mut names = time.into_iter().chain(event.unknown_numbers.into_iter().flatten());
+    let (Some(first), Some(second)) = (names.next(), names.next()) else { return Ok(()) };
+
+    let [first, second] = [first, second].map(String::from_utf8_lossy);
+    Err(position.malformed(format!(
+        "this operation has no invocation, and it is not known whether :{first} and :{second} say when it \
+         ran; help: name the times of invocation and completion :start and :end, or remove the fields"
+    )))
+}
