@@ -333,8 +333,9 @@ pub trait Store: Send + Sync + 'static {
 /// The number of redirects that one operation follows. Nodes that disagree can redirect in a circle.
 const REDIRECTS_MAX: usize = 5;
 
+/// A line of the input: an operation, and where to send it.
 #[derive(Deserialize)]
-struct Request {
+struct OperationRequest {
     id: u64,
     node: String,
     /// The connection string to use instead of `node`, which then only identifies the client.
@@ -365,7 +366,7 @@ impl Route {
     /// that it announces. The history will name that node, unless the operation visits another one later.
     pub fn visit(&mut self, node: &str) -> Option<String> {
         let is_meant =
-            |one: &&Node| one.name == node || one.addresses.iter().any(|own| own == node);
+            |known: &&Node| known.name == node || known.addresses.iter().any(|own| own == node);
         let node = self.nodes.iter().find(is_meant)?;
         self.last = Some(node.name.clone());
         Some(node.proxy.clone())
@@ -377,69 +378,102 @@ pub async fn serve(store: impl Store) {
     let store = Arc::new(store);
     let mut clients = HashMap::new();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
+
     while let Ok(Some(line)) = lines.next_line().await {
-        let request: Request = serde_json::from_str(&line).unwrap_or_else(|error| {
-            // A connection string can contain a password.
-            let shown = if line.contains("\"url\"") { "a request" } else { &line };
-            panic!("cannot parse {shown}: {error}")
-        });
+        let request = parse_request(&line);
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
+
+        // Each address has its own task, so that a slow operation holds up no other client.
         let client = clients.entry(request.node.clone()).or_insert_with(|| {
             let (client, requests) = mpsc::unbounded_channel();
-            tokio::spawn(answer(store.clone(), requests));
+            tokio::spawn(serve_client(store.clone(), requests));
             client
         });
         client.send((request, deadline)).expect("a client does not end");
     }
 }
 
+fn parse_request(line: &str) -> OperationRequest {
+    serde_json::from_str(line).unwrap_or_else(|error| {
+        // A connection string can contain a password.
+        let shown = if line.contains("\"url\"") { "a request" } else { line };
+        panic!("cannot parse {shown}: {error}")
+    })
+}
+
 /// Answers all requests for one address.
-async fn answer<S: Store>(
+async fn serve_client<S: Store>(
     store: Arc<S>,
-    mut requests: mpsc::UnboundedReceiver<(Request, Instant)>,
+    mut requests: mpsc::UnboundedReceiver<(OperationRequest, Instant)>,
 ) {
     let mut connections = HashMap::new();
     while let Some((request, deadline)) = requests.recv().await {
-        let Request { id, node, url, nodes, operation, .. } = request;
+        let OperationRequest { id, node, url, nodes, operation, .. } = request;
+        let address = url.unwrap_or(node);
         let mut route = Route { nodes, last: None };
-        let mut redirects: Vec<(String, String)> = Vec::new();
-        let mut answer = loop {
-            let (address, reason) = match redirects.last() {
-                Some((proxy, reason)) => (proxy, Some(reason.as_str())),
-                None => (url.as_ref().unwrap_or(&node), None),
-            };
-            let connection = connections.entry(address.clone()).or_insert(None);
-            let operation = operation.clone();
-            break match connect_and_execute(
-                &*store, address, connection, operation, &mut route, reason, deadline,
-            )
-            .await
-            {
-                Ok(answer) => answer,
-                Err(OpError::Failed(why)) => json!({ "failed": why }),
-                Err(OpError::Malformed(text)) => json!({ "malformed": text }),
-                Err(OpError::NoReplica) => json!({ "no_replica": true }),
-                Err(OpError::Unknown(why)) => {
-                    // A late answer would be mistaken for that of the next operation.
-                    *connection = None;
-                    json!({ "unknown": why })
-                }
-                Err(OpError::Redirect { to, reason }) => {
-                    match (redirects.len() < REDIRECTS_MAX).then(|| route.visit(&to)).flatten() {
-                        Some(proxy) => {
-                            redirects.push((proxy, reason));
-                            continue;
-                        }
-                        _ => json!({ "failed": reason }),
-                    }
-                }
-            };
-        };
+        let outcome = execute_with_redirects(
+            &*store,
+            &mut connections,
+            address,
+            operation,
+            &mut route,
+            deadline,
+        )
+        .await;
+
+        let mut answer = outcome.unwrap_or_else(error_answer);
         answer["id"] = id.into();
         if let Some(last) = route.last {
             answer["by"] = last.into();
         }
         println!("{answer}");
+    }
+}
+
+/// Executes an operation at `address`, and then at each node that it is redirected to.
+/// `connections` has the client's connection to each address, if it is open.
+async fn execute_with_redirects<S: Store>(
+    store: &S,
+    connections: &mut HashMap<String, Option<S::Connection>>,
+    mut address: String,
+    operation: Operation,
+    route: &mut Route,
+    deadline: Instant,
+) -> Result<Json, OpError> {
+    let mut redirects = 0;
+    let mut redirect_reason: Option<String> = None;
+    loop {
+        let connection = connections.entry(address.clone()).or_insert(None);
+        let operation = operation.clone();
+        let redirect = redirect_reason.as_deref();
+        let outcome =
+            connect_and_execute(store, &address, connection, operation, route, redirect, deadline)
+                .await;
+
+        match outcome {
+            Err(OpError::Redirect { to, reason }) if redirects < REDIRECTS_MAX => {
+                let Some(proxy) = route.visit(&to) else { return Err(OpError::Failed(reason)) };
+                address = proxy;
+                redirect_reason = Some(reason);
+                redirects += 1;
+            }
+            Err(OpError::Unknown(why)) => {
+                // A late answer would be mistaken for that of the next operation.
+                *connection = None;
+                return Err(OpError::Unknown(why));
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Converts an error to its answer. A redirect that was not followed is a definite failure.
+fn error_answer(error: OpError) -> Json {
+    match error {
+        OpError::Failed(why) | OpError::Redirect { reason: why, .. } => json!({ "failed": why }),
+        OpError::Malformed(text) => json!({ "malformed": text }),
+        OpError::NoReplica => json!({ "no_replica": true }),
+        OpError::Unknown(why) => json!({ "unknown": why }),
     }
 }
 
@@ -456,36 +490,37 @@ async fn connect_and_execute<S: Store>(
 ) -> Result<Json, OpError> {
     connection.take_if(|connection| !store.is_usable(connection));
     if connection.is_none() {
-        let connected = timeout_at(deadline, store.connect(node)).await;
-        let late = |_| Err(OpError::Failed("timeout".to_string()));
-        let connected = connected.unwrap_or_else(late).map_err(|error| {
-            let (OpError::Failed(why) | OpError::Unknown(why) | OpError::Malformed(why)) = error
-            else {
-                return error;
-            };
-            OpError::Failed(match operation {
-                // The user reads this when a cluster does not start.
-                Operation::Status {}
-                | Operation::Prepare {}
-                | Operation::Cleanup {}
-                | Operation::Initiate { .. } => {
-                    format!("cannot connect: {why}")
-                }
-                // The reason that splitbrain itself uses for this case.
-                _ => "not-sent".to_string(),
-            })
-        })?;
-        *connection = Some(connected);
+        let attempt = timeout_at(deadline, store.connect(node)).await;
+        let connected = attempt.unwrap_or_else(|_| Err(OpError::Failed("timeout".to_string())));
+        *connection = Some(connected.map_err(|error| connect_failure(error, &operation))?);
     }
     let connected = connection.as_mut().expect("it is connected");
+
     let done = match redirect {
         Some(reason) => {
             timeout_at(deadline, store.execute_redirected(connected, operation, reason)).await
         }
         None => timeout_at(deadline, store.execute_routed(connected, operation, route)).await,
     };
-    let late = |_| Err(OpError::Unknown("timeout".to_string()));
-    let mut answer = done.unwrap_or_else(late)?;
+
+    let mut answer = done.unwrap_or_else(|_| Err(OpError::Unknown("timeout".to_string())))?;
     answer["ok"] = true.into();
     Ok(answer)
+}
+
+/// Converts an error of [`Store::connect`] to a definite failure, because nothing was sent.
+fn connect_failure(error: OpError, operation: &Operation) -> OpError {
+    let (OpError::Failed(why) | OpError::Unknown(why) | OpError::Malformed(why)) = error else {
+        return error;
+    };
+
+    OpError::Failed(match operation {
+        // The user reads this when a cluster does not start.
+        Operation::Status {}
+        | Operation::Prepare {}
+        | Operation::Cleanup {}
+        | Operation::Initiate { .. } => format!("cannot connect: {why}"),
+        // The reason that splitbrain itself uses for this case.
+        _ => "not-sent".to_string(),
+    })
 }

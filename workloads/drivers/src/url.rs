@@ -153,6 +153,7 @@ impl<D: Database> Connection<D> {
         }
     }
 
+    /// Handles the status, the setup and the cleanup, and passes all else to the database.
     async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
         match operation {
             Operation::Status {} => {

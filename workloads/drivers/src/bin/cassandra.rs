@@ -51,7 +51,8 @@ impl Store for Cassandra {
 
     async fn connect(&self, node: &str) -> Result<TransportTcp, OpError> {
         let (keyspace, _) = tokio::sync::watch::channel(None);
-        let (queued_requests, no_delay) = (1, true);
+        let queued_requests = 1;
+        let no_delay = true;
         let manager = TcpConnectionManager::new(
             Arc::new(NoneAuthenticatorProvider),
             Arc::new(KeyspaceHolder::new(keyspace)),
@@ -71,14 +72,8 @@ impl Store for Cassandra {
     ) -> Result<Json, OpError> {
         match operation {
             Operation::Read { key, consistency, is_final } => {
-                let cql = format!("SELECT value FROM splitbrain.kv WHERE key = {}", quote(&key));
-                let request = match consistency {
-                    Consistency::Local => node_local(&cql),
-                    _ if self.lwt => query(&cql, Level::Serial, None),
-                    _ if is_final => query(&cql, Level::All, None),
-                    _ => query(&cql, self.reads, None),
-                };
-                Ok(json!({ "value": value(send(node, &request).await?.as_ref())? }))
+                let row = send(node, &self.read_request(&key, consistency, is_final)).await?;
+                Ok(json!({ "value": value(row.as_ref())? }))
             }
             Operation::Write { key, value } => self.write(node, &update(&key, value)).await,
             Operation::Delete { key } => {
@@ -99,22 +94,37 @@ impl Store for Cassandra {
                 node.write_envelope(&Envelope::new_req_options(PROTOCOL), false).await?;
                 Ok(json!({}))
             }
-            Operation::Prepare {} => {
-                for cql in &self.schema {
-                    send(node, &query(cql, Level::One, None)).await?;
-                }
-                // This succeeds once the node sees all others as up, and all have the table.
-                let cql = "SELECT value FROM splitbrain.kv WHERE key = 'prepare'";
-                send(node, &query(cql, Level::All, None)).await?;
-                // A node's first write is slow, because the JVM loads classes.
-                self.write(node, &update("prepare", 0)).await
-            }
+            Operation::Prepare {} => self.prepare(node).await,
             other => Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         }
     }
 }
 
 impl Cassandra {
+    /// Creates the schema, and succeeds when the cluster is ready for the load.
+    async fn prepare(&self, node: &TransportTcp) -> Result<Json, OpError> {
+        for cql in &self.schema {
+            send(node, &query(cql, Level::One, None)).await?;
+        }
+
+        // This succeeds once the node sees all others as up, and all have the table.
+        let cql = "SELECT value FROM splitbrain.kv WHERE key = 'prepare'";
+        send(node, &query(cql, Level::All, None)).await?;
+
+        // A node's first write is slow, because the JVM loads classes.
+        self.write(node, &update("prepare", 0)).await
+    }
+
+    fn read_request(&self, key: &str, consistency: Consistency, is_final: bool) -> Envelope {
+        let cql = format!("SELECT value FROM splitbrain.kv WHERE key = {}", quote(key));
+        match consistency {
+            Consistency::Local => node_local(&cql),
+            _ if self.lwt => query(&cql, Level::Serial, None),
+            _ if is_final => query(&cql, Level::All, None),
+            _ => query(&cql, self.reads, None),
+        }
+    }
+
     /// Executes an `UPDATE` or a `DELETE` that has no condition.
     async fn write(&self, node: &TransportTcp, cql: &str) -> Result<Json, OpError> {
         if self.lwt {
@@ -194,6 +204,31 @@ fn value(row: Option<&Row>) -> Result<Option<i64>, OpError> {
     row.by_name("value").map_err(|error| OpError::Malformed(error.to_string()))
 }
 
+/// Returns the statements that create the keyspace and the table.
+fn schema(replicas: &str, read_repair: &str, gc_grace_seconds: &str) -> [String; 2] {
+    let keyspace = format!(
+        "CREATE KEYSPACE IF NOT EXISTS splitbrain \
+         WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}}"
+    );
+    // With a fixed ID, two nodes that both create the table create the same one.
+    let table = format!(
+        "CREATE TABLE IF NOT EXISTS splitbrain.kv (key text PRIMARY KEY, value bigint) \
+         WITH ID = '00000000-0000-4000-8000-000000000001' \
+         AND read_repair = {} AND gc_grace_seconds = {gc_grace_seconds}",
+        quote(read_repair)
+    );
+    [keyspace, table]
+}
+
+fn parse_level(name: &str) -> Level {
+    match name {
+        "one" => Level::One,
+        "quorum" => Level::Quorum,
+        "all" => Level::All,
+        _ => usage(USAGE),
+    }
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -201,33 +236,18 @@ async fn main() {
         Some([_, value]) => value.as_str(),
         _ => usage(USAGE),
     };
-    let level = |name| match option(name) {
-        "one" => Level::One,
-        "quorum" => Level::Quorum,
-        "all" => Level::All,
-        _ => usage(USAGE),
-    };
+
     let client_timestamps = match option("--timestamps") {
         "client" => true,
         "server" => false,
         _ => usage(USAGE),
     };
-    let schema = [
-        format!(
-            "CREATE KEYSPACE IF NOT EXISTS splitbrain \
-             WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}}",
-            option("--replicas")
-        ),
-        // With a fixed ID, two nodes that both create the table create the same one.
-        format!(
-            "CREATE TABLE IF NOT EXISTS splitbrain.kv (key text PRIMARY KEY, value bigint) \
-             WITH ID = '00000000-0000-4000-8000-000000000001' \
-             AND read_repair = {} AND gc_grace_seconds = {}",
-            quote(option("--read-repair")),
-            option("--gc-grace")
-        ),
-    ];
-    let (reads, writes) = (level("--reads"), level("--writes"));
-    let lwt = option("--lwt").parse().unwrap_or_else(|_| usage(USAGE));
-    serve(Cassandra { reads, writes, lwt, client_timestamps, schema }).await;
+    let store = Cassandra {
+        reads: parse_level(option("--reads")),
+        writes: parse_level(option("--writes")),
+        lwt: option("--lwt").parse().unwrap_or_else(|_| usage(USAGE)),
+        client_timestamps,
+        schema: schema(option("--replicas"), option("--read-repair"), option("--gc-grace")),
+    };
+    serve(store).await;
 }

@@ -59,20 +59,15 @@ impl Store for Consul {
     }
 
     async fn execute(&self, agent: &mut Agent, operation: Operation) -> Result<Json, OpError> {
-        let is_final = operation.is_final();
-        let mode = |consistency| match consistency {
-            Consistency::Local => "stale",
-            _ if is_final => CONSISTENT,
-            _ => self.read_mode,
-        };
         match operation {
-            Operation::Read { key, consistency, .. }
-            | Operation::ReadGuarded { resource: key, consistency, .. } => {
-                let entry = agent.get(&key, mode(consistency)).await?.pop();
+            Operation::Read { key, consistency, is_final }
+            | Operation::ReadGuarded { resource: key, consistency, is_final } => {
+                let entry = agent.get(&key, self.mode(consistency, is_final)).await?.pop();
                 Ok(json!({ "value": entry.as_ref().map(Entry::number).transpose()? }))
             }
-            Operation::List { prefix, consistency, .. } => {
-                let entries = agent.get(&prefix, &format!("recurse&{}", mode(consistency))).await?;
+            Operation::List { prefix, consistency, is_final } => {
+                let query = format!("recurse&{}", self.mode(consistency, is_final));
+                let entries = agent.get(&prefix, &query).await?;
                 let values = entries.iter().map(Entry::number).collect::<Result<Vec<_>, _>>()?;
                 Ok(json!({ "values": values }))
             }
@@ -84,13 +79,7 @@ impl Store for Consul {
                 acknowledged(agent.request(Method::DELETE, &path, String::new()).await?.parse()?)
             }
             Operation::CompareAndSet { key, expect, value } => {
-                // Consul compares the index of the last change, and not the value.
-                let entry = agent.get(&key, CONSISTENT).await?.pop();
-                let found = entry.as_ref().map(Entry::number).transpose()?;
-                if found != expect {
-                    return Ok(json!({ "done": false, "value": found }));
-                }
-                agent.replace(&key, entry, value, 0).await
+                agent.compare_and_set(&key, expect, value).await
             }
             Operation::WriteGuarded { resource, value, token } if self.checks_tokens => {
                 match agent.get(&resource, CONSISTENT).await?.pop() {
@@ -104,29 +93,23 @@ impl Store for Consul {
             Operation::Acquire { lock, holder, ttl_ms } => {
                 self.acquire(agent, &lock, holder, ttl_ms).await
             }
-            Operation::Renew { lock, token, .. } => {
-                let Some(session) = agent.session_of(&lock, token).await? else {
-                    return Ok(json!({ "done": false }));
-                };
-                let path = format!("session/renew/{session}");
-                match agent.request(Method::PUT, &path, String::new()).await? {
-                    Answer { status: 404, .. } => Ok(json!({ "done": false })),
-                    answer => answer.parse::<Json>().map(|_| json!({ "done": true })),
-                }
-            }
-            Operation::Release { lock, token, .. } => {
-                let Some(session) = agent.session_of(&lock, token).await? else {
-                    return Ok(json!({ "done": false }));
-                };
-                let query = format!("release={session}");
-                Ok(json!({ "done": agent.put(&lock, &query, String::new()).await? }))
-            }
+            Operation::Renew { lock, token, .. } => agent.renew(&lock, token).await,
+            Operation::Release { lock, token, .. } => agent.release(&lock, token).await,
             _ => Err(OpError::Failed("unsupported".to_string())),
         }
     }
 }
 
 impl Consul {
+    /// Returns the query parameter for a read.
+    fn mode(&self, consistency: Consistency, is_final: bool) -> &'static str {
+        match consistency {
+            Consistency::Local => "stale",
+            _ if is_final => CONSISTENT,
+            _ => self.read_mode,
+        }
+    }
+
     /// Tries to acquire a lock with a new session, which later expires by itself.
     async fn acquire(
         &self,
@@ -141,16 +124,9 @@ impl Consul {
                 json!({ "done": false, "holder": held.number()?, "token": held.lock_index }),
             );
         }
-        let session = json!({
-            "TTL": format!("{ttl_ms}ms"),
-            "LockDelay": self.lock_delay,
-            "Checks": self.session_checks,
-        });
-        let session: Json =
-            match agent.request(Method::PUT, "session/create", session.to_string()).await? {
-                created @ Answer { status: 200, .. } => created.parse()?,
-                refused => return Err(OpError::Failed(refused.reason())),
-            };
+
+        let session = self.create_session(agent, ttl_ms).await?;
+
         // Unlike `?acquire`, a transaction answers with the new `LockIndex`.
         let value = BASE64_STANDARD.encode(holder.to_string());
         let step = json!({ "Verb": "lock", "Key": lock, "Value": value, "Session": session["ID"] });
@@ -166,11 +142,24 @@ impl Consul {
             }
         }
     }
+
+    /// Creates a session, and returns the answer with its `ID`.
+    async fn create_session(&self, agent: &mut Agent, ttl_ms: u64) -> Result<Json, OpError> {
+        let settings = json!({
+            "TTL": format!("{ttl_ms}ms"),
+            "LockDelay": self.lock_delay,
+            "Checks": self.session_checks,
+        });
+        match agent.request(Method::PUT, "session/create", settings.to_string()).await? {
+            created @ Answer { status: 200, .. } => created.parse(),
+            refused => Err(OpError::Failed(refused.reason())),
+        }
+    }
 }
 
 /// Converts the answer to an unconditional change, which is always `true`.
 fn acknowledged(is_done: bool) -> Result<Json, OpError> {
-    is_done.then(|| json!({ "done": true })).ok_or(OpError::Malformed("false".to_string()))
+    if is_done { Ok(json!({ "done": true })) } else { Err(OpError::Malformed("false".to_string())) }
 }
 
 /// A connection to one agent. A connection pool would repeat some requests.
@@ -218,11 +207,47 @@ impl Agent {
         flags: u64,
     ) -> Result<Json, OpError> {
         let query = format!("cas={}&flags={flags}", old.map_or(0, |old| old.modify_index));
-        match self.put(key, &query, value.to_string()).await? {
-            true => Ok(json!({ "done": true })),
+        if !self.put(key, &query, value.to_string()).await? {
             // The key may have the expected value again, so this is not a mismatch.
-            false => Err(OpError::Failed("conflict".to_string())),
+            return Err(OpError::Failed("conflict".to_string()));
         }
+        Ok(json!({ "done": true }))
+    }
+
+    async fn compare_and_set(
+        &mut self,
+        key: &str,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        // Consul compares the index of the last change, and not the value.
+        let entry = self.get(key, CONSISTENT).await?.pop();
+        let found = entry.as_ref().map(Entry::number).transpose()?;
+        if found != expect {
+            return Ok(json!({ "done": false, "value": found }));
+        }
+        self.replace(key, entry, value, 0).await
+    }
+
+    async fn renew(&mut self, lock: &str, token: u64) -> Result<Json, OpError> {
+        let Some(session) = self.session_of(lock, token).await? else {
+            return Ok(json!({ "done": false }));
+        };
+
+        let path = format!("session/renew/{session}");
+        match self.request(Method::PUT, &path, String::new()).await? {
+            Answer { status: 404, .. } => Ok(json!({ "done": false })),
+            answer => answer.parse::<Json>().map(|_| json!({ "done": true })),
+        }
+    }
+
+    async fn release(&mut self, lock: &str, token: u64) -> Result<Json, OpError> {
+        let Some(session) = self.session_of(lock, token).await? else {
+            return Ok(json!({ "done": false }));
+        };
+
+        let query = format!("release={session}");
+        Ok(json!({ "done": self.put(lock, &query, String::new()).await? }))
     }
 
     /// Returns the session that holds a lock under this token.
@@ -256,6 +281,7 @@ impl Answer {
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
+
     let mut store = Consul {
         read_mode: "",
         session_checks: &["serfHealth"],
@@ -277,5 +303,6 @@ async fn main() {
             ),
         }
     }
+
     serve(store).await;
 }

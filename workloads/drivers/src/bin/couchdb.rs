@@ -85,13 +85,7 @@ impl Store for CouchDb {
                 Ok(json!({ "values": values, "context": revisions.join(" ") }))
             }
             Operation::List { prefix, consistency, .. } => {
-                let path = format!("{}/_all_docs", self.database(node, consistency).await?);
-                let end = format!("{prefix}{}", char::MAX);
-                let range = json!({ "start_key": prefix, "end_key": end, "include_docs": true });
-                let (status, answer) = node.request(Method::POST, &path, Some(range)).await?;
-                let rows = answer["rows"].as_array().ok_or_else(|| refusal(status, &answer))?;
-                let values: Vec<_> = rows.iter().map(|row| &row["doc"]["value"]).collect();
-                Ok(json!({ "values": values }))
+                self.list(node, &prefix, consistency).await
             }
             Operation::Write { key, value } => {
                 let revisions = self.revisions(node, &key).await?;
@@ -102,10 +96,13 @@ impl Store for CouchDb {
                 let revisions = context.split_whitespace().map(String::from).collect();
                 self.replace(node, &key, revisions, json!({ "value": value })).await
             }
-            Operation::Delete { key } => match self.revisions(node, &key).await? {
-                revisions if revisions.is_empty() => Err(OpError::absent()),
-                revisions => self.replace(node, &key, revisions, json!({ "_deleted": true })).await,
-            },
+            Operation::Delete { key } => {
+                let revisions = self.revisions(node, &key).await?;
+                if revisions.is_empty() {
+                    return Err(OpError::absent());
+                }
+                self.replace(node, &key, revisions, json!({ "_deleted": true })).await
+            }
             _ => Err(OpError::Failed("unsupported".to_string())),
         }
     }
@@ -118,14 +115,33 @@ impl CouchDb {
         if !self.is_cluster || consistency != Consistency::Local {
             return Ok(format!("/{DATABASE}"));
         }
+
         let name = node.get("/_node/_local").await?["name"].take();
         let shards = node.get(&format!("/_node/_local/_dbs/{DATABASE}")).await?;
         let replicas: Vec<Json> = serde_json::from_value(shards["by_range"][SHARD].clone())?;
         if !replicas.contains(&name) {
             return Err(OpError::NoReplica);
         }
+
         let suffix = String::from_utf8(serde_json::from_value(shards["shard_suffix"].clone())?)?;
         Ok(format!("/_node/_local/{}", encoded(&format!("shards/{SHARD}/{DATABASE}{suffix}"))))
+    }
+
+    /// Reads the winning values of all keys with a prefix.
+    async fn list(
+        &self,
+        node: &mut Node,
+        prefix: &str,
+        consistency: Consistency,
+    ) -> Result<Json, OpError> {
+        let path = format!("{}/_all_docs", self.database(node, consistency).await?);
+        let end = format!("{prefix}{}", char::MAX);
+        let range = json!({ "start_key": prefix, "end_key": end, "include_docs": true });
+        let (status, answer) = node.request(Method::POST, &path, Some(range)).await?;
+
+        let rows = answer["rows"].as_array().ok_or_else(|| refusal(status, &answer))?;
+        let values: Vec<_> = rows.iter().map(|row| &row["doc"]["value"]).collect();
+        Ok(json!({ "values": values }))
     }
 
     /// Reads the winning revision or, with `all`, every leaf that is not deleted. The winner is
@@ -146,6 +162,7 @@ impl CouchDb {
             (404, error) if error["reason"] == "missing" || error["reason"] == "deleted" => vec![],
             (status, error) => return Err(refusal(status, &error)),
         };
+
         let documents = Json::Array(documents);
         let mut leaves = Vec::<Leaf>::deserialize(&documents)
             .map_err(|_| OpError::Malformed(documents.to_string()))?;
@@ -169,15 +186,18 @@ impl CouchDb {
         mut revisions: Vec<String>,
         mut document: Json,
     ) -> Result<Json, OpError> {
-        match revisions.pop() {
+        let winner = revisions.pop();
+        let losers = revisions;
+
+        match winner {
             None => self.put(node, key, document).await?,
-            Some(winner) if revisions.is_empty() => {
+            Some(winner) if losers.is_empty() => {
                 document["_rev"] = winner.into();
                 self.put(node, key, document).await?;
             }
             Some(winner) => {
                 let mut documents = vec![self.child_of(node, key, &winner, document).await?];
-                for loser in revisions {
+                for loser in losers {
                     let deletion = json!({ "_deleted": true });
                     documents.push(self.child_of(node, key, &loser, deletion).await?);
                 }
@@ -258,6 +278,7 @@ impl Node {
             .header("Accept", "application/json")
             .header("Content-Type", "application/json")
             .body(body.map(|body| body.to_string()).unwrap_or_default().into())?;
+
         self.sender.ready().await?;
         let (head, body) = self.sender.send_request(request).await?.into_parts();
         let body = body.collect().await?.to_bytes();
@@ -285,32 +306,41 @@ fn refusal(status: u16, answer: &Json) -> OpError {
     OpError::Failed(reason(status, answer))
 }
 
+/// Applies the first option of `args` to `store`, and returns the arguments after it.
+fn apply_option<'a>(store: &mut CouchDb, args: &'a [&'a str]) -> &'a [&'a str] {
+    match args {
+        ["--cluster", rest @ ..] => {
+            store.is_cluster = true;
+            rest
+        }
+        ["--conflicts", how @ ("ignore" | "resolve"), rest @ ..] => {
+            store.resolves_conflicts = *how == "resolve";
+            rest
+        }
+        ["--accepted", outcome @ ("ok" | "unknown"), rest @ ..] => {
+            store.trusts_accepted = *outcome == "ok";
+            rest
+        }
+        ["--quorums", quorums, rest @ ..] => {
+            store.quorums = quorums.to_string();
+            rest
+        }
+        _ => usage(
+            "splitbrain-couchdb [--conflicts ignore|resolve] [--cluster] \
+             [--accepted ok|unknown] [--quorums r=N&w=N]",
+        ),
+    }
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
+
     let mut store = CouchDb::default();
     let mut rest = &args[..];
     while !rest.is_empty() {
-        match rest {
-            ["--cluster", more @ ..] => {
-                store.is_cluster = true;
-                rest = more;
-                continue;
-            }
-            ["--conflicts", how @ ("ignore" | "resolve"), ..] => {
-                store.resolves_conflicts = *how == "resolve";
-            }
-            ["--accepted", outcome @ ("ok" | "unknown"), ..] => {
-                store.trusts_accepted = *outcome == "ok";
-            }
-            ["--quorums", quorums, ..] => store.quorums = quorums.to_string(),
-            _ => usage(
-                "splitbrain-couchdb [--conflicts ignore|resolve] [--cluster] \
-                 [--accepted ok|unknown] [--quorums r=N&w=N]",
-            ),
-        }
-        rest = &rest[2..];
+        rest = apply_option(&mut store, rest);
     }
     serve(store).await;
 }

@@ -51,34 +51,10 @@ impl Store for Etcd {
             Operation::Acquire { lock, holder, ttl_ms } => {
                 member.acquire(&lock, holder, ttl_ms).await?
             }
-            Operation::Renew { lock, token, .. } => {
-                let held = member.get(&lock, Consistency::Linearizable).await?;
-                let is_held = !held.is_null() && number(&held["create_revision"])? == token;
-                if is_held {
-                    member.keep_alive(&held["lease"]).await?;
-                }
-                json!({ "done": is_held })
-            }
-            Operation::Release { lock, token, .. } => {
-                let delete = json!({ "request_delete_range": { "key": encoded(&lock) } });
-                let body = json!({ "compare": [created_at(&lock, token)], "success": [delete] });
-                json!({ "done": member.post("kv/txn", body).await?["succeeded"] == true })
-            }
+            Operation::Renew { lock, token, .. } => member.renew(&lock, token).await?,
+            Operation::Release { lock, token, .. } => member.release(&lock, token).await?,
             Operation::WriteGuarded { resource, value, token } => {
-                let key = encoded(&resource);
-                let put = json!({ "key": key, "value": encoded(&format!("{token:020}/{value}")) });
-                if !self.checks_tokens {
-                    member.post("kv/put", put).await?;
-                    return Ok(json!({ "done": true }));
-                }
-                // Values are compared bytewise, and a comparison with an absent key is false. The limit
-                // sorts after every value with this token, and before every value with a greater one.
-                let limit = encoded(&format!("{token:020}0"));
-                let body = json!({
-                    "compare": [{ "key": key, "target": "VALUE", "result": "GREATER", "value": limit }],
-                    "failure": [{ "request_put": put }],
-                });
-                json!({ "done": member.post("kv/txn", body).await?["succeeded"] != true })
+                self.write_guarded(member, &resource, value, token).await?
             }
             Operation::Write { key, value } => {
                 let put = json!({ "key": encoded(&key), "value": encoded(&value.to_string()) });
@@ -88,7 +64,8 @@ impl Store for Etcd {
             Operation::Read { key, consistency, .. }
             | Operation::ReadGuarded { resource: key, consistency, .. } => {
                 let entry = member.get(&key, consistency).await?;
-                json!({ "value": (!entry.is_null()).then(|| value(&entry)).transpose()? })
+                let found = if entry.is_null() { None } else { Some(value(&entry)?) };
+                json!({ "value": found })
             }
             Operation::Append { key, value } => member.append(&key, value, None).await?,
             Operation::Once { request, op } => member.once(request, *op).await?,
@@ -100,11 +77,40 @@ impl Store for Etcd {
     }
 }
 
+impl Etcd {
+    /// Stores `TOKEN/VALUE`, unless tokens are checked and the resource has a greater one.
+    async fn write_guarded(
+        &self,
+        member: &mut Member,
+        resource: &str,
+        value: i64,
+        token: u64,
+    ) -> Result<Json, OpError> {
+        let key = encoded(resource);
+        let put = json!({ "key": key, "value": encoded(&format!("{token:020}/{value}")) });
+        if !self.checks_tokens {
+            member.post("kv/put", put).await?;
+            return Ok(json!({ "done": true }));
+        }
+
+        // Values are compared bytewise, and a comparison with an absent key is false. The limit
+        // sorts after every value with this token, and before every value with a greater one.
+        let limit = encoded(&format!("{token:020}0"));
+        let body = json!({
+            "compare": [{ "key": key, "target": "VALUE", "result": "GREATER", "value": limit }],
+            "failure": [{ "request_put": put }],
+        });
+        let has_greater_token = member.post("kv/txn", body).await?["succeeded"] == true;
+        Ok(json!({ "done": !has_greater_token }))
+    }
+}
+
 impl Member {
     /// Creates the key of a lock under a new lease, unless it exists.
     async fn acquire(&mut self, lock: &str, holder: u32, ttl_ms: u64) -> Result<Json, OpError> {
         // etcd counts whole seconds.
         let lease = self.post("lease/grant", json!({ "TTL": ttl_ms.div_ceil(1000) })).await?;
+
         let key = encoded(lock);
         let put =
             json!({ "key": key, "value": encoded(&holder.to_string()), "lease": lease["ID"] });
@@ -117,13 +123,31 @@ impl Member {
         if answer["succeeded"] == true {
             return Ok(json!({ "done": true, "token": number(&answer["header"]["revision"])? }));
         }
+
+        // The lock is taken. A holder that asks again renews it.
         let held = &answer["responses"][0]["response_range"]["kvs"][0];
-        let (owner, token) = (value(held)?, number(&held["create_revision"])?);
+        let owner = value(held)?;
+        let token = number(&held["create_revision"])?;
         let is_own = owner == i64::from(holder);
         if is_own {
             self.keep_alive(&held["lease"]).await?;
         }
         Ok(json!({ "done": is_own, "holder": owner, "token": token }))
+    }
+
+    async fn renew(&mut self, lock: &str, token: u64) -> Result<Json, OpError> {
+        let held = self.get(lock, Consistency::Linearizable).await?;
+        let is_held = !held.is_null() && number(&held["create_revision"])? == token;
+        if is_held {
+            self.keep_alive(&held["lease"]).await?;
+        }
+        Ok(json!({ "done": is_held }))
+    }
+
+    async fn release(&mut self, lock: &str, token: u64) -> Result<Json, OpError> {
+        let delete = json!({ "request_delete_range": { "key": encoded(lock) } });
+        let body = json!({ "compare": [created_at(lock, token)], "success": [delete] });
+        Ok(json!({ "done": self.post("kv/txn", body).await?["succeeded"] == true }))
     }
 
     /// Renews a lease. If it has expired, the outcome is unknown: etcd deletes its keys a little later.
@@ -145,12 +169,14 @@ impl Member {
     async fn post(&mut self, path: &str, body: Json) -> Result<Json, OpError> {
         let request = Request::post(format!("/v3/{path}")).header("Host", &self.address);
         let request = request.body(body.to_string().into())?;
+
         self.sender.ready().await?;
         let (head, body) = self.sender.send_request(request).await?.into_parts();
         let answer: Json = serde_json::from_slice(&body.collect().await?.to_bytes())?;
         if head.status.is_success() && answer["error"].is_null() {
             return Ok(answer);
         }
+
         let error = answer["message"].as_str().unwrap_or("error");
         let error = error.trim_start_matches("etcdserver: ").to_string();
         Err(if DEFINITE.contains(&&*error) {

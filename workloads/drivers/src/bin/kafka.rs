@@ -82,6 +82,22 @@ enum Role {
     Follower,
 }
 
+/// The end of a replica's log, with its partition and epoch: a broker's answer to [`DEBUGGER`].
+type LogEnd = ListOffsetsPartitionResponse;
+
+/// The error of one attempt to send a message.
+struct SendFailure {
+    error: OpError,
+    /// Whether another attempt can succeed.
+    is_retriable: bool,
+}
+
+impl SendFailure {
+    fn retriable(error: OpError) -> SendFailure {
+        SendFailure { error, is_retriable: true }
+    }
+}
+
 /// What brokers need to recognise a message that is sent again (KIP-98).
 struct Producer {
     id: i64,
@@ -150,103 +166,85 @@ impl Kafka {
     /// its first ones. They go to additional partitions, one for each broker.
     async fn prepare(&self, client: &mut Client) -> Result<Json, OpError> {
         let additional = self.partitions..self.partitions + self.brokers.len() as i32;
-        // Kafka would begin at a random broker, but suites name the first leader of a partition.
-        let assignments = (0..additional.end).map(|partition| {
-            let mut brokers = self.brokers.clone();
-            brokers.rotate_left(partition as usize % self.brokers.len());
-            CreatableReplicaAssignment::default()
-                .with_partition_index(partition)
-                .with_broker_ids(brokers)
-        });
-        let topic = CreatableTopic::default()
-            .with_name(topic())
-            .with_num_partitions(-1)
-            .with_replication_factor(-1)
-            .with_assignments(assignments.collect())
-            .with_configs(self.topic_settings.clone());
+
         // A broker that is still fenced would begin outside of the in-sync replicas.
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         let registered = client.bootstrap.call(12, &request).await?.brokers;
         if registered.len() < self.brokers.len() {
             return Err(OpError::Failed("not all brokers have registered".to_string()));
         }
-        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        let created = only(client.bootstrap.call(7, &request).await?.topics)?;
-        if created.error_code.err().is_some_and(|error| error != ResponseError::TopicAlreadyExists)
-        {
-            let why = created.error_message.unwrap_or_default();
-            return Err(OpError::Failed(format!("cannot create the topic: {why}")));
-        }
+        self.create_topic(&mut client.bootstrap, additional.end).await?;
+
         // On a busy machine a broker can be fenced during the start, and lose its partitions.
         let request = ElectLeadersRequest::default().with_topic_partitions(None);
         client.bootstrap.call(2, &request).await?;
+
         for partition in additional {
-            let leader = self.brokers[partition as usize % self.brokers.len()];
-            let leader = registered.iter().find(|one| one.node_id == leader);
+            let leader_id = self.brokers[partition as usize % self.brokers.len()];
+            let leader = registered.iter().find(|broker| broker.node_id == leader_id);
             let leader = leader.ok_or(ResponseError::BrokerNotAvailable)?;
-            let mut leader =
-                Broker { address: format!("{}:{}", leader.host, leader.port), stream: None };
-            let producer = leader.new_producer().await?;
-            check(
-                leader
-                    .produce(self.acks, partition, batch(Some(&producer), partition, 0))
-                    .await?
-                    .error_code,
-            )?;
-            leader.fetch(partition, 0).await?;
+            let address = format!("{}:{}", leader.host, leader.port);
+            self.warm_up(address, partition).await?;
         }
         Ok(json!({}))
     }
 
-    /// Returns the broker's own view of each of its replicas.
-    async fn status(&self, client: &mut Client) -> Result<Json, OpError> {
-        let Client { bootstrap: broker, replicas, .. } = client;
-        tokio::time::sleep(STATUS_PAUSE).await;
-        let mut ends = broker.latest_offsets(DEBUGGER, 0..self.partitions).await?;
-        ends.retain(|end| end.error_code == 0);
-        // A role changes only with the epoch, and a high watermark cannot pass the end of the log.
-        let is_known = |end: &ListOffsetsPartitionResponse| {
-            replicas.get(&(end.partition_index, end.leader_epoch)).is_some_and(|role| match role {
-                Role::Leader { high_watermark } => *high_watermark == Some(end.offset),
-                Role::Follower => true,
-            })
-        };
-        let unknown: Vec<_> = ends.iter().filter(|end| !is_known(end)).collect();
-        if !unknown.is_empty() {
-            let partitions = unknown.iter().map(|end| end.partition_index);
-            for answer in broker.latest_offsets(CONSUMER, partitions.collect::<Vec<_>>()).await? {
-                let end = unknown.iter().find(|end| end.partition_index == answer.partition_index);
-                let Some(end) = end else { continue };
-                let role = match answer.error_code.err() {
-                    None if answer.leader_epoch == end.leader_epoch => {
-                        Role::Leader { high_watermark: Some(answer.offset) }
-                    }
-                    // A new leader hides its high watermark until that has reached its own epoch (KIP-207).
-                    Some(ResponseError::OffsetNotAvailable) => {
-                        Role::Leader { high_watermark: None }
-                    }
-                    Some(ResponseError::NotLeaderOrFollower) => Role::Follower,
-                    _ => return Err(OpError::Failed("the epoch is changing".to_string())),
-                };
-                replicas.insert((end.partition_index, end.leader_epoch), role);
+    /// Creates the topic with a replica of each partition at every broker, unless it exists.
+    async fn create_topic(&self, broker: &mut Broker, partitions: i32) -> Result<(), OpError> {
+        // Kafka would begin at a random broker, but suites name the first leader of a partition.
+        let mut assignments = Vec::new();
+        for partition in 0..partitions {
+            let mut replicas = self.brokers.clone();
+            replicas.rotate_left(partition as usize % self.brokers.len());
+            let assignment = CreatableReplicaAssignment::default()
+                .with_partition_index(partition)
+                .with_broker_ids(replicas);
+            assignments.push(assignment);
+        }
+
+        let topic = CreatableTopic::default()
+            .with_name(topic())
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments(assignments)
+            .with_configs(self.topic_settings.clone());
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
+        let created = only(broker.call(7, &request).await?.topics)?;
+
+        match created.error_code.err() {
+            None | Some(ResponseError::TopicAlreadyExists) => Ok(()),
+            Some(_) => {
+                let why = created.error_message.unwrap_or_default();
+                Err(OpError::Failed(format!("cannot create the topic: {why}")))
             }
         }
-        let describe = |end: &ListOffsetsPartitionResponse| {
-            let (role, high_watermark) =
-                match replicas.get(&(end.partition_index, end.leader_epoch))? {
-                    Role::Leader { high_watermark } => ("leader", *high_watermark),
-                    // A lower bound. Without one, the end of a log that is not truncated yet would count as committed.
-                    Role::Follower => ("follower", Some(0)),
-                };
-            Some(json!({
-                "name": name(end.partition_index),
-                "role": role,
-                "leader_epoch": end.leader_epoch,
-                "log_end_offset": end.offset,
-                "high_watermark": high_watermark,
-            }))
-        };
-        Ok(json!({ "partitions": ends.iter().filter_map(describe).collect::<Vec<_>>() }))
+    }
+
+    /// Sends one message to the leader of a partition, which is at `address`, and polls once.
+    async fn warm_up(&self, address: String, partition: i32) -> Result<(), OpError> {
+        let mut leader = Broker { address, stream: None };
+        let producer = leader.new_producer().await?;
+
+        let batch = batch(Some(&producer), partition, 0);
+        check(leader.produce(self.acks, partition, batch).await?.error_code)?;
+        leader.fetch(partition, 0).await?;
+        Ok(())
+    }
+
+    /// Returns the broker's own view of each of its replicas.
+    async fn status(&self, client: &mut Client) -> Result<Json, OpError> {
+        tokio::time::sleep(STATUS_PAUSE).await;
+        let mut ends = client.bootstrap.latest_offsets(DEBUGGER, 0..self.partitions).await?;
+        ends.retain(|end| end.error_code == 0);
+
+        let unknown: Vec<&LogEnd> = ends.iter().filter(|end| !client.knows_role(end)).collect();
+        if !unknown.is_empty() {
+            client.update_roles(&unknown).await?;
+        }
+
+        let replicas: Vec<Json> =
+            ends.iter().filter_map(|end| client.replica_status(end)).collect();
+        Ok(json!({ "partitions": replicas }))
     }
 
     async fn send(
@@ -260,36 +258,56 @@ impl Kafka {
             client.producer = Some(client.bootstrap.new_producer().await.map_err(without_effect)?);
         }
         let batch = batch(client.producer.as_ref(), partition, value);
-        let mut is_first = true;
+
         // The timeout of the operation ends this loop, like the producer's `delivery.timeout.ms`.
+        let mut is_first = true;
         let offset = loop {
-            let attempt = async {
-                let leader = client.leader(route, partition).await.map_err(without_effect)?;
-                leader.produce(self.acks, partition, batch.clone()).await
-            };
-            let (error, is_retriable) = match attempt.await {
-                Ok(answer) => match answer.error_code.err() {
-                    None => break answer.base_offset,
-                    Some(error @ ResponseError::NotEnoughReplicas) => {
-                        (OpError::Failed(error.to_string()), true)
-                    }
-                    // Even NOT_LEADER_OR_FOLLOWER can come after the message was appended.
-                    Some(error) => (OpError::Unknown(error.to_string()), error.is_retriable()),
-                },
-                Err(error) => (error, true),
+            let failure = match self.try_send(client, route, partition, batch.clone()).await {
+                Ok(offset) => break offset,
+                Err(failure) => failure,
             };
             client.leaders.clear();
-            match error {
-                OpError::Failed(_) if is_first => return Err(error),
-                _ if self.retries && is_retriable => tokio::time::sleep(RETRY_BACKOFF).await,
-                _ => return Err(error),
+
+            // A later failure is not definite, because an earlier attempt may have taken effect.
+            let is_definite = is_first && matches!(failure.error, OpError::Failed(_));
+            let may_retry = self.retries && failure.is_retriable;
+            if is_definite || !may_retry {
+                return Err(failure.error);
             }
+            tokio::time::sleep(RETRY_BACKOFF).await;
             is_first = false;
         };
+
         if let Some(producer) = &mut client.producer {
             *producer.sequences.entry(partition).or_default() += 1;
         }
         Ok(json!({ "offset": offset }))
+    }
+
+    /// Sends a batch once to the leader of a partition, and returns its offset.
+    async fn try_send(
+        &self,
+        client: &mut Client,
+        route: &mut Route,
+        partition: i32,
+        batch: Bytes,
+    ) -> Result<i64, SendFailure> {
+        let leader = client.leader(route, partition).await.map_err(without_effect);
+        let leader = leader.map_err(SendFailure::retriable)?;
+        let answer =
+            leader.produce(self.acks, partition, batch).await.map_err(SendFailure::retriable)?;
+
+        match answer.error_code.err() {
+            None => Ok(answer.base_offset),
+            Some(error @ ResponseError::NotEnoughReplicas) => {
+                Err(SendFailure::retriable(OpError::Failed(error.to_string())))
+            }
+            // Even NOT_LEADER_OR_FOLLOWER can come after the message was appended.
+            Some(error) => Err(SendFailure {
+                error: OpError::Unknown(error.to_string()),
+                is_retriable: error.is_retriable(),
+            }),
+        }
     }
 
     async fn poll(
@@ -302,6 +320,7 @@ impl Kafka {
     ) -> Result<Json, OpError> {
         let leader = client.leader(route, partition).await?;
         let messages = leader.fetch(partition, from).await?;
+
         // Consumers get nothing above the high watermark, which can lag behind acknowledged messages.
         if is_final && messages.is_empty() {
             let end = only(leader.latest_offsets(DEBUGGER, [partition]).await?)?;
@@ -323,13 +342,66 @@ impl Client {
                 .with_topics(Some(vec![topic]))
                 .with_allow_auto_topic_creation(false);
             let partitions = only(self.bootstrap.call(12, &request).await?.topics)?.partitions;
-            let led = partitions.iter().filter(|one| one.leader_id.0 >= 0);
-            self.leaders = led.map(|one| (one.partition_index, one.leader_id)).collect();
+            let led = partitions.iter().filter(|metadata| metadata.leader_id.0 >= 0);
+            self.leaders =
+                led.map(|metadata| (metadata.partition_index, metadata.leader_id)).collect();
         }
+
         let leader = self.leaders.get(&partition).ok_or(ResponseError::LeaderNotAvailable)?;
         let address =
             route.visit(&format!("n{}", leader.0)).ok_or(ResponseError::BrokerNotAvailable)?;
         Ok(self.brokers.entry(*leader).or_insert(Broker { address, stream: None }))
+    }
+
+    /// Whether the role that is remembered for a replica is still right. A role changes only with
+    /// the epoch, and a high watermark cannot pass the end of the log.
+    fn knows_role(&self, end: &LogEnd) -> bool {
+        match self.replicas.get(&(end.partition_index, end.leader_epoch)) {
+            Some(Role::Leader { high_watermark }) => *high_watermark == Some(end.offset),
+            Some(Role::Follower) => true,
+            None => false,
+        }
+    }
+
+    /// Finds out the roles of replicas by asking as a consumer, whom only a leader tells an offset.
+    async fn update_roles(&mut self, ends: &[&LogEnd]) -> Result<(), OpError> {
+        let partitions: Vec<i32> = ends.iter().map(|end| end.partition_index).collect();
+        let answers = self.bootstrap.latest_offsets(CONSUMER, partitions).await?;
+
+        for answer in answers {
+            let end = ends.iter().find(|end| end.partition_index == answer.partition_index);
+            let Some(end) = end else { continue };
+
+            let role = match answer.error_code.err() {
+                None if answer.leader_epoch == end.leader_epoch => {
+                    Role::Leader { high_watermark: Some(answer.offset) }
+                }
+                // A new leader hides its high watermark until that has reached its own epoch (KIP-207).
+                Some(ResponseError::OffsetNotAvailable) => Role::Leader { high_watermark: None },
+                Some(ResponseError::NotLeaderOrFollower) => Role::Follower,
+                _ => return Err(OpError::Failed("the epoch is changing".to_string())),
+            };
+            self.replicas.insert((end.partition_index, end.leader_epoch), role);
+        }
+        Ok(())
+    }
+
+    /// Returns the status of a replica; `None` if its role is not known.
+    fn replica_status(&self, end: &LogEnd) -> Option<Json> {
+        let known = self.replicas.get(&(end.partition_index, end.leader_epoch))?;
+        let (role, high_watermark) = match known {
+            Role::Leader { high_watermark } => ("leader", *high_watermark),
+            // A lower bound. Without one, the end of a log that is not truncated yet would count as committed.
+            Role::Follower => ("follower", Some(0)),
+        };
+
+        Some(json!({
+            "name": name(end.partition_index),
+            "role": role,
+            "leader_epoch": end.leader_epoch,
+            "log_end_offset": end.offset,
+            "high_watermark": high_watermark,
+        }))
     }
 }
 
@@ -340,25 +412,21 @@ impl Broker {
         version: i16,
         request: &R,
     ) -> Result<R::Response, OpError> {
+        // The stream is put back only after a whole response, so an error closes it.
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => connect(&self.address).await?,
         };
-        let header =
-            RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
-        let mut frame = BytesMut::new();
-        frame.put_u32(0);
-        header.encode(&mut frame, R::header_version(version)).expect("the header is valid");
-        request.encode(&mut frame, version).expect("this version has all fields that are set");
-        let length = frame.len() as u32 - 4;
-        frame[..4].copy_from_slice(&length.to_be_bytes());
+
+        let frame = encode_request(version, request);
         stream.write_all(&frame).await?;
-        let mut frame = vec![0; stream.read_u32().await? as usize];
-        stream.read_exact(&mut frame).await?;
+        let mut received = vec![0; stream.read_u32().await? as usize];
+        stream.read_exact(&mut received).await?;
         self.stream = Some(stream);
-        let mut frame = Bytes::from(frame);
-        ResponseHeader::decode(&mut frame, R::Response::header_version(version))
-            .and_then(|_| R::Response::decode(&mut frame, version))
+
+        let mut response = Bytes::from(received);
+        ResponseHeader::decode(&mut response, R::Response::header_version(version))
+            .and_then(|_| R::Response::decode(&mut response, version))
             .map_err(|error| OpError::Unknown(format!("cannot decode the response: {error}")))
     }
 
@@ -409,9 +477,26 @@ impl Broker {
         let request = InitProducerIdRequest::default().with_transactional_id(None);
         let answer = self.call(4, &request).await?;
         check(answer.error_code)?;
-        let (id, epoch) = (answer.producer_id.0, answer.producer_epoch);
-        Ok(Producer { id, epoch, sequences: HashMap::new() })
+        Ok(Producer {
+            id: answer.producer_id.0,
+            epoch: answer.producer_epoch,
+            sequences: HashMap::new(),
+        })
     }
+}
+
+/// Encodes a request as a frame: the length of the rest in 4 bytes, the header, and the body.
+fn encode_request<R: Request>(version: i16, request: &R) -> BytesMut {
+    let header =
+        RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+    let mut frame = BytesMut::new();
+    frame.put_u32(0);
+    header.encode(&mut frame, R::header_version(version)).expect("the header is valid");
+    request.encode(&mut frame, version).expect("this version has all fields that are set");
+
+    let length = frame.len() as u32 - 4;
+    frame[..4].copy_from_slice(&length.to_be_bytes());
+    frame
 }
 
 async fn connect(address: &str) -> Result<TcpStream, OpError> {
@@ -432,6 +517,7 @@ fn name(partition: i32) -> String {
 fn batch(producer: Option<&Producer>, partition: i32, value: i64) -> Bytes {
     let sequence = |producer: &Producer| producer.sequences.get(&partition).copied().unwrap_or(0);
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970");
+
     let record = Record {
         transactional: false,
         control: false,
@@ -447,6 +533,7 @@ fn batch(producer: Option<&Producer>, partition: i32, value: i64) -> Bytes {
         value: Some(value.to_string().into()),
         headers: Default::default(),
     };
+
     let mut bytes = BytesMut::new();
     let options = RecordEncodeOptions { version: 2, compression: Compression::None };
     RecordBatchEncoder::encode(&mut bytes, [&record], &options).expect("the record is valid");
@@ -455,15 +542,8 @@ fn batch(producer: Option<&Producer>, partition: i32, value: i64) -> Bytes {
 
 /// Decodes the batches of a fetch. The broker may cut off the last one at the size limit.
 fn messages(mut bytes: Bytes) -> Result<Vec<Json>, OpError> {
-    // A batch begins with its offset in 8 bytes, and the length of the rest in 4.
-    let is_whole = |bytes: &[u8]| match bytes {
-        [_, _, _, _, _, _, _, _, a, b, c, d, rest @ ..] => {
-            u32::from_be_bytes([*a, *b, *c, *d]) as usize <= rest.len()
-        }
-        _ => false,
-    };
     let mut messages = Vec::new();
-    while is_whole(&bytes) {
+    while has_whole_batch(&bytes) {
         let batch = RecordBatchDecoder::decode(&mut bytes);
         for record in batch.map_err(|error| OpError::Malformed(error.to_string()))?.records {
             let value = integer(&record.value.unwrap_or_default())?;
@@ -471,6 +551,16 @@ fn messages(mut bytes: Bytes) -> Result<Vec<Json>, OpError> {
         }
     }
     Ok(messages)
+}
+
+fn has_whole_batch(bytes: &[u8]) -> bool {
+    // A batch begins with its offset in 8 bytes, and the length of the rest in 4.
+    match bytes {
+        [_, _, _, _, _, _, _, _, a, b, c, d, rest @ ..] => {
+            u32::from_be_bytes([*a, *b, *c, *d]) as usize <= rest.len()
+        }
+        _ => false,
+    }
 }
 
 /// Returns the response for the one topic or partition of a request.
@@ -491,6 +581,15 @@ fn without_effect(error: OpError) -> OpError {
     }
 }
 
+/// Parses an argument of the form `NAME=VALUE`; `None` for any other.
+fn topic_setting(argument: &str) -> Option<CreatableTopicConfig> {
+    let (name, value) = argument.split_once('=')?;
+    let setting = CreatableTopicConfig::default()
+        .with_name(name.to_string().into())
+        .with_value(Some(value.to_string().into()));
+    Some(setting)
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -500,26 +599,22 @@ async fn main() {
     };
     let number = |text: &str| text.parse().unwrap_or_else(|_| usage(USAGE));
     let flag = |name| option(name).parse().unwrap_or_else(|_| usage(USAGE));
+
     let acks = match option("--acks") {
         "all" => -1,
         "1" => 1,
         _ => usage(USAGE),
     };
-    let setting = |(name, value): (&str, &str)| {
-        CreatableTopicConfig::default()
-            .with_name(name.to_string().into())
-            .with_value(Some(value.to_string().into()))
-    };
-    let settings = arguments.iter().filter_map(|argument| argument.split_once('='));
     let retries: bool = flag("--retries");
-    serve(Kafka {
+
+    let store = Kafka {
         brokers: option("--brokers").split(',').map(|id| BrokerId(number(id))).collect(),
         partitions: number(option("--partitions")),
         acks,
         retries,
         // Kafka's producer also turns it off if the other settings conflict with it.
         idempotence: flag("--idempotence") && acks == -1 && retries,
-        topic_settings: settings.map(setting).collect(),
-    })
-    .await;
+        topic_settings: arguments.iter().filter_map(|argument| topic_setting(argument)).collect(),
+    };
+    serve(store).await;
 }

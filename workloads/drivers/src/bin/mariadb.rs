@@ -105,8 +105,10 @@ impl Store for Driver {
             // A Galera node may lag. Other servers may not have this variable.
             server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
+
         let replica_may_answer = self.reads_at_replicas && !operation.is_final();
         let needs_primary = |level| level == Consistency::Linearizable && !replica_may_answer;
+
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
                 let rows = read(server, READ, key, needs_primary(consistency)).await?;
@@ -126,22 +128,8 @@ impl Store for Driver {
                 None => self.step(server, Step::Write(key, value)).await?,
             },
             Operation::Append { key, value } => self.step(server, Step::Append(key, value)).await?,
-            Operation::Delete { key } => {
-                let answer = self.step(server, Step::Delete(key)).await?;
-                // Another server of the ring may have the row. Whether the statement deletes it
-                // there depends on the format of the binary log.
-                if self.server == Server::MariaDbRing && server.affected_rows() == 0 {
-                    return Err(OpError::Unknown("no row was changed".to_string()));
-                }
-                answer
-            }
-            Operation::Increment { key, by } => {
-                let mut txn =
-                    server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-                let sum = self.step(&mut txn, Step::Increment(key, by)).await?;
-                txn.commit().await.map_err(classify)?;
-                sum
-            }
+            Operation::Delete { key } => self.delete(server, key).await?,
+            Operation::Increment { key, by } => self.increment(server, key, by).await?,
             Operation::CompareAndSet { key, expect, value } => {
                 compare_and_set(server, key, expect, value).await?
             }
@@ -158,6 +146,24 @@ impl Store for Driver {
 }
 
 impl Driver {
+    async fn delete(&self, server: &mut Conn, key: String) -> Result<Json, OpError> {
+        let answer = self.step(server, Step::Delete(key)).await?;
+        // Another server of the ring may have the row. Whether the statement deletes it there
+        // depends on the format of the binary log.
+        if self.server == Server::MariaDbRing && server.affected_rows() == 0 {
+            return Err(OpError::Unknown("no row was changed".to_string()));
+        }
+        Ok(answer)
+    }
+
+    /// Increments in a transaction, because the sum is read by a second statement.
+    async fn increment(&self, server: &mut Conn, key: String, by: i64) -> Result<Json, OpError> {
+        let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
+        let sum = self.step(&mut txn, Step::Increment(key, by)).await?;
+        txn.commit().await.map_err(classify)?;
+        Ok(sum)
+    }
+
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
         // Another node may have newer values.
@@ -179,6 +185,7 @@ impl Driver {
         let mut results = Vec::new();
         for step in if done { request.then } else { request.otherwise } {
             match step {
+                // The condition may not have locked the absent row; see `create`.
                 Step::Write(key, value) if absent.remove(&key) => {
                     if !create(&mut txn, key, value).await? {
                         txn.rollback().await?;
@@ -319,16 +326,15 @@ async fn mariadb_status(server: &mut Conn) -> Result<Json, OpError> {
     let (read_only, promotions, position) = row.expect("there is always one row");
     let replica: Option<Row> = server.query_first("SHOW SLAVE STATUS").await?;
     let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
-    // A position is `domain-server-number`.
-    let number =
-        |position: String| position.rsplit('-').next().and_then(|last| last.parse::<u64>().ok());
-    let applied = number(position);
+
+    let applied = sequence_number(&position);
+    let received = column("Gtid_IO_Pos").and_then(|position| sequence_number(&position));
     let role = role(read_only, column("Slave_IO_Running").as_deref() == Some("Yes"));
     Ok(json!({
         "role": role,
-        "promotions": promotions.filter(|_| role != "alone"),
+        "promotions": unless_alone(role, promotions),
         "applied": applied,
-        "received": column("Gtid_IO_Pos").and_then(number).max(applied),
+        "received": received.max(applied),
         "behind": column("Seconds_Behind_Master"),
     }))
 }
@@ -338,10 +344,11 @@ async fn mysql_status(server: &mut Conn) -> Result<Json, OpError> {
     let (read_only, promotions, executed) = row.expect("there is always one row");
     let replica: Option<Row> = server.query_first("SHOW REPLICA STATUS").await?;
     let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
+
     let role = role(read_only, column("Replica_IO_Running").as_deref() == Some("Yes"));
     Ok(json!({
         "role": role,
-        "promotions": promotions.filter(|_| role != "alone"),
+        "promotions": unless_alone(role, promotions),
         "applied": count_gtids(&executed)?,
         "behind": column("Seconds_Behind_Source"),
     }))
@@ -351,11 +358,12 @@ async fn group_status(server: &mut Conn) -> Result<Json, OpError> {
     let row: Option<(bool, String, Option<String>, Option<String>)> =
         server.query_first(GROUP_STATUS).await?;
     let (read_only, executed, state, view) = row.expect("there is always one row");
+
     let role = role(read_only, state.as_deref() == Some("ONLINE"));
     let view = view.and_then(|id| id.rsplit(':').next()?.parse::<u64>().ok());
     Ok(json!({
         "role": role,
-        "view": view.filter(|_| role != "alone"),
+        "view": unless_alone(role, view),
         "applied": count_gtids(&executed)?,
     }))
 }
@@ -366,6 +374,16 @@ fn role(read_only: bool, replicates: bool) -> &'static str {
         (true, true) => "replica",
         (true, false) => "alone",
     }
+}
+
+/// Returns the epoch, except for a read-only server that does not replicate.
+fn unless_alone(role: &str, epoch: Option<u64>) -> Option<u64> {
+    if role == "alone" { None } else { epoch }
+}
+
+/// Returns the last part of a position of MariaDB, which is `domain-server-number`.
+fn sequence_number(position: &str) -> Option<u64> {
+    position.rsplit('-').next()?.parse().ok()
 }
 
 /// Counts the transactions in a GTID set of MySQL, such as `UUID:1-30:32,UUID:1-5`. The last number is

@@ -67,6 +67,24 @@ struct Connection {
     operation_time: Option<Timestamp>,
 }
 
+/// The fields that make a command a part of a transaction.
+struct TransactionFields {
+    /// The session and the number of the transaction, which every command has.
+    ids: Document,
+    /// The fields that only the first command has; `None` after that command.
+    start: Option<Document>,
+}
+
+impl TransactionFields {
+    fn for_next_step(&mut self) -> Document {
+        let mut fields = self.ids.clone();
+        if let Some(start) = self.start.take() {
+            fields.extend(start);
+        }
+        fields
+    }
+}
+
 /// The reason why a command has no result.
 enum CommandError {
     /// The command or one of its writes failed, or the write concern was not satisfied.
@@ -82,7 +100,7 @@ impl<E: std::error::Error> From<E> for CommandError {
 }
 
 impl CommandError {
-    fn of(error: &Document, is_write_concern: bool) -> CommandError {
+    fn from_document(error: &Document, is_write_concern: bool) -> CommandError {
         let code = number(error.get("code")).unwrap_or_default();
         let name = error.get_str("codeName").map_or(format!("error {code}"), str::to_string);
         let message = error.get_str("errmsg").unwrap_or_default().to_string();
@@ -158,14 +176,14 @@ impl Connection {
 
         self.operation_time = answer.get_timestamp("operationTime").ok();
         if number(answer.get("ok")) != Some(1) {
-            return Err(CommandError::of(&answer, false));
+            return Err(CommandError::from_document(&answer, false));
         }
         // Both come with `ok: 1`.
         if let Ok(error) = answer.get_document("writeConcernError") {
-            return Err(CommandError::of(error, true));
+            return Err(CommandError::from_document(error, true));
         }
         if let Some(error) = documents(answer.get("writeErrors")).next() {
-            return Err(CommandError::of(error, false));
+            return Err(CommandError::from_document(error, false));
         }
         Ok(answer)
     }
@@ -188,6 +206,7 @@ impl Connection {
             "batchSize": i32::MAX,
         };
         command.extend(options);
+
         let answer = self.command(DATABASE, command).await?;
         let cursor = answer.get_document("cursor")?;
         if cursor.get_i64("id")? != 0 {
@@ -211,6 +230,7 @@ impl Connection {
     async fn step(&mut self, step: Step, options: Document) -> Result<Json, CommandError> {
         let upsert =
             |key: String, change| doc! { "q": { "_id": key }, "u": change, "upsert": true };
+
         match step {
             Step::Read(key) => Ok(json!({ "value": self.find(PAIRS, key, options).await?.pop() })),
             Step::ReadList(key) => {
@@ -232,19 +252,28 @@ impl Connection {
                 self.command(DATABASE, command).await?;
                 Ok(json!({}))
             }
-            Step::Increment(key, by) => {
-                let mut command = doc! {
-                    "findAndModify": PAIRS,
-                    "query": { "_id": key },
-                    "update": { "$inc": { "v": by } },
-                    "upsert": true,
-                    "new": true,
-                };
-                command.extend(options);
-                let answer = self.command(DATABASE, command).await?;
-                Ok(json!({ "value": to_json(answer.get_document("value")?.get("v")) }))
-            }
+            Step::Increment(key, by) => self.increment(key, by, options).await,
         }
+    }
+
+    /// Adds to the number of a key, and answers with the sum.
+    async fn increment(
+        &mut self,
+        key: String,
+        by: i64,
+        options: Document,
+    ) -> Result<Json, CommandError> {
+        let mut command = doc! {
+            "findAndModify": PAIRS,
+            "query": { "_id": key },
+            "update": { "$inc": { "v": by } },
+            "upsert": true,
+            "new": true,
+        };
+        command.extend(options);
+
+        let answer = self.command(DATABASE, command).await?;
+        Ok(json!({ "value": to_json(answer.get_document("value")?.get("v")) }))
     }
 
     async fn compare_and_set(
@@ -260,6 +289,7 @@ impl Connection {
                 doc! { "q": { "_id": key }, "u": { "$setOnInsert": { "v": value } }, "upsert": true }
             }
         };
+
         let answer = self.update(PAIRS, update, options).await?;
         let done = match expect {
             Some(_) => number(answer.get("n")) == Some(1),
@@ -283,18 +313,11 @@ impl Connection {
     async fn status(&mut self) -> Result<Json, OpError> {
         let status = self.admin(doc! { "replSetGetStatus": 1 }).await?;
         let own = documents(status.get("members")).find(|member| member.contains_key("self"));
-        // The oplog has no index. In this form, the difference of two positions is roughly a time in
-        // microseconds.
-        let position = |name: &str| {
-            let time = status.get_document("optimes").ok()?.get_document(name).ok()?;
-            let Timestamp { time, increment } = time.get_timestamp("ts").ok()?;
-            Some(u64::from(time) * 1_000_000 + u64::from(increment))
-        };
         Ok(json!({
             "role": own.and_then(|own| own.get_str("stateStr").ok()),
             "term": number(status.get("term")),
-            "applied": position("appliedOpTime"),
-            "committed": position("lastCommittedOpTime"),
+            "applied": oplog_position(&status, "appliedOpTime"),
+            "committed": oplog_position(&status, "lastCommittedOpTime"),
         }))
     }
 
@@ -305,31 +328,42 @@ impl Connection {
             (0..).zip(members.split(',')).map(|(id, host)| doc! { "_id": id, "host": host });
         let members: Vec<Document> = members.collect();
         let all = members.len() as i32;
+
         // The defaults are 10 s and 2 s.
         let settings = doc! {
             "electionTimeoutMillis": election_timeout_ms,
             "heartbeatIntervalMillis": election_timeout_ms / 5,
         };
         let config = doc! { "_id": "rs", "members": members, "settings": settings };
-        match self.command("admin", doc! { "replSetInitiate": config }).await {
-            Err(error) if !error.has_code(ALREADY_INITIALIZED) => return Err(error.explained()),
-            _ => {}
-        }
+        self.ensure("admin", doc! { "replSetInitiate": config }, ALREADY_INITIALIZED).await?;
+
         if !self.admin(doc! { "isMaster": 1 }).await?.get_bool("ismaster")? {
             // The first election would otherwise wait for the election timeout.
             self.admin(doc! { "replSetStepUp": 1 }).await?;
         }
+
         for name in [PAIRS, LISTS] {
             let create = doc! { "create": name, "writeConcern": { "w": all } };
-            match self.command(DATABASE, create).await {
-                Err(error) if !error.has_code(NAMESPACE_EXISTS) => return Err(error.explained()),
-                _ => {}
-            }
+            self.ensure(DATABASE, create, NAMESPACE_EXISTS).await?;
         }
+
         // This also waits for members that are still in their initial sync.
         let concern = doc! { "writeConcern": { "w": all } };
         let write = self.step(Step::Increment("prepared".to_string(), 1), concern).await;
         write.map(drop).map_err(CommandError::explained)
+    }
+
+    /// Sends a command of the setup. The error code `already_done` counts as success.
+    async fn ensure(
+        &mut self,
+        database: &str,
+        command: Document,
+        already_done: i64,
+    ) -> Result<(), OpError> {
+        match self.command(database, command).await {
+            Err(error) if !error.has_code(already_done) => Err(error.explained()),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the configuration of the replica set, and its members.
@@ -362,12 +396,7 @@ impl Connection {
     }
 
     async fn add_member(&mut self, host: &str) -> Result<(), OpError> {
-        let add = |members: &mut Vec<Document>| {
-            let last = members.iter().filter_map(|member| number(member.get("_id"))).max();
-            let id = last.unwrap_or_default() + 1;
-            members.push(doc! { "_id": id, "host": host, "votes": 0, "priority": 0 });
-        };
-        self.reconfigure(add).await
+        self.reconfigure(|members| push_learner(members, host)).await
     }
 
     /// Gives a member a vote, if it has finished its initial sync.
@@ -377,12 +406,7 @@ impl Connection {
         if !member.is_some_and(|member| has(member, "stateStr", "SECONDARY")) {
             return Err(OpError::Failed(format!("{host} is not a secondary yet")));
         }
-        let promote = |members: &mut Vec<Document>| {
-            for member in members.iter_mut().filter(|member| has(member, "host", host)) {
-                member.extend(doc! { "votes": 1, "priority": 1 });
-            }
-        };
-        self.reconfigure(promote).await
+        self.reconfigure(|members| give_vote(members, host)).await
     }
 
     /// Removes a member. A primary cannot remove itself, so it steps down for a successor that can.
@@ -397,10 +421,10 @@ impl Connection {
 
 impl MongoDb {
     fn write_options(&self) -> Document {
-        match self.write_concern.is_empty() {
-            true => Document::new(),
-            false => doc! { "writeConcern": self.write_concern.clone() },
+        if self.write_concern.is_empty() {
+            return Document::new();
         }
+        doc! { "writeConcern": self.write_concern.clone() }
     }
 
     fn read_options(&self, consistency: Consistency, is_final: bool) -> Document {
@@ -411,6 +435,7 @@ impl MongoDb {
         };
         let mut options = doc! { "maxTimeMS": READ_TIME_MAX_MS };
         let mut concern = doc! { "level": level };
+
         if let Consistency::Session(seen @ 1..) = consistency
             && self.is_causal
         {
@@ -422,6 +447,7 @@ impl MongoDb {
             let signature = doc! { "hash": hash, "keyId": 0_i64 };
             options.insert("$clusterTime", doc! { "clusterTime": time, "signature": signature });
         }
+
         options.insert("readConcern", concern);
         if is_nearest {
             options.insert("$readPreference", doc! { "mode": "nearest" });
@@ -444,9 +470,58 @@ impl MongoDb {
                 secondaries.push((status["applied"].as_u64(), node));
             }
         }
+
         let latest = secondaries.into_iter().min_by_key(|(applied, _)| Reverse(*applied));
         let (_, mut node) = latest.ok_or(OpError::Failed("no secondary answers".to_string()))?;
         node.admin(doc! { "replSetStepUp": 1 }).await.map(drop)
+    }
+
+    /// Executes an operation of a workload outside of a transaction.
+    async fn read_or_write(
+        &self,
+        node: &mut Connection,
+        operation: Operation,
+    ) -> Result<Json, OpError> {
+        let is_final = operation.is_final();
+        let read = |consistency| self.read_options(consistency, is_final);
+        let write = self.write_options();
+
+        let outcome = match operation {
+            Operation::Read { key, consistency, .. } => {
+                node.step(Step::Read(key), read(consistency)).await
+            }
+            Operation::ReadList { key, consistency, .. } => {
+                node.step(Step::ReadList(key), read(consistency)).await
+            }
+            Operation::List { prefix, consistency, .. } => {
+                let range = doc! { "$gte": &prefix, "$lt": format!("{prefix}{}", char::MAX) };
+                let values = node.find(PAIRS, range, read(consistency)).await;
+                values.map(|values| json!({ "values": values }))
+            }
+            Operation::Write { key, value } => node.step(Step::Write(key, value), write).await,
+            Operation::Append { key, value } => node.step(Step::Append(key, value), write).await,
+            Operation::Delete { key } => node.step(Step::Delete(key), write).await,
+            Operation::Increment { key, by } => node.step(Step::Increment(key, by), write).await,
+            Operation::CompareAndSet { key, expect, value } => {
+                node.compare_and_set(key, expect, value, write).await
+            }
+            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+        };
+
+        let mut answer = match outcome {
+            Ok(answer) => answer,
+            // A client that reads at a secondary sends its writes to the primary.
+            Err(error) if self.reads_nearest && error.is_not_primary() => {
+                return Err(node.redirect().await);
+            }
+            Err(error) => return Err(error.outcome()),
+        };
+
+        // The client passes this position back in a session read.
+        if let Some(Timestamp { time, increment }) = node.operation_time {
+            answer["seen"] = (u64::from(time) << 32 | u64::from(increment)).into();
+        }
+        Ok(answer)
     }
 
     async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
@@ -459,22 +534,26 @@ impl MongoDb {
         };
         // A transaction cannot have the level `linearizable`, and `snapshot` is its strongest.
         let level = self.read_concern.replace("linearizable", "snapshot");
-        let mut start = Some(doc! { "startTransaction": true, "readConcern": { "level": level } });
-        let mut options =
-            || ids.clone().into_iter().chain(start.take().into_iter().flatten()).collect();
+        let start = doc! { "startTransaction": true, "readConcern": { "level": level } };
+        let mut fields = TransactionFields { ids, start: Some(start) };
 
         let mut done = true;
         for (key, expected) in request.conditions {
-            let found = node.step(Step::Read(key), options()).await;
+            let found = node.step(Step::Read(key), fields.for_next_step()).await;
             done &= found.map_err(CommandError::aborted)? == json!({ "value": expected });
         }
+
         let mut results = Vec::new();
         for step in if done { request.then } else { request.otherwise } {
-            results.push(result(node.step(step, options()).await.map_err(CommandError::aborted)?));
+            let answer = node.step(step, fields.for_next_step()).await;
+            results.push(result(answer.map_err(CommandError::aborted)?));
         }
-        if start.is_none() {
+
+        // A transaction without any step has not started at the server.
+        if fields.start.is_none() {
             let mut commit = doc! { "commitTransaction": 1 };
-            commit.extend(ids.into_iter().chain(self.write_options()));
+            commit.extend(fields.ids);
+            commit.extend(self.write_options());
             node.command("admin", commit).await.map_err(CommandError::outcome)?;
         }
         Ok(json!({ "done": done, "results": results }))
@@ -495,55 +574,41 @@ impl Store for MongoDb {
     }
 
     async fn execute(&self, node: &mut Connection, operation: Operation) -> Result<Json, OpError> {
-        let (is_final, write) = (operation.is_final(), self.write_options());
-        let read = |consistency| self.read_options(consistency, is_final);
         let done = |()| json!({});
-        let answer = match operation {
-            Operation::Read { key, consistency, .. } => {
-                node.step(Step::Read(key), read(consistency)).await
-            }
-            Operation::ReadList { key, consistency, .. } => {
-                node.step(Step::ReadList(key), read(consistency)).await
-            }
-            Operation::List { prefix, consistency, .. } => {
-                let range = doc! { "$gte": &prefix, "$lt": format!("{prefix}{}", char::MAX) };
-                let values = node.find(PAIRS, range, read(consistency)).await;
-                values.map(|values| json!({ "values": values }))
-            }
-            Operation::Write { key, value } => node.step(Step::Write(key, value), write).await,
-            Operation::Append { key, value } => node.step(Step::Append(key, value), write).await,
-            Operation::Delete { key } => node.step(Step::Delete(key), write).await,
-            Operation::Increment { key, by } => node.step(Step::Increment(key, by), write).await,
-            Operation::CompareAndSet { key, expect, value } => {
-                node.compare_and_set(key, expect, value, write).await
-            }
-            Operation::Transaction(transaction) => return self.transact(node, transaction).await,
-            Operation::Status {} => return node.status().await,
+        match operation {
+            Operation::Transaction(transaction) => self.transact(node, transaction).await,
+            Operation::Status {} => node.status().await,
             Operation::Initiate { members, election_timeout_ms } => {
-                return node.initiate(&members, election_timeout_ms).await.map(done);
+                node.initiate(&members, election_timeout_ms).await.map(done)
             }
-            Operation::Promote { candidates } => return self.promote(&candidates).await.map(done),
-            Operation::Members {} => return node.members().await,
-            Operation::AddMember { member } => return node.add_member(&member).await.map(done),
-            Operation::PromoteLearner { member } => {
-                return node.promote_learner(&member).await.map(done);
-            }
-            Operation::RemoveMember { member } => {
-                return node.remove_member(&member).await.map(done);
-            }
-            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
-        };
-        let mut answer = match answer {
-            // A client that reads at a secondary sends its writes to the primary.
-            Err(error) if self.reads_nearest && error.is_not_primary() => {
-                return Err(node.redirect().await);
-            }
-            answer => answer.map_err(CommandError::outcome)?,
-        };
-        if let Some(Timestamp { time, increment }) = node.operation_time {
-            answer["seen"] = (u64::from(time) << 32 | u64::from(increment)).into();
+            Operation::Promote { candidates } => self.promote(&candidates).await.map(done),
+            Operation::Members {} => node.members().await,
+            Operation::AddMember { member } => node.add_member(&member).await.map(done),
+            Operation::PromoteLearner { member } => node.promote_learner(&member).await.map(done),
+            Operation::RemoveMember { member } => node.remove_member(&member).await.map(done),
+            other => self.read_or_write(node, other).await,
         }
-        Ok(answer)
+    }
+}
+
+/// Returns one of the `optimes` of a status as a number. The oplog has no index. In this form, the
+/// difference of two positions is roughly a time in microseconds.
+fn oplog_position(status: &Document, name: &str) -> Option<u64> {
+    let optime = status.get_document("optimes").ok()?.get_document(name).ok()?;
+    let Timestamp { time, increment } = optime.get_timestamp("ts").ok()?;
+    Some(u64::from(time) * 1_000_000 + u64::from(increment))
+}
+
+/// Adds a member without a vote, with the next free ID.
+fn push_learner(members: &mut Vec<Document>, host: &str) {
+    let last = members.iter().filter_map(|member| number(member.get("_id"))).max();
+    let id = last.unwrap_or_default() + 1;
+    members.push(doc! { "_id": id, "host": host, "votes": 0, "priority": 0 });
+}
+
+fn give_vote(members: &mut [Document], host: &str) {
+    for member in members.iter_mut().filter(|member| has(member, "host", host)) {
+        member.extend(doc! { "votes": 1, "priority": 1 });
     }
 }
 
@@ -575,6 +640,28 @@ fn has(document: &Document, field: &str, value: &str) -> bool {
     document.get_str(field).is_ok_and(|found| found == value)
 }
 
+fn apply_option(store: &mut MongoDb, option: &str, value: &str) {
+    match (option, value) {
+        ("--write-concern" | "--journal", "default") => {}
+        ("--write-concern", "majority") => {
+            store.write_concern.insert("w", "majority");
+        }
+        ("--write-concern", members) => {
+            let members: i32 = members.parse().unwrap_or_else(|_| usage(USAGE));
+            store.write_concern.insert("w", members);
+        }
+        ("--journal", "true" | "false") => {
+            store.write_concern.insert("j", value == "true");
+        }
+        ("--read-concern", "local" | "majority" | "snapshot" | "linearizable") => {
+            store.read_concern = value.to_string();
+        }
+        ("--read-preference", "primary" | "nearest") => store.reads_nearest = value == "nearest",
+        ("--causal", "true" | "false") => store.is_causal = value == "true",
+        _ => usage(USAGE),
+    }
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     if let Some(name) = splitbrain_drivers::url::name() {
@@ -590,25 +677,7 @@ async fn main() {
     };
     for pair in args.chunks(2) {
         let [option, value] = pair else { usage(USAGE) };
-        match (option.as_str(), value.as_str()) {
-            ("--write-concern" | "--journal", "default") => {}
-            ("--write-concern", "majority") => drop(store.write_concern.insert("w", "majority")),
-            ("--write-concern", members) => {
-                let members: i32 = members.parse().unwrap_or_else(|_| usage(USAGE));
-                store.write_concern.insert("w", members);
-            }
-            ("--journal", "true" | "false") => {
-                drop(store.write_concern.insert("j", value == "true"))
-            }
-            ("--read-concern", "local" | "majority" | "snapshot" | "linearizable") => {
-                store.read_concern = value.clone();
-            }
-            ("--read-preference", "primary" | "nearest") => {
-                store.reads_nearest = value == "nearest"
-            }
-            ("--causal", "true" | "false") => store.is_causal = value == "true",
-            _ => usage(USAGE),
-        }
+        apply_option(&mut store, option, value);
     }
     serve(store).await;
 }

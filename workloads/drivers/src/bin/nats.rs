@@ -44,49 +44,65 @@ impl Store for Nats {
     ) -> Result<Json, OpError> {
         let Connection { server, jetstream, bucket } = connection;
         match operation {
-            Operation::Prepare {} => return self.prepare(jetstream).await,
+            Operation::Prepare {} => self.prepare(jetstream).await,
             Operation::Status {} => {
                 let stream = jetstream.get_stream(format!("KV_{BUCKET}")).await?;
-                return Ok(status(stream.cached_info(), server));
+                Ok(status(stream.cached_info(), server))
             }
-            _ => {}
-        }
-        let bucket = match bucket {
-            Some(bucket) => bucket,
-            None => bucket.insert(jetstream.get_key_value(BUCKET).await?),
-        };
-        Ok(match operation {
-            Operation::Read { key, is_final, .. } => {
-                let current = match is_final {
-                    true => read_at_leader(bucket, &key).await?,
-                    false => read(bucket, &key).await?.0,
+            other => {
+                let bucket = match bucket {
+                    Some(bucket) => bucket,
+                    None => bucket.insert(jetstream.get_key_value(BUCKET).await?),
                 };
-                json!({ "value": current })
+                execute_in_bucket(bucket, other).await
             }
-            Operation::Write { key, value } => {
-                bucket.put(key, value.to_string().into()).await?;
-                json!({})
-            }
-            Operation::Delete { key } => {
-                bucket.delete(key).await?;
-                json!({})
-            }
-            // A bucket compares revisions and not values.
-            Operation::CompareAndSet { key, expect, value } => {
-                let (current, revision) = read(bucket, &key).await?;
-                if current != expect {
-                    return Ok(json!({ "done": false, "value": current }));
-                }
-                match bucket.update(key, value.to_string().into(), revision).await {
-                    Ok(_) => json!({ "done": true }),
-                    Err(error) if error.kind() == UpdateErrorKind::WrongLastRevision => {
-                        json!({ "done": false })
-                    }
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
-        })
+        }
+    }
+}
+
+/// Executes an operation of a workload.
+async fn execute_in_bucket(bucket: &Bucket, operation: Operation) -> Result<Json, OpError> {
+    Ok(match operation {
+        Operation::Read { key, is_final: true, .. } => {
+            json!({ "value": read_at_leader(bucket, &key).await? })
+        }
+        Operation::Read { key, .. } => {
+            let (current, _) = read(bucket, &key).await?;
+            json!({ "value": current })
+        }
+        Operation::Write { key, value } => {
+            bucket.put(key, value.to_string().into()).await?;
+            json!({})
+        }
+        Operation::Delete { key } => {
+            bucket.delete(key).await?;
+            json!({})
+        }
+        Operation::CompareAndSet { key, expect, value } => {
+            compare_and_set(bucket, key, expect, value).await?
+        }
+        other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+    })
+}
+
+/// Reads the key first, because a bucket compares revisions and not values.
+async fn compare_and_set(
+    bucket: &Bucket,
+    key: String,
+    expect: Option<i64>,
+    value: i64,
+) -> Result<Json, OpError> {
+    let (current, revision) = read(bucket, &key).await?;
+    if current != expect {
+        return Ok(json!({ "done": false, "value": current }));
+    }
+
+    match bucket.update(key, value.to_string().into(), revision).await {
+        Ok(_) => Ok(json!({ "done": true })),
+        Err(error) if error.kind() == UpdateErrorKind::WrongLastRevision => {
+            Ok(json!({ "done": false }))
+        }
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -100,7 +116,8 @@ fn status(bucket: &Info, server: &str) -> Json {
         Some(replica) if replica.current => Some(0),
         Some(replica) => Some(replica.lag.unwrap_or(0).max(1)),
         // The leader does not list itself. The lag of any other unlisted server is unknown.
-        None => (leader == Some(server)).then_some(0),
+        None if leader == Some(server) => Some(0),
+        None => None,
     };
     json!({ "leader": leader, "lag": lag })
 }

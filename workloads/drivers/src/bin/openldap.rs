@@ -44,19 +44,7 @@ impl Store for OpenLdap {
                 }
             }
             Operation::Write { key, value } => {
-                let value = value.to_string();
-                let values = HashSet::from([value.as_str()]);
-                let (dn, change) = match key.split_once('/').filter(|_| self.elements_are_values) {
-                    Some((set, _)) => (dn(set), Mod::Add(VALUE, values.clone())),
-                    None => (dn(&key), Mod::Replace(VALUE, values.clone())),
-                };
-                // LDAP has no request that both creates and replaces an entry.
-                if !succeeded(ldap.modify(&dn, vec![change]).await?, NO_SUCH_OBJECT)? {
-                    let attributes = vec![("objectClass", ["device"].into()), (VALUE, values)];
-                    if !succeeded(ldap.add(&dn, attributes).await?, ENTRY_ALREADY_EXISTS)? {
-                        return Err(OpError::Failed("created-meanwhile".to_string()));
-                    }
-                }
+                self.write(ldap, &key, value).await?;
                 json!({})
             }
             Operation::Delete { key } => {
@@ -66,9 +54,10 @@ impl Store for OpenLdap {
                 json!({})
             }
             Operation::List { prefix, .. } => {
-                let filter = match self.elements_are_values {
-                    true => format!("(cn={})", prefix.trim_end_matches('/')),
-                    false => format!("(cn={prefix}*)"),
+                let filter = if self.elements_are_values {
+                    format!("(cn={})", prefix.trim_end_matches('/'))
+                } else {
+                    format!("(cn={prefix}*)")
                 };
                 json!({ "values": search(ldap, SUFFIX, Scope::OneLevel, &filter).await? })
             }
@@ -80,6 +69,31 @@ impl Store for OpenLdap {
             }
             other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
         })
+    }
+}
+
+impl OpenLdap {
+    /// Changes the entry of a key, or creates it if it is absent.
+    async fn write(&self, ldap: &mut Ldap, key: &str, value: i64) -> Result<(), OpError> {
+        let value = value.to_string();
+        let values = HashSet::from([value.as_str()]);
+        let (dn, change) = match key.split_once('/') {
+            Some((set, _)) if self.elements_are_values => {
+                (dn(set), Mod::Add(VALUE, values.clone()))
+            }
+            _ => (dn(key), Mod::Replace(VALUE, values.clone())),
+        };
+
+        // LDAP has no request that both creates and replaces an entry.
+        if succeeded(ldap.modify(&dn, vec![change]).await?, NO_SUCH_OBJECT)? {
+            return Ok(());
+        }
+
+        let attributes = vec![("objectClass", ["device"].into()), (VALUE, values)];
+        if !succeeded(ldap.add(&dn, attributes).await?, ENTRY_ALREADY_EXISTS)? {
+            return Err(OpError::Failed("created-meanwhile".to_string()));
+        }
+        Ok(())
     }
 }
 
@@ -106,9 +120,13 @@ async fn search(
 ) -> Result<Vec<i64>, OpError> {
     let SearchResult(entries, result) = ldap.search(base, scope, filter, [VALUE]).await?;
     succeeded(result, NO_SUCH_OBJECT)?;
-    let attributes = entries.into_iter().flat_map(|entry| SearchEntry::construct(entry).attrs);
-    let values = attributes.flat_map(|(_, values)| values).map(|text| integer(text.as_bytes()));
-    let mut values = values.collect::<Result<Vec<_>, _>>()?;
+
+    let mut values = Vec::new();
+    for entry in entries {
+        for text in SearchEntry::construct(entry).attrs.into_values().flatten() {
+            values.push(integer(text.as_bytes())?);
+        }
+    }
     values.sort_unstable();
     Ok(values)
 }

@@ -94,7 +94,9 @@ impl Postgres {
     async fn status(&self, client: &Client) -> Result<Json, OpError> {
         let mut status: Json = serde_json::from_str(query(client, STATUS, &[]).await?[0].get(0))?;
         let mut lags = self.replay_lags.lock().expect("no holder of this lock panics");
+
         match status["name"].as_str() {
+            // Only the status of a standby has a name.
             None => *lags = status["replay_lags"].take(),
             Some(standby) if lags[standby].as_f64() > status["behind"].as_f64() => {
                 status["behind"] = lags[standby].clone();
@@ -119,7 +121,9 @@ impl Connection {
         T: TlsStream + Unpin + Send + 'static,
     {
         let warnings = Arc::new(Mutex::new(Vec::new()));
-        let (sink, mut task) = (warnings.clone(), JoinSet::new());
+        let sink = warnings.clone();
+
+        let mut task = JoinSet::new();
         task.spawn(async move {
             while let Some(Ok(message)) = poll_fn(|context| messages.poll_message(context)).await {
                 if let AsyncMessage::Notice(notice) = message
@@ -186,10 +190,10 @@ async fn execute(
             let values: Vec<i64> = read(client, LIST, prefix, consistency).await?;
             json!({ "values": values })
         }
-        Operation::Write { key, value } => step(client, Step::Write(key, value)).await?,
-        Operation::Delete { key } => step(client, Step::Delete(key)).await?,
-        Operation::Increment { key, by } => step(client, Step::Increment(key, by)).await?,
-        Operation::Append { key, value } => step(client, Step::Append(key, value)).await?,
+        Operation::Write { key, value } => execute_step(client, Step::Write(key, value)).await?,
+        Operation::Delete { key } => execute_step(client, Step::Delete(key)).await?,
+        Operation::Increment { key, by } => execute_step(client, Step::Increment(key, by)).await?,
+        Operation::Append { key, value } => execute_step(client, Step::Append(key, value)).await?,
         Operation::CompareAndSet { key, expect: None, value } => {
             json!({ "done": !query(client, CREATE, &[&key, &value]).await?.is_empty() })
         }
@@ -224,16 +228,16 @@ async fn read<T: for<'a> FromSql<'a>>(
     consistency: Consistency,
 ) -> Result<T, OpError> {
     let row = query(client, statement, &[&key]).await?.remove(0);
-    match row.get(0) {
-        true if consistency == Consistency::Linearizable => {
-            Err(OpError::Failed("this node is a standby".to_string()))
-        }
-        _ => Ok(row.get(1)),
+    let is_standby: bool = row.get(0);
+    if is_standby && consistency == Consistency::Linearizable {
+        return Err(OpError::Failed("this node is a standby".to_string()));
     }
+    Ok(row.get(1))
 }
 
-async fn step(client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
+async fn execute_step(client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
     const ANY: Consistency = Consistency::Local;
+
     Ok(match step {
         Step::Read(key) => {
             let value: Option<i64> = read(client, READ, key, ANY).await?;
@@ -270,15 +274,18 @@ async fn transact(
     let started = client.build_transaction().isolation_level(isolation).start();
     // It is rolled back when it is dropped.
     let transaction = started.await.map_err(classify)?;
+
     let mut done = true;
     for (key, expected) in request.conditions {
         let value: Option<i64> = read(&transaction, READ, key, Consistency::Linearizable).await?;
         done &= value == expected;
     }
+
     let mut results = Vec::new();
-    for one in if done { request.then } else { request.otherwise } {
-        results.push(result(step(&transaction, one).await?));
+    for step in if done { request.then } else { request.otherwise } {
+        results.push(result(execute_step(&transaction, step).await?));
     }
+
     transaction.commit().await.map_err(classify)?;
     Ok(json!({ "done": done, "results": results }))
 }

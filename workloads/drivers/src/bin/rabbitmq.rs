@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use lapin::message::DeliveryResult;
+use lapin::message::{Delivery, DeliveryResult};
 use lapin::options::{
     BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, ConfirmSelectOptions,
     QueueDeclareOptions,
@@ -68,11 +68,7 @@ impl Store for RabbitMq {
                 self.values(&connection.amqp, |key| key == list).await?
             }
             Operation::Prepare {} => {
-                let mut arguments = FieldTable::default();
-                let queue_type = AMQPValue::LongString(self.queue_type.as_str().into());
-                arguments.insert("x-queue-type".into(), queue_type);
-                let options = QueueDeclareOptions { durable: true, ..Default::default() };
-                connection.channel.queue_declare(QUEUE.into(), options, arguments).await?;
+                self.declare_queue(&connection.channel).await?;
                 json!({})
             }
             other => return Err(OpError::Failed(format!("this driver does not know {other:?}"))),
@@ -81,6 +77,16 @@ impl Store for RabbitMq {
 }
 
 impl RabbitMq {
+    async fn declare_queue(&self, channel: &Channel) -> Result<(), OpError> {
+        let mut arguments = FieldTable::default();
+        let queue_type = AMQPValue::LongString(self.queue_type.as_str().into());
+        arguments.insert("x-queue-type".into(), queue_type);
+
+        let options = QueueDeclareOptions { durable: true, ..Default::default() };
+        channel.queue_declare(QUEUE.into(), options, arguments).await?;
+        Ok(())
+    }
+
     /// Drains the queue, and answers with the values of all messages whose key `is_wanted`.
     async fn values(&self, amqp: &Amqp, is_wanted: impl Fn(&str) -> bool) -> Result<Json, OpError> {
         let mut received = self.received.lock().await;
@@ -105,6 +111,7 @@ impl RabbitMq {
         let confirm =
             channel.basic_publish("".into(), QUEUE.into(), options, text.as_bytes(), properties);
         let confirmation = confirm.await?.await?;
+
         if !confirmation.is_ack() {
             return Err(OpError::Unknown("the broker did not confirm it".to_string()));
         }
@@ -126,34 +133,43 @@ async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError>
             FieldTable::default(),
         )
         .await?;
+
     let (sender, mut deliveries) = mpsc::unbounded_channel();
     consumer.set_delegate(move |delivery: DeliveryResult| {
         sender.send(delivery).ok();
         async {}
     });
+
     loop {
         match timeout(QUIET, deliveries.recv()).await {
             Ok(Some(Ok(Some(delivery)))) => {
-                let message = String::from_utf8_lossy(&delivery.data).into_owned();
-                // The broker may repeat a message whose acknowledgement it lost, if it says so.
-                let is_allowed_repetition = delivery.redelivered && received.contains(&message);
-                if !is_allowed_repetition {
-                    received.push(message);
-                }
+                record_delivery(&delivery, received);
                 delivery.ack(BasicAckOptions::default()).await?;
             }
-            Err(_) => {
-                let options = QueueDeclareOptions { passive: true, ..Default::default() };
-                let queue =
-                    channel.queue_declare(QUEUE.into(), options, FieldTable::default()).await?;
-                if queue.message_count() == 0 {
+            Ok(ended) => return Err(OpError::Unknown(format!("the consumer ended: {ended:?}"))),
+            Err(_elapsed) => {
+                if is_queue_empty(&channel).await? {
                     channel.close(200, "done".into()).await?;
                     return Ok(());
                 }
             }
-            Ok(ended) => return Err(OpError::Unknown(format!("the consumer ended: {ended:?}"))),
         }
     }
+}
+
+fn record_delivery(delivery: &Delivery, received: &mut Vec<String>) {
+    let message = String::from_utf8_lossy(&delivery.data).into_owned();
+    // The broker may repeat a message whose acknowledgement it lost, if it says so.
+    let is_allowed_repetition = delivery.redelivered && received.contains(&message);
+    if !is_allowed_repetition {
+        received.push(message);
+    }
+}
+
+async fn is_queue_empty(channel: &Channel) -> Result<bool, OpError> {
+    let options = QueueDeclareOptions { passive: true, ..Default::default() };
+    let queue = channel.queue_declare(QUEUE.into(), options, FieldTable::default()).await?;
+    Ok(queue.message_count() == 0)
 }
 
 #[tokio::main(flavor = "current_thread")]

@@ -101,31 +101,11 @@ impl Store for Redis {
                 json!({ "value": sum })
             }
             Operation::CompareAndSet { key, expect, value } => {
-                let expect = expect.map(|value| value.to_string()).unwrap_or_default();
-                let swap =
-                    cmd("EVAL").arg(COMPARE_AND_SET).arg(1).arg(key).arg(expect).arg(value).take();
-                let (done, held): (bool, Option<i64>) = self.write(redis, swap).await?;
-                json!({ "done": done, "value": held })
+                self.compare_and_set(redis, key, expect, value).await?
             }
-            // With the ID `0-*` Redis numbers the entries of a stream, which makes them offsets.
-            Operation::Send { log, value } => {
-                let add = cmd("XADD").arg(log).arg("0-*").arg("value").arg(value).take();
-                let id: String = self.write(redis, add).await?;
-                json!({ "offset": id.strip_prefix("0-") })
-            }
+            Operation::Send { log, value } => self.send_to_log(redis, log, value).await?,
             Operation::Poll { log, from, is_final } => {
-                let range = cmd("XRANGE").arg(log).arg(format!("0-{from}")).arg("+").take();
-                // In a cluster, the client's node may have no copy of the log.
-                let is_local = !is_final && self.shards.is_none();
-                let consistency =
-                    if is_local { Consistency::Local } else { Consistency::Linearizable };
-                let entries: Vec<Value> = self.read(redis, consistency, range).await?;
-                let message = |entry| {
-                    let (id, (_, value)): (String, (String, String)) = from_redis_value_ref(entry)?;
-                    Ok(json!({ "offset": id.strip_prefix("0-"), "value": value }))
-                };
-                let messages: Result<Vec<Json>, OpError> = entries.iter().map(message).collect();
-                json!({ "messages": messages? })
+                self.poll_log(redis, log, from, is_final).await?
             }
             Operation::Acquire { lock, holder, ttl_ms } => {
                 self.acquire(redis, &lock, holder, ttl_ms).await?
@@ -142,18 +122,7 @@ impl Store for Redis {
             Operation::ReadGuarded { resource, consistency, .. } => {
                 self.read_guarded(redis, &resource, consistency).await?
             }
-            other => match (other, &self.shards) {
-                (Operation::Status {}, None) => status(redis).await?,
-                (Operation::Status {}, Some(shards)) => {
-                    let status = status(redis).await?;
-                    shards.add_to_status(redis, status).await?
-                }
-                (Operation::Prepare {}, Some(shards)) => shards.name(redis).await?,
-                (Operation::Owner { key }, Some(shards)) => shards.owner(redis, &key).await?,
-                (other, _) => {
-                    return Err(OpError::Failed(format!("this driver does not know {other:?}")));
-                }
-            },
+            other => self.administer(redis, other).await?,
         })
     }
 
@@ -172,6 +141,70 @@ impl Store for Redis {
 }
 
 impl Redis {
+    async fn compare_and_set(
+        &self,
+        redis: &mut MultiplexedConnection,
+        key: String,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let expect = expect.map(|value| value.to_string()).unwrap_or_default();
+        let swap = cmd("EVAL").arg(COMPARE_AND_SET).arg(1).arg(key).arg(expect).arg(value).take();
+        let (done, held): (bool, Option<i64>) = self.write(redis, swap).await?;
+        Ok(json!({ "done": done, "value": held }))
+    }
+
+    async fn send_to_log(
+        &self,
+        redis: &mut MultiplexedConnection,
+        log: String,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        // With the ID `0-*` Redis numbers the entries of a stream, which makes them offsets.
+        let add = cmd("XADD").arg(log).arg("0-*").arg("value").arg(value).take();
+        let id: String = self.write(redis, add).await?;
+        Ok(json!({ "offset": id.strip_prefix("0-") }))
+    }
+
+    async fn poll_log(
+        &self,
+        redis: &mut MultiplexedConnection,
+        log: String,
+        from: u64,
+        is_final: bool,
+    ) -> Result<Json, OpError> {
+        // In a cluster, the client's node may have no copy of the log.
+        let is_local = !is_final && self.shards.is_none();
+        let consistency = if is_local { Consistency::Local } else { Consistency::Linearizable };
+        let range = cmd("XRANGE").arg(log).arg(format!("0-{from}")).arg("+").take();
+        let entries: Vec<Value> = self.read(redis, consistency, range).await?;
+
+        let mut messages = Vec::new();
+        for entry in &entries {
+            let (id, (_field, value)): (String, (String, String)) = from_redis_value_ref(entry)?;
+            messages.push(json!({ "offset": id.strip_prefix("0-"), "value": value }));
+        }
+        Ok(json!({ "messages": messages }))
+    }
+
+    /// Executes an operation that belongs to no workload. Only a cluster needs more than the status.
+    async fn administer(
+        &self,
+        redis: &mut MultiplexedConnection,
+        operation: Operation,
+    ) -> Result<Json, OpError> {
+        match (operation, &self.shards) {
+            (Operation::Status {}, None) => status(redis).await,
+            (Operation::Status {}, Some(shards)) => {
+                let status = status(redis).await?;
+                shards.add_to_status(redis, status).await
+            }
+            (Operation::Prepare {}, Some(shards)) => shards.assign_names(redis).await,
+            (Operation::Owner { key }, Some(shards)) => shards.owner(redis, &key).await,
+            (other, _) => Err(OpError::Failed(format!("this driver does not know {other:?}"))),
+        }
+    }
+
     /// Executes a write, and waits for the replicas.
     async fn write<T: FromRedisValue>(
         &self,
@@ -200,6 +233,8 @@ impl Redis {
         if consistency != Consistency::Linearizable {
             return command.query_async(redis).await.map_err(classify);
         }
+
+        // Ask for the role in the same transaction, so that it is the role at the time of the read.
         let reply = pipe().atomic().cmd("ROLE").add_command(command).query_async(redis).await;
         let (role, answer): (Vec<Value>, T) = reply.map_err(classify)?;
         match role.first() {
@@ -211,6 +246,7 @@ impl Redis {
 
 /// Returns the node's role, its master if connected, and its replication offset.
 async fn status(redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
+    // The reply is `master OFFSET ...`, or `slave HOST PORT STATE OFFSET`.
     let role: Vec<Value> = cmd("ROLE").query_async(redis).await?;
     let field = |at: usize| from_redis_value_ref::<String>(&role[at]);
     Ok(match field(0)?.as_str() {

@@ -56,6 +56,7 @@ impl Store for ZooKeeper {
     ) -> Result<Json, OpError> {
         let session = &connection.session;
         let sync = self.sync || operation.is_final();
+
         Ok(match operation {
             Operation::Read { key, consistency, .. }
             | Operation::ReadGuarded { resource: key, consistency, .. } => {
@@ -64,28 +65,11 @@ impl Store for ZooKeeper {
                 json!({ "value": current.map(|(value, _)| value) })
             }
             Operation::Write { key, value } => {
-                let (path, data) = (path(&key), value.to_string());
-                // Keys are never deleted, so the key exists if it cannot be created.
-                if !set(session, &path, &data, None).await?
-                    && !create(session, &path, &data).await?
-                {
-                    set(session, &path, &data, None).await?;
-                }
+                write(session, &path(&key), value).await?;
                 json!({})
             }
-            // ZooKeeper compares versions and not values.
             Operation::CompareAndSet { key, expect, value } => {
-                let (path, data) = (path(&key), value.to_string());
-                let current = read(session, &path, self.sync).await?;
-                let value = current.map(|(value, _)| value);
-                if value != expect {
-                    return Ok(json!({ "done": false, "value": value }));
-                }
-                let done = match current {
-                    Some((_, version)) => set(session, &path, &data, Some(version)).await?,
-                    None => create(session, &path, &data).await?,
-                };
-                json!({ "done": done })
+                self.compare_and_set(session, &path(&key), expect, value).await?
             }
             Operation::Acquire { lock, holder, ttl_ms } => {
                 let ttl = Duration::from_millis(ttl_ms);
@@ -111,6 +95,28 @@ impl Store for ZooKeeper {
 }
 
 impl ZooKeeper {
+    /// Reads the key first, because ZooKeeper compares versions and not values.
+    async fn compare_and_set(
+        &self,
+        session: &Client,
+        path: &str,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let current = read(session, path, self.sync).await?;
+        let found = current.map(|(found, _)| found);
+        if found != expect {
+            return Ok(json!({ "done": false, "value": found }));
+        }
+
+        let data = value.to_string();
+        let done = match current {
+            Some((_, version)) => set(session, path, &data, Some(version)).await?,
+            None => create(session, path, &data).await?,
+        };
+        Ok(json!({ "done": done }))
+    }
+
     /// Stores `TOKEN/VALUE`. Returns `false` if the resource refuses the token.
     async fn write_guarded(
         &self,
@@ -120,6 +126,7 @@ impl ZooKeeper {
         token: u64,
     ) -> Result<bool, OpError> {
         let data = format!("{token}/{value}");
+
         // A failed comparison of versions has no effect, so this loop writes at most once.
         loop {
             let is_written = match session.get_data(path).await {
@@ -133,6 +140,7 @@ impl ZooKeeper {
                 Err(Error::NoNode) => create(session, path, &data).await?,
                 Err(error) => return Err(error.into()),
             };
+
             if is_written {
                 return Ok(true);
             }
@@ -153,54 +161,84 @@ async fn acquire(
     if session.session_timeout() < ttl {
         return Err(OpError::Failed("the time to live is above maxSessionTimeout".to_string()));
     }
-    let (parent, prefix) = (path(lock), format!("/{lock}/{holder}-"));
+
+    let token = join_queue(&session, lock, holder).await?;
+    let has_won = match election {
+        Some(election) => election.wins(&session, lock, token).await?,
+        None => false,
+    };
+    if !has_won && let Some(first) = leave_unless_first(&session, lock, holder, token).await? {
+        return Ok(json!({ "done": false, "holder": first.holder, "token": first.token }));
+    }
+
+    connection.lock_session = Some(session.into_session());
+    Ok(json!({ "done": true, "token": token }))
+}
+
+/// Creates this client's node in the queue of a lock, and returns its token.
+async fn join_queue(session: &Client, lock: &str, holder: u32) -> Result<u64, OpError> {
+    let prefix = format!("/{lock}/{holder}-");
     let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
     let (_, sequence) = match session.create(&prefix, &[], &options).await {
+        // The lock has no parent node yet.
         Err(Error::NoNode) => {
-            create(&session, &parent, "").await?;
+            create(session, &path(lock), "").await?;
             session.create(&prefix, &[], &options).await?
         }
         created => created?,
     };
-    let token = sequence.into_i64().unsigned_abs();
+    Ok(sequence.into_i64().unsigned_abs())
+}
 
-    if let Some(election) = election
-        && election.wins(&session, lock, token).await?
-    {
-        connection.lock_session = Some(session.into_session());
-        return Ok(json!({ "done": true, "token": token }));
-    }
-
+/// Leaves the queue of a lock and returns its first entry, or `None` if that is this client's own.
+async fn leave_unless_first(
+    session: &Client,
+    lock: &str,
+    holder: u32,
+    token: u64,
+) -> Result<Option<QueueEntry>, OpError> {
     loop {
-        let (first, owner) = queue_up_to(&session, lock, token).await?[0];
-        if first == token {
-            connection.lock_session = Some(session.into_session());
-            return Ok(json!({ "done": true, "token": token }));
+        let first = queue_up_to(session, lock, token).await?[0];
+        if first.token == token {
+            return Ok(None);
         }
+
         // Leave only while the first node exists. Otherwise this client could be the first for a moment,
         // and be reported to another as the holder of a lock that it was denied.
         let mut leave = session.new_multi_writer();
-        leave.add_check_version(&lock_node(lock, owner, first), -1)?;
+        leave.add_check_version(&lock_node(lock, first.holder, first.token), -1)?;
         leave.add_delete(&lock_node(lock, holder, token), None)?;
         match leave.commit().await {
-            Ok(_) => return Ok(json!({ "done": false, "holder": owner, "token": first })),
+            Ok(_) => return Ok(Some(first)),
             Err(MultiWriteError::OperationFailed { index: 0, source: Error::NoNode }) => {}
             Err(error) => return Err(error.into()),
         }
     }
 }
 
-/// Returns the tokens and holders in the queue of a lock, from the first up to this client's own `token`.
-async fn queue_up_to(session: &Client, lock: &str, token: u64) -> Result<Vec<(u64, u32)>, OpError> {
-    let children = session.list_children(&path(lock)).await?;
-    let parse = |name: &String| {
+/// A client's node in the queue of a lock. Entries are ordered by their tokens.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueEntry {
+    token: u64,
+    holder: u32,
+}
+
+impl QueueEntry {
+    /// Parses the name of a node, `HOLDER-TOKEN`.
+    fn parse(name: &str) -> Option<QueueEntry> {
         let (holder, token) = name.split_once('-')?;
-        Some((token.parse().ok()?, holder.parse().ok()?))
-    };
-    let mut queue: Vec<(u64, u32)> = children.iter().filter_map(parse).collect();
+        Some(QueueEntry { token: token.parse().ok()?, holder: holder.parse().ok()? })
+    }
+}
+
+/// Returns the queue of a lock, from the first entry up to this client's own `token`.
+async fn queue_up_to(session: &Client, lock: &str, token: u64) -> Result<Vec<QueueEntry>, OpError> {
+    let children = session.list_children(&path(lock)).await?;
+    let mut queue: Vec<QueueEntry> =
+        children.iter().filter_map(|name| QueueEntry::parse(name)).collect();
     queue.sort_unstable();
 
-    let Some(own) = queue.iter().position(|(other, _)| *other == token) else {
+    let Some(own) = queue.iter().position(|entry| entry.token == token) else {
         return Err(OpError::Unknown("session-expired".to_string()));
     };
     queue.truncate(own + 1);
@@ -214,11 +252,12 @@ async fn renew(connection: &Connection, node: &str) -> Result<bool, OpError> {
     let info = info.ok_or_else(|| OpError::Unknown("no-session".to_string()))?;
     let connector = Client::connector().with_fail_eagerly().with_detached();
     let resumed = connector.with_session(info).connect(&connection.node).await;
+
     // Unlike a read, a write needs a majority. An expired session keeps its node for a moment.
-    match set(&connection.session, node, "", None).await? {
-        true => resumed.map(|_| true).map_err(OpError::from),
-        false => Ok(false),
+    if !set(&connection.session, node, "", None).await? {
+        return Ok(false);
     }
+    resumed.map(|_| true).map_err(OpError::from)
 }
 
 fn lock_node(lock: &str, holder: u32, token: u64) -> String {
@@ -243,6 +282,16 @@ async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i
         Err(Error::NoNode) => Ok(None),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Replaces the value of a key, or creates the key.
+async fn write(session: &Client, path: &str, value: i64) -> Result<(), OpError> {
+    let data = value.to_string();
+    // Keys are never deleted, so the key exists if it cannot be created.
+    if !set(session, path, &data, None).await? && !create(session, path, &data).await? {
+        set(session, path, &data, None).await?;
+    }
+    Ok(())
 }
 
 /// Replaces a key's value. Returns `false` if the key is absent or has another version.
@@ -276,11 +325,12 @@ async fn status(node: &str) -> Result<Json, OpError> {
     stream.write_all(b"srvr").await?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await?;
+
     let line = |name| answer.lines().find_map(|line| line.strip_prefix(name));
-    let (Some(role), Some(last)) = (line("Mode: "), line("Zxid: 0x")) else {
+    let Some((role, zxid)) = line("Mode: ").zip(line("Zxid: 0x")) else {
         return Err(OpError::Failed(answer));
     };
-    let last = u64::from_str_radix(last, 16)?;
+    let last = u64::from_str_radix(zxid, 16)?;
     Ok(json!({ "role": role, "epoch": last >> 32, "last": last }))
 }
 
@@ -288,6 +338,7 @@ async fn status(node: &str) -> Result<Json, OpError> {
 async fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
+
     let mut store = ZooKeeper { sync: true, checks_tokens: true, election: None };
     for option in args.chunks(2) {
         match option {

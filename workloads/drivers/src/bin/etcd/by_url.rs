@@ -171,21 +171,7 @@ impl Session {
         for (index, (step, key)) in steps.iter().zip(&keys).enumerate() {
             let entry = &snapshot["responses"][index]["response_range"]["kvs"][0];
             conditions.push(unchanged(key, entry));
-
-            let held = written.get(key.as_str()).cloned().or(text(entry)?);
-            results.push(match step {
-                Step::Write(_, value) => {
-                    written.insert(key, value.to_string());
-                    Json::Null
-                }
-                Step::Append(_, value) => {
-                    let start = held.map(|items| items + ",").unwrap_or_default();
-                    written.insert(key, format!("{start}{value}"));
-                    Json::Null
-                }
-                Step::ReadList(_) => json!(numbers(held.as_deref())?),
-                _ => json!(number(held.as_deref())?),
-            });
+            results.push(apply_step(step, key, text(entry)?, &mut written)?);
         }
         if written.is_empty() {
             return Ok(results);
@@ -232,13 +218,18 @@ impl Session {
                 format!("this is no answer of etcd's JSON gateway: {} {start:?}", head.status);
             return Err(OpError::Unknown(why));
         };
-        let error = error.trim_start_matches("etcdserver: ");
+        Err(self.classify(error.trim_start_matches("etcdserver: ")))
+    }
+
+    /// Classifies an error message of etcd. After one about the login, the session is closed.
+    fn classify(&mut self, error: &str) -> OpError {
         if LOGIN_ERRORS.contains(&error) {
             self.needs_new_login = true;
-            return Err(OpError::Failed(format!("no access to the keys {}/: {error}", self.name)));
+            return OpError::Failed(format!("no access to the keys {}/: {error}", self.name));
         }
+
         let why = error.to_string();
-        Err(if DEFINITE.contains(&error) { OpError::Failed(why) } else { OpError::Unknown(why) })
+        if DEFINITE.contains(&error) { OpError::Failed(why) } else { OpError::Unknown(why) }
     }
 
     fn key(&self, step: &Step) -> Result<String, OpError> {
@@ -258,11 +249,35 @@ impl Session {
     }
 }
 
+/// Executes a step on the value `stored` in the snapshot, and returns its result. `written` has the
+/// values that the transaction has written so far.
+fn apply_step<'k>(
+    step: &Step,
+    key: &'k str,
+    stored: Option<String>,
+    written: &mut BTreeMap<&'k str, String>,
+) -> Result<Json, OpError> {
+    let held = written.get(key).cloned().or(stored);
+    Ok(match step {
+        Step::Write(_, value) => {
+            written.insert(key, value.to_string());
+            Json::Null
+        }
+        Step::Append(_, value) => {
+            let start = held.map(|items| items + ",").unwrap_or_default();
+            written.insert(key, format!("{start}{value}"));
+            Json::Null
+        }
+        Step::ReadList(_) => json!(numbers(held.as_deref())?),
+        _ => json!(number(held.as_deref())?),
+    })
+}
+
 async fn open(url: &Url) -> Result<SendRequest<Full<Bytes>>, OpError> {
-    let ("http" | "https", Some(host), Some(port), None) =
-        (url.scheme(), url.host_str(), url.port_or_known_default(), url.query())
-    else {
-        return Err(invalid("it must be like https://user@host:2379, without options"));
+    let is_supported = matches!(url.scheme(), "http" | "https") && url.query().is_none();
+    let (host, port) = match url.host_str().zip(url.port_or_known_default()) {
+        Some(address) if is_supported => address,
+        _ => return Err(invalid("it must be like https://user@host:2379, without options")),
     };
     // An IPv6 address is in brackets.
     let host = host.trim_matches(['[', ']']);

@@ -135,6 +135,7 @@ impl Session {
             }
             other => return Err(unsupported(other)),
         };
+
         changed.map_err(classify)?;
         Ok(json!({}))
     }
@@ -197,17 +198,8 @@ fn options(url: &str) -> Result<OptsBuilder, OpError> {
         return Err(invalid("certificates are always verified; name the CA with ssl-ca=FILE"));
     }
 
-    let wants_tls = match mode.map(|mode| mode.to_uppercase()).as_deref() {
-        None => ca.is_some(),
-        Some("DISABLED") => false,
-        Some("REQUIRED" | "VERIFY_CA" | "VERIFY_IDENTITY") => true,
-        Some(_) => {
-            return Err(invalid(
-                "ssl-mode must be DISABLED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY",
-            ));
-        }
-    };
-    let tls = (wants_tls || own_tls.is_some()).then(|| verified(ca.as_deref())).transpose()?;
+    let uses_tls = wants_tls(mode.as_deref(), ca.is_some())? || own_tls.is_some();
+    let tls = if uses_tls { Some(verified(ca.as_deref())?) } else { None };
 
     let password = parsed.pass().map(str::to_string).or_else(|| password("MYSQL_PWD"));
     Ok(OptsBuilder::from_opts(parsed)
@@ -218,6 +210,18 @@ fn options(url: &str) -> Result<OptsBuilder, OpError> {
         // A compare-and-set that writes the old value has matched.
         .client_found_rows(true)
         .init(vec!["SET autocommit = 1"]))
+}
+
+/// Whether the option `ssl-mode` asks for TLS. Without that option, naming a CA does.
+fn wants_tls(mode: Option<&str>, names_ca: bool) -> Result<bool, OpError> {
+    match mode.map(str::to_uppercase).as_deref() {
+        None => Ok(names_ca),
+        Some("DISABLED") => Ok(false),
+        Some("REQUIRED" | "VERIFY_CA" | "VERIFY_IDENTITY") => Ok(true),
+        Some(_) => {
+            Err(invalid("ssl-mode must be DISABLED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY"))
+        }
+    }
 }
 
 fn verified(ca: Option<&str>) -> Result<SslOpts, OpError> {

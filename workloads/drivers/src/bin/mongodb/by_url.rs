@@ -116,8 +116,8 @@ impl Database for Session {
         }
 
         // Final reads need the newest value, whatever the URL says.
-        let reading = (is_final && consistency == Some(Consistency::Linearizable))
-            .then(|| own_data_of(ReadPreference::Primary));
+        let needs_newest = is_final && consistency == Some(Consistency::Linearizable);
+        let reading = if needs_newest { Some(own_data_of(ReadPreference::Primary)) } else { None };
         let session = self.client.start_session().causal_consistency(false).await;
         self.step(&mut session.map_err(classify)?, step, reading, classify).await
     }
@@ -158,6 +158,7 @@ impl Session {
         classify: fn(Error) -> OpError,
     ) -> Result<Json, OpError> {
         let value = |found: Option<Document>| found.map(|found| to_json(found.get("v")));
+
         let answer = match step {
             Step::Read(key) => {
                 let find = self.pairs.find_one(doc! { "_id": key }).with_options(reading);
@@ -268,6 +269,7 @@ fn record_outages(outage: Arc<Mutex<Option<String>>>) -> EventHandler<SdamEvent>
     EventHandler::callback(move |event| {
         let SdamEvent::TopologyDescriptionChanged(change) = event else { return };
         let servers = change.new_description.servers();
+        // This is `None` as soon as one server has no error.
         let errors: Option<Vec<String>> = servers
             .iter()
             .map(|(address, server)| Some(format!("{address}: {}", server.error()?.kind)))
@@ -294,7 +296,7 @@ fn is_not_primary(error: &Error) -> bool {
         _ => return false,
     };
     let refusal = doc! { "code": code, "errmsg": message };
-    CommandError::of(&refusal, false).is_not_primary()
+    CommandError::from_document(&refusal, false).is_not_primary()
 }
 
 /// Classifies the error of a single operation.

@@ -29,43 +29,52 @@ pub fn parse(text: &str) -> Result<(Config, MakeRustlsConnect), OpError> {
         config.password(password);
     }
 
-    let option = |wanted: &str| match options.iter().rfind(|(key, _)| key == wanted) {
-        Some((_, value)) => Some(value.clone()),
-        None => variable(&format!("PG{}", wanted.to_uppercase())),
-    };
-    let ca = option("sslrootcert");
+    let ca = tls_option(&options, "sslrootcert");
     let names_ca = ca.is_some();
     let files = Files {
         ca: ca.filter(|path| path != "system"),
-        certificate: option("sslcert"),
-        key: option("sslkey"),
+        certificate: tls_option(&options, "sslcert"),
+        key: tls_option(&options, "sslkey"),
     };
 
-    let mode = match option("sslmode").as_deref() {
+    let mode = match tls_option(&options, "sslmode") {
+        Some(name) => parse_ssl_mode(&name)?,
         None if names_ca => SslMode::Require,
         None => config.get_ssl_mode(),
-        Some("disable") => SslMode::Disable,
-        Some("allow" | "prefer") => SslMode::Prefer,
-        Some("require" | "verify-ca" | "verify-full") => SslMode::Require,
-        Some(_) => {
-            return Err(invalid(
-                "sslmode must be disable, prefer, require, verify-ca or verify-full",
-            ));
-        }
     };
     config.ssl_mode(mode);
 
     let tls = match mode {
         SslMode::Disable => Files::default().config_with(RootCertStore::empty())?,
-        SslMode::Prefer if !names_ca => {
-            let mut tls = files.config_with(RootCertStore::empty())?;
-            let algorithms = tls.crypto_provider().signature_verification_algorithms;
-            tls.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(algorithms)));
-            tls
-        }
+        SslMode::Prefer if !names_ca => accepting_any_certificate(&files)?,
         _ => files.config()?,
     };
     Ok((config, MakeRustlsConnect::new(with_protocol_name(tls))))
+}
+
+/// Returns the last value of an option, or else its environment variable, such as `PGSSLMODE`.
+fn tls_option(options: &[(String, String)], wanted: &str) -> Option<String> {
+    match options.iter().rfind(|(key, _)| key == wanted) {
+        Some((_, value)) => Some(value.clone()),
+        None => variable(&format!("PG{}", wanted.to_uppercase())),
+    }
+}
+
+fn parse_ssl_mode(name: &str) -> Result<SslMode, OpError> {
+    match name {
+        "disable" => Ok(SslMode::Disable),
+        "allow" | "prefer" => Ok(SslMode::Prefer),
+        "require" | "verify-ca" | "verify-full" => Ok(SslMode::Require),
+        _ => Err(invalid("sslmode must be disable, prefer, require, verify-ca or verify-full")),
+    }
+}
+
+/// Returns a configuration with the verifier [`AnyCertificate`].
+fn accepting_any_certificate(files: &Files) -> Result<rustls::ClientConfig, OpError> {
+    let mut tls = files.config_with(RootCertStore::empty())?;
+    let algorithms = tls.crypto_provider().signature_verification_algorithms;
+    tls.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(algorithms)));
+    Ok(tls)
 }
 
 /// `sslnegotiation=direct` needs the name of the protocol in the handshake.
@@ -142,7 +151,9 @@ fn take_value(text: &str) -> Option<(String, &str)> {
         }
         value.push(if letter == '\\' { letters.next()? } else { letter });
     }
-    quoted.is_none().then_some((value, ""))
+
+    // The end of the text ends a value, unless its quote is still open.
+    if quoted.is_some() { None } else { Some((value, "")) }
 }
 
 /// The verifier for `sslmode=prefer`, the default. That mode also accepts a server without TLS, so

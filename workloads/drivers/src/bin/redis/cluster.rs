@@ -34,19 +34,22 @@ impl Node {
         else {
             return None;
         };
-        // Slots that are being moved are listed again, in brackets, which do not parse.
-        let range = |slots: &&str| {
-            let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
-            Some(first.parse().ok()?..=last.parse().ok()?)
-        };
+
         Some(Node {
             id: id.to_string(),
             is_myself: flags.contains("myself"),
             master: if *master == "-" { id } else { master }.to_string(),
             epoch: epoch.to_string(),
-            slots: slots.iter().filter_map(range).collect(),
+            // Slots that are being moved are listed again, in brackets, which do not parse.
+            slots: slots.iter().copied().filter_map(parse_slots).collect(),
         })
     }
+}
+
+/// Parses a range such as `0-5460`, or a single slot.
+fn parse_slots(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    Some(first.parse().ok()?..=last.parse().ok()?)
 }
 
 fn parse_nodes(text: &str) -> Vec<Node> {
@@ -60,17 +63,18 @@ async fn nodes(redis: &mut MultiplexedConnection) -> Result<Vec<Node>, OpError> 
 
 impl Shards {
     /// Names the shards of a complete cluster. Later calls change nothing.
-    pub async fn name(&self, redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
+    pub async fn assign_names(&self, redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
         let nodes = nodes(redis).await?;
         let mut masters: Vec<&Node> = nodes.iter().filter(|node| !node.slots.is_empty()).collect();
         masters.sort_by_key(|master| *master.slots[0].start());
-        let named = |node: &Node| {
-            let index = masters.iter().position(|master| master.id == node.master)?;
-            Some((node.id.clone(), format!("shard-{}", index + 1)))
-        };
-        let names = nodes.iter().map(named).collect::<Option<_>>();
-        let names =
-            names.ok_or_else(|| OpError::Failed("a node is in no shard yet".to_string()))?;
+
+        let mut names = HashMap::new();
+        for node in &nodes {
+            let Some(index) = masters.iter().position(|master| master.id == node.master) else {
+                return Err(OpError::Failed("a node is in no shard yet".to_string()));
+            };
+            names.insert(node.id.clone(), format!("shard-{}", index + 1));
+        }
         Ok(json!({ "shards": self.0.get_or_init(|| names) }))
     }
 
@@ -83,7 +87,7 @@ impl Shards {
         let myself = nodes(redis).await?.into_iter().find(|node| node.is_myself);
         let myself =
             myself.ok_or_else(|| OpError::Failed("the node does not list itself".to_string()))?;
-        status["shard"] = self.of(&myself)?.into();
+        status["shard"] = self.shard_name(&myself)?.into();
         status["epoch"] = myself.epoch.into();
         Ok(status)
     }
@@ -97,13 +101,14 @@ impl Shards {
         let mut commands = pipe();
         commands.cmd("CLUSTER").arg("KEYSLOT").arg(key).cmd("CLUSTER").arg("NODES");
         let (slot, text): (u16, String) = commands.query_async(redis).await?;
+
         let has_slot = |node: &Node| node.slots.iter().any(|slots| slots.contains(&slot));
         let master = parse_nodes(&text).into_iter().find(has_slot);
         let master = master.ok_or_else(|| OpError::Failed(format!("no node has slot {slot}")))?;
-        Ok(json!({ "shard": self.of(&master)? }))
+        Ok(json!({ "shard": self.shard_name(&master)? }))
     }
 
-    fn of(&self, node: &Node) -> Result<&str, OpError> {
+    fn shard_name(&self, node: &Node) -> Result<&str, OpError> {
         let name = self.0.get().and_then(|names| names.get(&node.master)).map(String::as_str);
         name.ok_or_else(|| {
             OpError::Failed(format!("the master {} is in no known shard", node.master))
@@ -120,6 +125,7 @@ pub async fn read<T: FromRedisValue>(
     if consistency == Consistency::Linearizable {
         return command.query_async(redis).await.map_err(classify);
     }
+
     let () = cmd("READONLY").query_async(redis).await.map_err(classify)?;
     let answer = command.query_async(redis).await;
     let () = cmd("READWRITE").query_async(redis).await?;

@@ -27,12 +27,12 @@ impl Election {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let queue = queue_up_to(session, lock, token).await?;
-            let [.., (previous, holder), _own] = queue[..] else {
+            let [.., previous, _own] = queue[..] else {
                 return Ok(true);
             };
 
             // Unlike `exists`, a read leaves no watch behind if the node is already gone.
-            let predecessor = lock_node(lock, holder, previous);
+            let predecessor = lock_node(lock, previous.holder, previous.token);
             let watcher = match session.get_and_watch_data(&predecessor).await {
                 Ok((_, _, watcher)) => watcher,
                 Err(Error::NoNode) => continue,
