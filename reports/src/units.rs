@@ -35,9 +35,13 @@ pub fn moment(at: Micros) -> String {
 /// Returns `None` unless `began` has the form `2026-12-23T20:03:26.512+00:00`.
 pub fn time_of_day(began: &str, at: Micros) -> Option<String> {
     let number = |from: usize, to: usize| began.get(from..to)?.parse::<u64>().ok();
-    let began = ((number(11, 13)? * 60 + number(14, 16)?) * 60 + number(17, 19)?) * 1000;
-    let ms = (began + number(20, 23)? + at.0 / 1000) % (24 * 60 * 60 * 1000);
-    let (hours, minutes, seconds) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
+    let began_seconds = (number(11, 13)? * 60 + number(14, 16)?) * 60 + number(17, 19)?;
+    let began_ms = began_seconds * 1000 + number(20, 23)?;
+
+    let ms = (began_ms + at.0 / 1000) % (24 * 60 * 60 * 1000);
+    let hours = ms / 3_600_000;
+    let minutes = ms / 60_000 % 60;
+    let seconds = ms / 1000 % 60;
     Some(format!("{hours:02}:{minutes:02}:{seconds:02}.{:03}", ms % 1000))
 }
 

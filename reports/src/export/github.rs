@@ -13,12 +13,10 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
             format!("{why}\nTo see it again: splitbrain replay {}", words::directory(suite, run));
         writeln!(to, "{}", annotation(run.result, name, &again))?;
     }
+
     let verdict = words::verdict_of_suite(suite);
-    writeln!(
-        to,
-        "{}",
-        annotation(suite.result, verdict, &format!("{}: {}", suite.suite, suite.exit_reason))
-    )
+    let text = format!("{}: {}", suite.suite, suite.exit_reason);
+    writeln!(to, "{}", annotation(suite.result, verdict, &text))
 }
 
 fn annotation(result: RunResult, title: &str, text: &str) -> String {

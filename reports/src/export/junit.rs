@@ -9,7 +9,10 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord};
+use crate::record::{
+    EvidenceRecord, Expectation, GateOutcome, GateRecord, Purpose, RunRecord, RunResult,
+    SuiteRecord,
+};
 use crate::text::words;
 
 /// Writes a suite as JUnit XML.
@@ -24,52 +27,63 @@ pub fn write_suite(suite: &SuiteRecord, to: impl Write) -> io::Result<()> {
         ("directory", &suite.directory),
         ("exit-code", &suite.exit_code.to_string()),
     ]);
+
     tests.add_test_cases(suite.runs.iter().map(|run| test_case(suite, run)));
     // Without this case, a suite that was interrupted after its passing runs would look green.
     let all_passed = suite.runs.iter().all(|run| run.result == RunResult::Pass);
-    if suite.planned.is_some() || suite.exit_code != 0 && all_passed {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-        status.set_type("missing").set_message(&suite.exit_reason);
-        let mut case = TestCase::new("all runs", status);
-        case.set_classname(&suite.suite);
-        tests.add_test_case(case);
+    if suite.planned.is_some() || (suite.exit_code != 0 && all_passed) {
+        tests.add_test_case(missing_runs_case(suite));
     }
+
     let mut report = Report::new(&suite.suite);
     report.set_time(Duration::from_micros(suite.took.0)).add_test_suite(tests);
     report.serialize(to).map_err(io::Error::other)
 }
 
+/// Returns the error that stands for the runs that did not take place.
+fn missing_runs_case(suite: &SuiteRecord) -> TestCase {
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+    status.set_type("missing").set_message(&suite.exit_reason);
+
+    let mut case = TestCase::new("all runs", status);
+    case.set_classname(&suite.suite);
+    case
+}
+
 fn test_case(suite: &SuiteRecord, run: &RunRecord) -> TestCase {
-    let problem = |kind, name: &str| {
-        let mut status = TestCaseStatus::non_success(kind);
-        status.set_type(name).set_message(&run.why).set_description(details(suite, run));
-        status
-    };
-    let status = match run.result {
-        RunResult::Pass => TestCaseStatus::success(),
-        RunResult::Fail => problem(NonSuccessKind::Failure, &violated(run)),
-        RunResult::Undecided => problem(NonSuccessKind::Error, "undecided"),
-        RunResult::Environment => problem(NonSuccessKind::Error, "environment"),
-        RunResult::HarnessBug => problem(NonSuccessKind::Error, "harness-bug"),
-    };
-    let mut case = TestCase::new(&run.name, status);
+    let mut case = TestCase::new(&run.name, case_status(suite, run));
     case.set_classname(format!("{}.{}", suite.suite, words::purpose(&run.purpose)));
     case.set_time(Duration::from_micros(run.load.0));
     case
 }
 
+fn case_status(suite: &SuiteRecord, run: &RunRecord) -> TestCaseStatus {
+    let (kind, name) = match run.result {
+        RunResult::Pass => return TestCaseStatus::success(),
+        RunResult::Fail => (NonSuccessKind::Failure, violated(run)),
+        RunResult::Undecided => (NonSuccessKind::Error, "undecided".to_string()),
+        RunResult::Environment => (NonSuccessKind::Error, "environment".to_string()),
+        RunResult::HarnessBug => (NonSuccessKind::Error, "harness-bug".to_string()),
+    };
+
+    let mut status = TestCaseStatus::non_success(kind);
+    status.set_type(name).set_message(&run.why).set_description(details(suite, run));
+    status
+}
+
 /// Names the cause of a failure: an anomaly, a gate, or a canary that showed no anomaly.
 fn violated(run: &RunRecord) -> String {
-    if let (Some(shown), Expectation::Pass) =
-        (main_anomaly(&run.judgements, None), &run.expectation)
+    if run.expectation == Expectation::Pass
+        && let Some(shown) = main_anomaly(&run.judgements, None)
     {
         return shown.anomaly.kind.to_string();
     }
     if run.purpose == Purpose::Canary {
         return "canary".to_string();
     }
-    let broken = run.gates.iter().find(|gate| gate.outcome == GateOutcome::Broken);
-    broken.map_or("violation".to_string(), |gate| format!("gate-{}", gate.name))
+
+    let broken = words::gate_names(run, GateOutcome::Broken);
+    broken.first().map_or("violation".to_string(), |gate| format!("gate-{gate}"))
 }
 
 /// Describes the main anomaly, the missed gates and evidence, and the command for a replay.
@@ -81,19 +95,19 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
         lines.push(format!("{} of \"{}\"", first.kind, first.key));
         lines.extend(first.explanation.iter().cloned());
     }
+
     for gate in run.gates.iter().filter(|gate| gate.is_missed()) {
-        lines.push(format!(
-            "gate {}: required {}, measured {}",
-            gate.name, gate.rule, gate.observed
-        ));
+        let GateRecord { name, rule, observed, .. } = gate;
+        lines.push(format!("gate {name}: required {rule}, measured {observed}"));
     }
     for check in run.missed_checks() {
         lines.extend(check.output.iter().map(|line| format!("{}: {line}", check.name)));
     }
-    for question in run.evidence.iter().filter(|question| question.is_missed()) {
-        let (name, rule, seen) = (&question.name, &question.rule, &question.observed);
-        lines.push(format!("not enough evidence for {name}: required {rule}, got {seen}"));
+    for evidence in run.evidence.iter().filter(|evidence| evidence.is_missed()) {
+        let EvidenceRecord { name, rule, observed, .. } = evidence;
+        lines.push(format!("not enough evidence for {name}: required {rule}, got {observed}"));
     }
+
     lines.push(format!("splitbrain replay {}", words::directory(suite, run)));
     lines.join("\n")
 }

@@ -22,43 +22,49 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     if suite.exit_code != 0 {
         writeln!(to, "Exit code {}: {}.\n", suite.exit_code, escaped(&suite.exit_reason))?;
     }
+
     writeln!(to, "| run | target | faults | expected | found | control | result |")?;
     writeln!(to, "|---|---|---|---|---|---|---|")?;
     for run in &suite.runs {
-        if !matches!(run.purpose, Purpose::Test | Purpose::Canary) {
-            continue;
+        if matches!(run.purpose, Purpose::Test | Purpose::Canary) {
+            writeln!(to, "| {} |", cells(suite, run).join(" | "))?;
         }
-        let (control, without_faults) = (words::control(suite, run), fault_free(suite, run));
-        let cells = [
-            code(&run.name),
-            target(&run.target),
-            faults(run),
-            match run.expectation {
-                Expectation::Pass => "nothing".to_string(),
-                Expectation::FailCheck(ref name) => format!("check {}", code(name)),
-                Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => code(kind.name()),
-            },
-            finding(run),
-            match (control, without_faults) {
-                (None, None) => String::new(),
-                (control, without_faults) => {
-                    let control = control.map(|control| {
-                        format!("{}: {}", differing(&run.target, &control.target), finding(control))
-                    });
-                    let without_faults = without_faults.map(|without_faults| {
-                        format!("without faults: {}", finding(without_faults))
-                    });
-                    [control, without_faults].into_iter().flatten().collect::<Vec<_>>().join("; ")
-                }
-            },
-            match run.result {
-                RunResult::Pass => "pass".to_string(),
-                other => format!("{}: {}", words::result(other).to_lowercase(), escaped(&run.why)),
-            },
-        ];
-        writeln!(to, "| {} |", cells.join(" | "))?;
     }
     Ok(())
+}
+
+fn cells(suite: &SuiteRecord, run: &RunRecord) -> [String; 7] {
+    let expected = match &run.expectation {
+        Expectation::Pass => "nothing".to_string(),
+        Expectation::FailCheck(name) => format!("check {}", code(name)),
+        Expectation::Fail(kind) | Expectation::FailWithoutFaults(kind) => code(kind.name()),
+    };
+    let result = match run.result {
+        RunResult::Pass => "pass".to_string(),
+        other => format!("{}: {}", words::result(other).to_lowercase(), escaped(&run.why)),
+    };
+
+    [
+        code(&run.name),
+        target(&run.target),
+        faults(run),
+        expected,
+        finding(run),
+        control_cell(suite, run),
+        result,
+    ]
+}
+
+/// Formats the findings of the control and the fault-free run. Empty if the run has neither.
+fn control_cell(suite: &SuiteRecord, run: &RunRecord) -> String {
+    let mut parts = Vec::new();
+    if let Some(control) = words::control(suite, run) {
+        parts.push(format!("{}: {}", differing(&run.target, &control.target), finding(control)));
+    }
+    if let Some(without_faults) = fault_free(suite, run) {
+        parts.push(format!("without faults: {}", finding(without_faults)));
+    }
+    parts.join("; ")
 }
 
 /// The fault-free run of a canary.
@@ -81,39 +87,60 @@ fn target(target: &TargetRecord) -> String {
 
 /// Formats the settings in which a control differs from its canary.
 fn differing(canary: &TargetRecord, control: &TargetRecord) -> String {
-    let words = words::differing(canary, control).into_iter().map(|(name, value)| match value {
-        Some(value) => code(&format!("{name}={value}")),
-        None => format!("no {}", code(name)),
-    });
-    match &words.collect::<Vec<_>>()[..] {
-        [] if canary.nodes != control.nodes => code(&format!("nodes={}", control.nodes)),
-        [] => "the same".to_string(),
-        words => words.join(" "),
+    let mut settings = Vec::new();
+    for (name, value) in words::differing(canary, control) {
+        settings.push(match value {
+            Some(value) => code(&format!("{name}={value}")),
+            None => format!("no {}", code(name)),
+        });
+    }
+
+    if !settings.is_empty() {
+        settings.join(" ")
+    } else if canary.nodes != control.nodes {
+        code(&format!("nodes={}", control.nodes))
+    } else {
+        "the same".to_string()
     }
 }
 
 /// Formats the faults of a run by kind and form, with the number that took effect.
 pub(crate) fn faults(run: &RunRecord) -> String {
-    let mut kinds: Vec<(String, u64, u64)> = Vec::new();
+    let mut counts: Vec<FaultCount> = Vec::new();
     for fault in &run.faults {
         let name = match fault.form.as_str() {
             "" => fault.kind.clone(),
             form => format!("{}: {form}", fault.kind),
         };
-        let took = u64::from(fault.took_effect());
-        match kinds.iter_mut().find(|(known, _, _)| *known == name) {
-            Some((_, seen, planned)) => {
-                *seen += took;
-                *planned += 1;
+        let seen = u64::from(fault.took_effect());
+
+        match counts.iter_mut().find(|count| count.name == name) {
+            Some(count) => {
+                count.seen += seen;
+                count.planned += 1;
             }
-            None => kinds.push((name, took, 1)),
+            None => counts.push(FaultCount { name, seen, planned: 1 }),
         }
     }
-    let words = kinds.iter().map(|(name, seen, planned)| match (seen, planned) {
-        (1, 1) => code(name),
-        (seen, planned) => format!("{} ({seen} of {planned} took effect)", code(name)),
-    });
-    words.collect::<Vec<_>>().join(", ")
+
+    counts.iter().map(FaultCount::describe).collect::<Vec<_>>().join(", ")
+}
+
+/// The faults of one kind and form in a run.
+struct FaultCount {
+    name: String,
+    /// The number that took effect.
+    seen: u64,
+    planned: u64,
+}
+
+impl FaultCount {
+    fn describe(&self) -> String {
+        match (self.seen, self.planned) {
+            (1, 1) => code(&self.name),
+            (seen, planned) => format!("{} ({seen} of {planned} took effect)", code(&self.name)),
+        }
+    }
 }
 
 pub(crate) fn code(text: &str) -> String {

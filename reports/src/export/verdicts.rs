@@ -8,8 +8,7 @@ use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
 use crate::export::markdown::{code, faults};
 use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, SuiteRecord};
-use crate::text::words;
-use crate::units;
+use crate::text::words::{self, CountRange};
 
 /// The name of the built-in store.
 pub(super) const BUILT_IN: &str = "store";
@@ -24,59 +23,92 @@ struct RowKey<'a> {
     nodes: u16,
 }
 
-/// Renders the table of all runs that have a verdict.
-pub fn table(suites: &[SuiteRecord]) -> String {
-    let mut lines: BTreeMap<RowKey<'_>, (String, Vec<&RunRecord>)> = BTreeMap::new();
-    let mut profiles: BTreeMap<(&str, &str), (String, Vec<&RunRecord>)> = BTreeMap::new();
-    // With `--set`, runs have other settings than those that their suite describes.
-    for suite in suites.iter().filter(|suite| !suite.has_answer) {
-        let is_compared = |run: &&RunRecord| {
-            let is_decided = match run.verdict {
-                Verdict::Fail => true,
-                Verdict::Pass => matches!(run.result, RunResult::Pass | RunResult::Fail),
-                Verdict::Unknown => false,
-            };
-            is_decided && !matches!(run.purpose, Purpose::FaultFree { .. })
-        };
-        for run in suite.runs.iter().filter(is_compared) {
-            if run.target.name == BUILT_IN {
-                let profile = profiles.entry((&suite.suite, &run.name));
-                profile.or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
-                continue;
-            }
-            let line = RowKey {
-                suite: &suite.suite,
-                version: format!("{} {}", run.target.name, number(&run.target.version)),
-                run: &run.name,
-                settings: &run.target.settings,
-                nodes: run.target.nodes,
-            };
-            lines.entry(line).or_insert_with(|| (settings(suite, run), Vec::new())).1.push(run);
+impl<'a> RowKey<'a> {
+    fn new(suite: &'a SuiteRecord, run: &'a RunRecord) -> RowKey<'a> {
+        RowKey {
+            version: format!("{} {}", run.target.name, number(&run.target.version)),
+            suite: &suite.suite,
+            run: &run.name,
+            settings: &run.target.settings,
+            nodes: run.target.nodes,
         }
     }
+}
+
+/// The repetitions of one run.
+struct Repetitions<'a> {
+    /// The formatted settings of the first.
+    settings: String,
+    runs: Vec<&'a RunRecord>,
+}
+
+/// Renders the table of all runs that have a verdict.
+pub fn table(suites: &[SuiteRecord]) -> String {
+    let mut real: BTreeMap<RowKey<'_>, Repetitions<'_>> = BTreeMap::new();
+    // By the names of the suite and the run. The suite is named after the store that it imitates.
+    let mut built_in: BTreeMap<(&str, &str), Repetitions<'_>> = BTreeMap::new();
+
+    // With `--set`, runs have other settings than those that their suite describes.
+    for suite in suites.iter().filter(|suite| !suite.has_answer) {
+        for run in suite.runs.iter().filter(|run| is_listed(run)) {
+            let empty = || Repetitions { settings: settings(suite, run), runs: Vec::new() };
+            let repetitions = if run.target.name == BUILT_IN {
+                built_in.entry((&suite.suite, &run.name)).or_insert_with(empty)
+            } else {
+                real.entry(RowKey::new(suite, run)).or_insert_with(empty)
+            };
+            repetitions.runs.push(run);
+        }
+    }
+
     let mut table = String::from(
         "| store | suite | run | settings | faults | promised | found | how often | profile | it shows |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
     );
-    for (line, (settings, runs)) in &lines {
-        let profile = profiles.get(&(runs[0].target.name.as_str(), line.run));
-        let profile = profile.filter(|(_, imitations)| imitations[0].purpose == runs[0].purpose);
-        let cells = [
-            line.version.clone(),
-            code(line.suite),
-            code(line.run),
-            settings.clone(),
-            faults(runs[0]),
-            promised(runs[0]),
-            found(runs),
-            how_often(runs),
-            profile.map_or(String::new(), |(settings, _)| settings.clone()),
-            profile
-                .map_or(String::new(), |(_, runs)| format!("{}, {}", found(runs), how_often(runs))),
-        ];
-        table.push_str(&format!("| {} |\n", cells.join(" | ")));
+    for (key, repetitions) in &real {
+        let first = repetitions.runs[0];
+        let imitation = built_in
+            .get(&(first.target.name.as_str(), key.run))
+            .filter(|imitation| imitation.runs[0].purpose == first.purpose);
+        table.push_str(&format!("| {} |\n", cells(key, repetitions, imitation).join(" | ")));
     }
     table
+}
+
+/// Whether a run has a verdict, and is not the fault-free run of a canary.
+fn is_listed(run: &RunRecord) -> bool {
+    let is_decided = match run.verdict {
+        Verdict::Fail => true,
+        Verdict::Pass => matches!(run.result, RunResult::Pass | RunResult::Fail),
+        Verdict::Unknown => false,
+    };
+    is_decided && !matches!(run.purpose, Purpose::FaultFree { .. })
+}
+
+/// Returns the cells of a row. The last two are empty unless the built-in store imitated the run.
+fn cells(
+    key: &RowKey<'_>,
+    real: &Repetitions<'_>,
+    imitation: Option<&Repetitions<'_>>,
+) -> Vec<String> {
+    let mut cells = vec![
+        key.version.clone(),
+        code(key.suite),
+        code(key.run),
+        real.settings.clone(),
+        faults(real.runs[0]),
+        promised(real.runs[0]),
+        found(&real.runs),
+        how_often(&real.runs),
+    ];
+
+    cells.extend(match imitation {
+        Some(Repetitions { settings, runs }) => {
+            [settings.clone(), format!("{}, {}", found(runs), how_often(runs))]
+        }
+        None => [String::new(), String::new()],
+    });
+    cells
 }
 
 /// Extracts the version number from output such as `v=7.0.15 bits=64`.
@@ -95,13 +127,21 @@ fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
         Purpose::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
         _ => words::control(suite, run),
     };
-    let changed = || [run].into_iter().chain(twin).flat_map(|run| run.target.changed());
-    let is_shown =
-        |name: &String| name == "profile" || changed().any(|(changed, _)| changed == name);
-    let settings = run.target.settings.iter().filter(|(name, _)| is_shown(name));
-    let settings = settings.map(|(name, value)| code(&format!("{name}={value}")));
-    let nodes = run.target.unusual_nodes().map(|nodes| code(&format!("nodes={nodes}")));
-    settings.chain(nodes).collect::<Vec<_>>().join(" ")
+    let is_changed_in =
+        |run: &RunRecord, name: &str| run.target.changed().any(|(changed, _)| changed == name);
+
+    let mut shown = Vec::new();
+    for (name, value) in &run.target.settings {
+        let is_changed =
+            is_changed_in(run, name) || twin.is_some_and(|twin| is_changed_in(twin, name));
+        if name == "profile" || is_changed {
+            shown.push(code(&format!("{name}={value}")));
+        }
+    }
+    if let Some(nodes) = run.target.unusual_nodes() {
+        shown.push(code(&format!("nodes={nodes}")));
+    }
+    shown.join(" ")
 }
 
 fn promised(run: &RunRecord) -> String {
@@ -116,34 +156,29 @@ fn promised(run: &RunRecord) -> String {
 
 /// Formats the range of each kind of anomaly over the runs, and the broken gates.
 fn found(runs: &[&RunRecord]) -> String {
-    let mut found: BTreeMap<AnomalyKind, (u64, u64)> = BTreeMap::new();
+    let mut ranges: BTreeMap<AnomalyKind, CountRange> = BTreeMap::new();
     for (kind, number) in runs.iter().flat_map(|run| words::found(&run.judgements)) {
         if number > 0 {
-            let (least, most) = found.entry(kind).or_insert((number, number));
-            (*least, *most) = ((*least).min(number), (*most).max(number));
+            let range = ranges.entry(kind).or_insert(CountRange::new(number));
+            *range = range.union(CountRange::new(number));
         }
     }
     let gates: BTreeSet<&str> = runs.iter().flat_map(|run| broken_gates(run)).collect();
-    if found.is_empty() && gates.is_empty() {
-        return "nothing".to_string();
-    }
-    let anomalies = found.into_iter().map(|(kind, (least, most))| match least == most {
-        true => words::anomalies(most, kind),
-        false => format!("{} to {}", units::count(least), words::anomalies(most, kind)),
-    });
-    let gates = gates.into_iter().map(|gate| format!("the gate {} broken", code(gate)));
-    anomalies.chain(gates).collect::<Vec<_>>().join(", ")
+
+    let mut parts: Vec<String> =
+        ranges.into_iter().map(|(kind, range)| range.describe(kind)).collect();
+    parts.extend(gates.into_iter().map(|gate| format!("the gate {} broken", code(gate))));
+    if parts.is_empty() { "nothing".to_string() } else { parts.join(", ") }
 }
 
-fn broken_gates(run: &RunRecord) -> impl Iterator<Item = &str> {
-    let broken = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::Broken);
-    broken.map(|gate| gate.name.as_str())
+fn broken_gates(run: &RunRecord) -> Vec<&str> {
+    words::gate_names(run, GateOutcome::Broken)
 }
 
 /// Formats the number of runs with a finding, or of all runs if none had one.
 fn how_often(runs: &[&RunRecord]) -> String {
     let has_failed =
-        |run: &RunRecord| run.verdict == Verdict::Fail || broken_gates(run).count() > 0;
+        |run: &RunRecord| run.verdict == Verdict::Fail || !broken_gates(run).is_empty();
     let failed = runs.iter().filter(|run| has_failed(run)).count();
     format!("{} of {}", if failed == 0 { runs.len() } else { failed }, runs.len())
 }

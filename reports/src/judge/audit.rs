@@ -11,7 +11,7 @@ use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, OpKind, Outc
 use splitbrain_workloads::verdict::{Judgement, Verdict, VerifiedWrites};
 use splitbrain_workloads::workload::written_keys;
 
-use super::evidence::Check;
+use super::evidence::{END, EvidenceCheck};
 use super::facts::Facts;
 use crate::measure::groups::Groups;
 use crate::record::{FaultRecord, KeyReads, Purpose, REPLICAS_EVIDENCE, Serving};
@@ -24,11 +24,8 @@ const WRITES_SENT: usize = 20;
 /// The load has stopped writing if it sent no write for this long, beyond the timeout of an operation.
 const WRITE_GAP: Micros = Micros(1_000_000);
 
-/// A time after all events.
-const END: Micros = Micros(u64::MAX);
-
 /// Checks the evidence for the three answers of the audit.
-pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<EvidenceCheck> {
     let written = written_keys(&run.history.operations);
     let reads = run.setup.workload.final_reads(&written, Consistency::Linearizable);
     let mut local_reads = Vec::new();
@@ -50,16 +47,8 @@ pub(super) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> 
 }
 
 /// Requires an answer to every final read, at any attempt; to a local read from every node.
-fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
-    let mut best_attempts: HashMap<(String, Option<NodeId>), &Operation> = HashMap::new();
-    let is_outdated = history.precedes_last_write();
-    for read in history.operations.iter().filter(|read| read.is_final && !is_outdated(read)) {
-        let node = if read.op.is_local() { read.node } else { None };
-        let best = best_attempts.entry((read.op.to_string(), node)).or_insert(read);
-        if !is_answered(best) {
-            *best = read;
-        }
-    }
+fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> EvidenceCheck {
+    let best_attempts = best_attempts(history);
 
     let mut required: Vec<_> = reads.iter().map(|read| (read.to_string(), None)).collect();
     for node in history.header.client_nodes() {
@@ -69,18 +58,30 @@ fn final_reads(history: &History, reads: &[Op], local_reads: &[Op]) -> Check {
     let attempts = || required.iter().filter_map(|read| best_attempts.get(read).copied());
     let answered = attempts().filter(|read| is_answered(read)).count();
     let mut observed = format!("{answered} of {}", required.len());
-    if let Some(Operation {
-        op,
-        node: Some(node),
-        outcome: Outcome::Fail(why) | Outcome::Info(why),
-        ..
-    }) = attempts().find(|read| !is_answered(read))
+    if let Some(read) = attempts().find(|read| !is_answered(read))
+        && let Some(node) = read.node
+        && let Outcome::Fail(why) | Outcome::Info(why) = &read.outcome
     {
-        observed += &format!("; `{op}` at {node}: {why}");
+        observed += &format!("; `{}` at {node}: {why}", read.op);
     }
 
     let rule = "every key and every node answers after the heal";
-    Check::new("final-reads", rule, observed, answered == required.len())
+    EvidenceCheck::new("final-reads", rule, observed, answered == required.len())
+}
+
+/// Returns the first answered attempt of each final read, or else its last attempt. The key is the text of
+/// the read and, for a local read, its node.
+fn best_attempts(history: &History) -> HashMap<(String, Option<NodeId>), &Operation> {
+    let mut attempts: HashMap<(String, Option<NodeId>), &Operation> = HashMap::new();
+    let is_outdated = history.precedes_last_write();
+    for read in history.operations.iter().filter(|read| read.is_final && !is_outdated(read)) {
+        let node = if read.op.is_local() { read.node } else { None };
+        let best = attempts.entry((read.op.to_string(), node)).or_insert(read);
+        if !is_answered(best) {
+            *best = read;
+        }
+    }
+    attempts
 }
 
 fn is_answered(read: &Operation) -> bool {
@@ -88,9 +89,14 @@ fn is_answered(read: &Operation) -> bool {
 }
 
 /// Requires that writes met every fault, and that the final reads verified some.
-fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
+fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> EvidenceCheck {
     let check = |observed, is_met| {
-        Check::new("durability", "writes meet each fault, and are read back", observed, is_met)
+        EvidenceCheck::new(
+            "durability",
+            "writes meet each fault, and are read back",
+            observed,
+            is_met,
+        )
     };
 
     // A canary may need an idle store, and its control has the same plan.
@@ -106,6 +112,7 @@ fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
     check(format!("{} of {all} verified", units::count(verified)), verified > 0)
 }
 
+/// Returns why a fault met no writes: the load had stopped writing, or no write was acknowledged yet.
 fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> {
     let began = fault.in_force?;
     let id = fault.id.0;
@@ -127,52 +134,68 @@ fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> 
 }
 
 /// Requires that every group kept its replicas, and that at least two of each key were compared.
-fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Check {
+fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> EvidenceCheck {
     const NAME: &str = REPLICAS_EVIDENCE;
     const RULE: &str = "as many as before, and >= 2 of each key compared";
 
     let groups = Groups::of(run.events);
-    let members = groups.members(END);
-    let owners: BTreeSet<_> = written.iter().filter_map(|key| groups.owner(key, END)).collect();
-    for (group, before) in groups.members(run.load().from) {
-        let after = members.get(&group).map_or(0, |nodes| nodes.len());
-        let is_dissolved = after == 0 && !owners.contains(&group);
-        if after < before.len() && !is_dissolved {
-            let observed = format!("group {group} has {after} of its {}", before.len());
-            return Check::new(NAME, RULE, observed, false);
-        }
+    if let Some(observed) = shrunken_group(&groups, run.load().from, written) {
+        return EvidenceCheck::new(NAME, RULE, observed, false);
     }
 
     if local_reads.is_empty() {
         let subject = if run.setup.reads_locally { "workload" } else { "target" };
-        return Check::not_measured(NAME, RULE, &format!("the {subject} has no local reads"));
+        return EvidenceCheck::not_measured(
+            NAME,
+            RULE,
+            &format!("the {subject} has no local reads"),
+        );
     }
 
+    let members = groups.members(END);
     let is_unreplicated = |key: &Key| {
-        let owner = groups.owner(key, END).and_then(|owner| members.get(&owner));
-        owner.is_some_and(|nodes| nodes.len() == 1)
+        let replicas = groups.owner(key, END).and_then(|owner| members.get(&owner));
+        replicas.is_some_and(|nodes| nodes.len() == 1)
     };
     let compared = compared_replicas(run.history);
     let fewest = compared
         .iter()
         .filter(|(key, _)| !is_unreplicated(key))
         .min_by_key(|(_, nodes)| nodes.len());
+
+    let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
     match fewest {
         // A control may avoid the anomaly of its canary by not replicating.
-        Some((_, nodes))
-            if nodes.len() < 2 && matches!(run.setup.purpose, Purpose::Control { .. }) =>
-        {
-            Check::not_measured(NAME, RULE, "the control keeps only one")
+        Some((_, nodes)) if nodes.len() < 2 && is_control => {
+            EvidenceCheck::not_measured(NAME, RULE, "the control keeps only one")
         }
         Some((key, nodes)) if nodes.len() < 2 => {
-            Check::new(NAME, RULE, format!("only 1 of {key}"), false).with_help(
+            EvidenceCheck::new(NAME, RULE, format!("only 1 of {key}"), false).with_help(
                 "a store that keeps one copy by design needs a description without local reads",
             )
         }
-        Some((_, nodes)) => Check::new(NAME, RULE, format!("{} of each key", nodes.len()), true),
-        None if compared.is_empty() => Check::new(NAME, RULE, "none", false),
-        None => Check::not_measured(NAME, RULE, "each group has only one"),
+        Some((_, nodes)) => {
+            EvidenceCheck::new(NAME, RULE, format!("{} of each key", nodes.len()), true)
+        }
+        None if compared.is_empty() => EvidenceCheck::new(NAME, RULE, "none", false),
+        None => EvidenceCheck::not_measured(NAME, RULE, "each group has only one"),
     }
+}
+
+/// Describes the first group that ends with fewer replicas than it had at `load_began`. A group may be
+/// dissolved if it no longer owns any of the `written` keys.
+fn shrunken_group(groups: &Groups, load_began: Micros, written: &BTreeSet<Key>) -> Option<String> {
+    let members = groups.members(END);
+    let owners: BTreeSet<_> = written.iter().filter_map(|key| groups.owner(key, END)).collect();
+
+    for (group, before) in groups.members(load_began) {
+        let after = members.get(&group).map_or(0, |nodes| nodes.len());
+        let is_dissolved = after == 0 && !owners.contains(&group);
+        if after < before.len() && !is_dissolved {
+            return Some(format!("group {group} has {after} of its {}", before.len()));
+        }
+    }
+    None
 }
 
 /// Returns the nodes that answered a final local read of each key.
@@ -188,17 +211,17 @@ fn compared_replicas(history: &History) -> BTreeMap<&Key, BTreeSet<NodeId>> {
 }
 
 /// Notes if a node that refuses everything would have passed the probes.
-fn nodes_without_baseline(run: &Facts<'_>) -> Option<Check> {
+fn nodes_without_baseline(run: &Facts<'_>) -> Option<EvidenceCheck> {
     let Some(Serving::Served(probed)) = run.serving else { return None };
 
     let rule = "each node answers as before the faults";
     let why = "too few operations came before the first fault";
     (run.setup.purpose == Purpose::Test && probed.nodes == 0)
-        .then(|| Check::not_measured("serving-nodes", rule, why))
+        .then(|| EvidenceCheck::not_measured("serving-nodes", rule, why))
 }
 
 /// Notes if an element of a set could be listed, but missing from its key, without being noticed.
-fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
+fn missing_key_reads(run: &Facts<'_>) -> Option<EvidenceCheck> {
     let Some(Serving::Served(probed)) = run.serving else { return None };
 
     let KeyReads { limit, is_unsupported } = probed.key_reads?;
@@ -212,22 +235,22 @@ fn missing_key_reads(run: &Facts<'_>) -> Option<Check> {
     }
 
     let rule = "each listed element is at its key";
-    (!gaps.is_empty()).then(|| Check::not_measured("key-reads", rule, &gaps.join(", and ")))
+    (!gaps.is_empty()).then(|| EvidenceCheck::not_measured("key-reads", rule, &gaps.join(", and ")))
 }
 
 /// Notes that a key may have refused one kind of write until the audit sent it another. No run can exclude
 /// that, since only one write can be the first.
-fn later_writes(run: &Facts<'_>) -> Option<Check> {
+fn later_writes(run: &Facts<'_>) -> Option<EvidenceCheck> {
     let Some(Serving::Served(probed)) = run.serving else { return None };
 
     let rule = "each key accepts each kind of write as its first after the faults";
     let why = "a write may repair a key";
     (probed.has_several_writes && !run.faults.is_empty())
-        .then(|| Check::not_measured("write-order", rule, why))
+        .then(|| EvidenceCheck::not_measured("write-order", rule, why))
 }
 
 /// Notes every node that left an ordinary final read unanswered, whether or not it was sent there.
-fn unanswered_node_reads(run: &Facts<'_>, reads: &[Op]) -> Option<Check> {
+fn unanswered_node_reads(run: &Facts<'_>, reads: &[Op]) -> Option<EvidenceCheck> {
     if run.setup.purpose != Purpose::Test {
         return None;
     }
@@ -250,7 +273,7 @@ fn unanswered_node_reads(run: &Facts<'_>, reads: &[Op]) -> Option<Check> {
         _ => format!("final reads without an answer at {}", names.join(", ")),
     };
     let rule = "each node answers each final read";
-    (!silent.is_empty()).then(|| Check::not_measured("node-reads", rule, &why))
+    (!silent.is_empty()).then(|| EvidenceCheck::not_measured("node-reads", rule, &why))
 }
 
 /// Returns the ordinary final reads that each node has answered; a stream only if it was read to its end.
@@ -266,15 +289,19 @@ fn answered_reads(history: &History) -> BTreeSet<(NodeId, OpKind, &Key)> {
 }
 
 /// Notes if the checkers have seen no write of the healed cluster, although the audit resumes the load.
-fn no_load_after_faults(run: &Facts<'_>) -> Option<Check> {
+fn no_load_after_faults(run: &Facts<'_>) -> Option<EvidenceCheck> {
     let Some(Serving::Served(_)) = run.serving else { return None };
     let healed = run.faults.iter().filter_map(|fault| fault.healed).max()?;
-    let mut later = run.history.operations.iter().filter(|one| one.invoked.at > healed);
+    let mut later = run.history.operations.iter().filter(|op| op.invoked.at > healed);
     let has_write = later.any(|write| write.op.is_acknowledged_write(&write.outcome));
 
     let rule = "the healed cluster gets writes of the workload";
     (run.setup.purpose == Purpose::Test && !has_write).then(|| {
-        Check::not_measured("load-after-faults", rule, "no write succeeded after the last heal")
+        EvidenceCheck::not_measured(
+            "load-after-faults",
+            rule,
+            "no write succeeded after the last heal",
+        )
     })
 }
 

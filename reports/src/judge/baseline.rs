@@ -7,21 +7,23 @@ use crate::record::{RunResult, SuiteRecord};
 /// Returns the exit code and its reason. A comparison never masks a failure of the suite itself.
 pub fn against_baseline(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str) {
     let own = ExitCode::of(now.result);
-    let worse = comparison.worse().count() > 0;
-    match (now.result, worse) {
-        (RunResult::Fail, _) => (own, own.meaning()),
-        (_, true) => (ExitCode::Fail, "a result or a measurement got worse than in the baseline"),
-        (RunResult::Pass, false) if comparison.lacks_samples() => {
+    let is_worse = comparison.worse().count() > 0;
+    match now.result {
+        RunResult::Fail => (own, own.meaning()),
+        _ if is_worse => {
+            (ExitCode::Fail, "a result or a measurement got worse than in the baseline")
+        }
+        RunResult::Pass if comparison.lacks_samples() => {
             (ExitCode::Undecided, "undecided: nothing could be compared with the baseline")
         }
-        (RunResult::Pass, false) if !comparison.uncompared.is_empty() => {
+        RunResult::Pass if !comparison.uncompared.is_empty() => {
             (ExitCode::Undecided, "undecided: some runs of the baseline could not be compared")
         }
-        (RunResult::Pass, false) if now.exit_code != 0 => {
+        RunResult::Pass if now.exit_code != 0 => {
             (ExitCode::Undecided, "undecided: the suite was stopped before its end")
         }
-        (RunResult::Pass, false) => (own, "every run ended as expected, and none got worse"),
-        (_, false) => (own, own.meaning()),
+        RunResult::Pass => (own, "every run ended as expected, and none got worse"),
+        _ => (own, own.meaning()),
     }
 }
 

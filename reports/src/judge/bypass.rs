@@ -34,9 +34,10 @@ impl UnproxiedTraffic<'_> {
         let is_member = |party| matches!(party, Party::Node(node) if members.contains(&node));
         self.bypasses.retain(|bypass| {
             let (from, to) = bypass.parties();
-            bypass.evades(&links)
-                || uses_peer_links && members.contains(&to) && from.is_none_or(is_member)
+            let is_between_members = members.contains(&to) && from.is_none_or(is_member);
+            bypass.evades(&links) || (uses_peer_links && is_between_members)
         });
+
         for fault in faults {
             let evading = self.bypasses.iter().filter(|bypass| bypass.evades(&fault.links));
             if let Some(why) = list(&evading.collect::<Vec<_>>()) {
@@ -51,19 +52,20 @@ impl UnproxiedTraffic<'_> {
     }
 
     /// Corrects a decision that does not rest on a proven violation or a crash.
-    pub(super) fn correct(&self, (result, why): Decision) -> Decision {
-        let Some(found) = self.describe() else { return (result, why) };
+    pub(super) fn correct(&self, decision: Decision) -> Decision {
+        let Some(found) = self.describe() else { return decision };
         let help = self.bypasses[0].help();
-        match result {
-            RunResult::Fail => (result, why),
+        match decision.result {
+            RunResult::Fail => decision,
             RunResult::Pass | RunResult::Undecided => {
-                (RunResult::Undecided, format!("{found}\n  = help: {help}"))
+                Decision::new(RunResult::Undecided, format!("{found}\n  = help: {help}"))
             }
-            _ => (result, format!("{why}\n  = note: {found}")),
+            _ => decision.with_note(&found),
         }
     }
 }
 
+/// Joins at most [`LISTED_MAX`] findings, and counts the others. Returns `None` if there are none.
 pub(super) fn list(findings: &[impl ToString]) -> Option<String> {
     let mut listed: Vec<_> = findings.iter().take(LISTED_MAX).map(ToString::to_string).collect();
     if findings.len() > LISTED_MAX {

@@ -5,31 +5,39 @@
 
 use super::check_crash::is_crash_report;
 use super::facts::Facts;
-use super::gates::{ENDED_BEFORE, implicit, not_measured};
+use super::gates::{ENDED_BEFORE, Reading, implicit, not_measured};
 use crate::record::GateOutcome::{Broken, Held};
-use crate::record::{CheckEnd, GateRecord, Quantity, check_gate};
+use crate::record::{CheckEnd, CheckRecord, GateRecord, Quantity, check_gate};
 
 /// Returns one gate for each planned check.
 pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
-    let gate = |name: &String| {
-        let check = run.checks.iter().find(|check| check.name == *name);
-        let has_crashed = check.is_some_and(|check| is_crash_report(&check.output));
-        let reading = match check.map(|check| &check.end) {
-            Some(CheckEnd::Exited(1)) if has_crashed => {
-                not_measured(format!("the check itself crashed; see check-{name}.log"))
-            }
-            Some(CheckEnd::Exited(code @ (0 | 1))) => {
-                let outcome = if *code == 0 { Held } else { Broken };
-                (outcome, format!("exit code {code}"), Some(Quantity::Count((*code).into())))
-            }
-            Some(CheckEnd::Exited(code)) => {
-                not_measured(format!("exit code {code}, which is neither 0 (holds) nor 1 (fails)"))
-            }
-            Some(CheckEnd::Unfinished(why)) => not_measured(why),
+    let mut gates = Vec::new();
+    for name in &run.setup.checks {
+        let reading = match run.checks.iter().find(|check| check.name == *name) {
+            Some(check) => read(check),
             None => not_measured(ENDED_BEFORE),
         };
         let gate = implicit(&check_gate(name), "exit code 0", Quantity::Count(0), reading);
-        GateRecord { is_implicit: false, ..gate }
-    };
-    run.setup.checks.iter().map(gate).collect()
+        gates.push(GateRecord { is_implicit: false, ..gate });
+    }
+    gates
+}
+
+/// Interprets the way in which the command of a check ended.
+fn read(check: &CheckRecord) -> Reading {
+    let CheckRecord { name, end, output } = check;
+    match end {
+        CheckEnd::Exited(1) if is_crash_report(output) => {
+            not_measured(format!("the check itself crashed; see check-{name}.log"))
+        }
+        CheckEnd::Exited(code @ (0 | 1)) => {
+            let outcome = if *code == 0 { Held } else { Broken };
+            let measured = Quantity::Count((*code).into());
+            Reading::new(outcome, format!("exit code {code}"), Some(measured))
+        }
+        CheckEnd::Exited(code) => {
+            not_measured(format!("exit code {code}, which is neither 0 (holds) nor 1 (fails)"))
+        }
+        CheckEnd::Unfinished(why) => not_measured(why),
+    }
 }

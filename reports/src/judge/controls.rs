@@ -10,45 +10,66 @@ use crate::record::{Purpose, RunRecord, RunResult};
 pub fn with_controls(mut runs: Vec<RunRecord>) -> Vec<RunRecord> {
     for index in 0..runs.len() {
         if runs[index].purpose == Purpose::Canary && runs[index].result == RunResult::Pass {
-            (runs[index].result, runs[index].why) = decide(&runs[index], &runs);
+            let decision = decide(&runs[index], &runs);
+            runs[index].result = decision.result;
+            runs[index].why = decision.why;
         }
     }
     runs
 }
 
+/// Decides a canary that passed on its own, by the results of its control and its fault-free run.
 fn decide(canary: &RunRecord, runs: &[RunRecord]) -> Decision {
-    // Canaries with the same target and workload share one fault-free run.
-    let is_alike = |name: &String| {
-        let other = runs.iter().find(|run| run.name == *name);
-        other
-            .is_some_and(|other| other.target == canary.target && other.workload == canary.workload)
-    };
-    let (mut has_control, mut fault_free) = (false, None);
+    let mut has_control = false;
+    let mut fault_free = None;
     for run in runs {
         let kind = match &run.purpose {
             Purpose::Control { of } if *of == canary.name => {
                 has_control = true;
                 "control"
             }
-            Purpose::FaultFree { of } if is_alike(of) => {
-                fault_free.get_or_insert((*of == canary.name, &run.name));
+            Purpose::FaultFree { of } if shares_fault_free_run(canary, of, runs) => {
+                let is_own = *of == canary.name;
+                fault_free.get_or_insert(FaultFreeRun { name: &run.name, is_own });
                 "fault-free run"
             }
             _ => continue,
         };
         if run.result != RunResult::Pass {
             let why = format!("{}, but its {kind} {} did not pass", canary.why, run.name);
-            return (RunResult::Undecided, why);
+            return Decision::new(RunResult::Undecided, why);
         }
     }
-    let passed = match (has_control, fault_free) {
-        (true, Some((true, _))) => "; control and fault-free run passed".to_string(),
-        (true, Some((false, name))) => {
+
+    let passed = describe_passed(has_control, fault_free);
+    Decision::new(RunResult::Pass, format!("{}{passed}", canary.why))
+}
+
+/// The fault-free run with which a canary is compared.
+struct FaultFreeRun<'a> {
+    /// The name of the run.
+    name: &'a str,
+    /// Whether it was planned for this canary, and not for another one that shares it.
+    is_own: bool,
+}
+
+/// Canaries with the same target and workload share one fault-free run.
+fn shares_fault_free_run(canary: &RunRecord, other_canary: &str, runs: &[RunRecord]) -> bool {
+    let other = runs.iter().find(|run| run.name == other_canary);
+    other.is_some_and(|other| other.target == canary.target && other.workload == canary.workload)
+}
+
+/// Names the runs that passed, as a suffix for the reason of the canary's result.
+fn describe_passed(has_control: bool, fault_free: Option<FaultFreeRun<'_>>) -> String {
+    match fault_free {
+        Some(FaultFreeRun { is_own: true, .. }) if has_control => {
+            "; control and fault-free run passed".to_string()
+        }
+        Some(FaultFreeRun { name, .. }) if has_control => {
             format!("; control passed, and so did the fault-free run {name}")
         }
-        (true, None) => "; control passed".to_string(),
-        (false, Some((_, name))) => format!("; fault-free run {name} passed"),
-        (false, None) => String::new(),
-    };
-    (RunResult::Pass, format!("{}{passed}", canary.why))
+        Some(FaultFreeRun { name, .. }) => format!("; fault-free run {name} passed"),
+        None if has_control => "; control passed".to_string(),
+        None => String::new(),
+    }
 }

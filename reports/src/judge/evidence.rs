@@ -16,7 +16,7 @@ use crate::measure::coverage::{self, Coverage};
 use crate::measure::fault_coverage::Hit;
 use crate::measure::groups::Groups;
 use crate::record::{
-    Backup, EvidenceRecord, FaultRecord, Purpose, RegionsRecord, Requirement, Sufficiency,
+    Backup, EvidenceRecord, FaultId, FaultRecord, Purpose, RegionsRecord, Requirement, Sufficiency,
 };
 use crate::units;
 
@@ -46,71 +46,95 @@ const AROUND_EACH_FAULT: u64 = 5;
 /// otherwise the final audit shows what became of the store.
 const MARGIN: Micros = Micros(2_000_000);
 
+/// A time after all events.
+pub(super) const END: Micros = Micros(u64::MAX);
+
 /// The result of checking one requirement.
-pub(super) struct Check {
+pub(super) struct EvidenceCheck {
     pub record: EvidenceRecord,
     /// If the requirement is not met, the reason to give for the undecided run.
     pub shortfall: Option<String>,
 }
 
-impl Check {
+impl EvidenceCheck {
     pub(super) fn new(
         name: &str,
         rule: impl Into<String>,
         observed: impl Into<String>,
         is_met: bool,
-    ) -> Check {
-        let (name, rule, observed) = (name.to_string(), rule.into(), observed.into());
+    ) -> EvidenceCheck {
+        let name = name.to_string();
+        let rule = rule.into();
+        let observed = observed.into();
+
         let shortfall = (!is_met)
             .then(|| format!("not enough evidence for {name}: required {rule}, got {observed}"));
         let record = EvidenceRecord { name, rule, observed, outcome: Some(is_met).into() };
-        Check { record, shortfall }
+        EvidenceCheck { record, shortfall }
     }
 
     /// Records something that this target or plan does not let a run check. A pass names it.
-    pub(super) fn not_measured(name: &str, rule: &str, why: &str) -> Check {
-        let mut check = Check::new(name, rule, why, true);
+    pub(super) fn not_measured(name: &str, rule: &str, why: &str) -> EvidenceCheck {
+        let mut check = EvidenceCheck::new(name, rule, why, true);
         check.record.outcome = Sufficiency::NotMeasured;
         check
     }
 
-    pub(super) fn with_help(self, help: &str) -> Check {
-        Check { shortfall: self.shortfall.map(|why| format!("{why}; {help}")), ..self }
+    /// Appends advice to the shortfall, if there is one.
+    pub(super) fn with_help(self, help: &str) -> EvidenceCheck {
+        EvidenceCheck { shortfall: self.shortfall.map(|why| format!("{why}; {help}")), ..self }
     }
 
     /// Adds advice on a lack of successful operations.
-    fn with_load_help(self, history: &History) -> Check {
-        let refusal = self.shortfall.as_ref().and_then(|_| dominant_refusal(history));
+    fn with_load_help(self, history: &History) -> EvidenceCheck {
+        if self.shortfall.is_none() {
+            return self;
+        }
+
+        let refusal = dominant_refusal(history);
         let more_time = "a longer `duration` or a less busy machine gives more evidence";
         self.with_help(refusal.as_deref().unwrap_or(more_time))
     }
 }
 
 /// Checks every requirement that applies to the run. `hits` are the faults that took effect.
-pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
+pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
     let Facts { setup, history, faults, .. } = run;
     let coverage = Coverage::of(history);
     let kinds = setup.workload.kinds();
+
     let mut checks = vec![operations(&coverage, &kinds).with_load_help(history)];
     if kinds.contains(&OpKind::CompareAndSet) {
         checks.push(branches(&coverage).with_load_help(history));
     }
     checks.push(nodes(&coverage, history).with_load_help(history));
     checks.extend(groups(history, &Groups::of(run.events), faults));
+
     if !faults.is_empty() {
         checks.push(schedule::effects(faults));
         // A fault that was healed before the load began cannot overlap with any request.
         let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
         let in_load: Vec<FaultRecord> = faults.iter().filter(is_in_load).cloned().collect();
-        checks.extend((!in_load.is_empty()).then(|| traffic(history, &in_load)));
+        if !in_load.is_empty() {
+            checks.push(traffic(history, &in_load));
+        }
         checks.extend(served(run));
     }
     checks.extend(schedule::waits(faults, &setup.purpose));
     checks.extend(setup.require.iter().map(|required| covered(required, hits)));
-    checks.extend(setup.has_backup.then(|| backup(run.backup)));
+
+    if setup.has_backup {
+        checks.push(backup(run.backup));
+    }
+
     checks.extend(run.regions.map(distances));
     if let Some(found) = run.unproxied.describe() {
-        checks.push(Check::new("proxies", "no traffic evades the faults of links", found, false));
+        checks.push(EvidenceCheck::new(
+            "proxies",
+            "no traffic evades the faults of links",
+            found,
+            false,
+        ));
     }
     checks.extend(network::evidence(&run.network, faults));
     checks
@@ -124,74 +148,116 @@ pub fn successes_required(kind: OpKind) -> u64 {
     }
 }
 
-fn operations(coverage: &Coverage, kinds: &[OpKind]) -> Check {
+fn operations(coverage: &Coverage, kinds: &[OpKind]) -> EvidenceCheck {
     let ok = |kind: &OpKind| coverage.ok_by_kind.get(kind).copied().unwrap_or(0);
     let needed = |kind: &OpKind| successes_required(*kind);
     let rule = join(kinds.iter().map(|kind| format!("{kind} >= {}", needed(kind))));
     let observed = join(kinds.iter().map(|kind| format!("{kind} {}", ok(kind))));
-    Check::new("operations", rule, observed, kinds.iter().all(|kind| ok(kind) >= needed(kind)))
+    EvidenceCheck::new(
+        "operations",
+        rule,
+        observed,
+        kinds.iter().all(|kind| ok(kind) >= needed(kind)),
+    )
 }
 
-fn branches(coverage: &Coverage) -> Check {
+fn branches(coverage: &Coverage) -> EvidenceCheck {
     let Coverage { swaps, mismatches, .. } = coverage;
     let rule = format!("swaps and mismatches >= {OF_EACH_BRANCH} each");
     let observed = format!("{swaps} swaps, {mismatches} mismatches");
-    Check::new("compare-and-set", rule, observed, *swaps.min(mismatches) >= OF_EACH_BRANCH)
+    EvidenceCheck::new("compare-and-set", rule, observed, *swaps.min(mismatches) >= OF_EACH_BRANCH)
 }
 
-fn nodes(coverage: &Coverage, history: &History) -> Check {
-    let of_node = |(node, served): (&NodeId, &u64)| match *served >= BY_EACH_NODE {
-        false if refuses_as_follower(history, *node) => (format!("{node} only refused"), true),
-        is_met => (format!("{node} {served}"), is_met),
-    };
-    let (observed, are_met): (Vec<_>, Vec<_>) = coverage.ok_by_node.iter().map(of_node).unzip();
+/// Requires that clients reached every node.
+fn nodes(coverage: &Coverage, history: &History) -> EvidenceCheck {
+    let mut observed = Vec::new();
+    let mut is_met = true;
+    for (node, served) in &coverage.ok_by_node {
+        let has_served = *served >= BY_EACH_NODE;
+        if !has_served && refuses_as_follower(history, *node) {
+            observed.push(format!("{node} only refused"));
+        } else {
+            observed.push(format!("{node} {served}"));
+            is_met &= has_served;
+        }
+    }
+
     let rule = format!("each served or refused >= {BY_EACH_NODE}");
-    Check::new("nodes", rule, observed.join(", "), !are_met.contains(&false))
+    EvidenceCheck::new("nodes", rule, observed.join(", "), is_met)
 }
 
 /// Requires of a sharded store that every group which got requests served one, and that no replica
 /// evaded the comparison of the final local reads.
-fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<Check> {
-    let all = Some(groups.all().len() as u64).filter(|_| groups.is_sharded())?;
-    let operations = groups.operations(history);
-    let serves = |operations: &[&Operation]| operations.iter().any(|op| op.reply().is_some());
-    let serving = operations.values().filter(|operations| serves(operations)).count();
-    let failing =
-        operations.iter().filter(|(_, sent)| sent.len() as u64 >= OF_EACH_KIND && !serves(sent));
-    let mut missing: Vec<String> =
-        failing.map(|(group, _)| format!("{group} never served")).collect();
-    let members = groups.members(Micros(u64::MAX));
-    let denials =
-        history.operations.iter().filter(|read| read.is_final && read.outcome.is_no_replica());
-    let mut denials = denials.filter_map(|read| {
-        let (key, node) = (read.op.key(), read.node?);
-        let owner = groups.owner(key, Micros(u64::MAX))?;
-        members
-            .get(&owner)?
-            .contains(&node)
-            .then(|| format!("{node} is in {owner}, but denied having {key}"))
-    });
-    missing.extend(denials.next());
-    // Such a node is neither awaited nor compared. Only an operator has a reason to drain it.
-    if !faults.iter().any(|fault| fault.is_task()) {
-        let began = history.operations.iter().next().map_or(Micros(0), |first| first.invoked.at);
-        let is_member = |node: &NodeId| members.values().any(|nodes| nodes.contains(node));
-        let gone = groups.members(began).into_values().flatten().find(|node| !is_member(node));
-        missing.extend(gone.map(|node| format!("{node} has no replica any more")));
+fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<EvidenceCheck> {
+    if !groups.is_sharded() {
+        return None;
     }
-    let is_met = serving > 0 && missing.is_empty();
-    missing.insert(0, format!("{serving} of {} served", units::counted(all, "group")));
-    Some(Check::new("groups", "each served, if it got requests", missing.join("; "), is_met))
+
+    let mut serving = 0;
+    let mut problems = Vec::new();
+    for (group, operations) in groups.operations(history) {
+        if operations.iter().any(|op| op.reply().is_some()) {
+            serving += 1;
+        } else if operations.len() as u64 >= OF_EACH_KIND {
+            problems.push(format!("{group} never served"));
+        }
+    }
+
+    problems.extend(denied_replica(history, groups));
+    // Such a node is neither awaited nor compared. Only an operator has a reason to drain it.
+    if !faults.iter().any(FaultRecord::is_task)
+        && let Some(node) = drained_node(history, groups)
+    {
+        problems.push(format!("{node} has no replica any more"));
+    }
+
+    let is_met = serving > 0 && problems.is_empty();
+    let all = units::counted(groups.all().len() as u64, "group");
+    let mut observed = vec![format!("{serving} of {all} served")];
+    observed.extend(problems);
+    Some(EvidenceCheck::new(
+        "groups",
+        "each served, if it got requests",
+        observed.join("; "),
+        is_met,
+    ))
+}
+
+/// Describes the first final read in which a member of a key's owner denied having a replica of it.
+fn denied_replica(history: &History, groups: &Groups) -> Option<String> {
+    let members = groups.members(END);
+    let is_denial = |read: &&Operation| read.is_final && read.outcome.is_no_replica();
+    for read in history.operations.iter().filter(is_denial) {
+        let key = read.op.key();
+        if let Some(node) = read.node
+            && let Some(owner) = groups.owner(key, END)
+            && members.get(&owner).is_some_and(|nodes| nodes.contains(&node))
+        {
+            return Some(format!("{node} is in {owner}, but denied having {key}"));
+        }
+    }
+    None
+}
+
+/// Returns a node that had a replica at the first operation, but has none at the end.
+fn drained_node(history: &History, groups: &Groups) -> Option<NodeId> {
+    let began = history.operations.first().map_or(Micros(0), |first| first.invoked.at);
+    let final_members = groups.members(END);
+    let is_still_member = |node: &NodeId| final_members.values().any(|nodes| nodes.contains(node));
+    groups.members(began).into_values().flatten().find(|node| !is_still_member(node))
 }
 
 /// Returns whether a node was reached although it served no client. If only the leader serves, a
 /// follower refuses every operation, but answers the final local reads if the target has them.
 fn refuses_as_follower(history: &History, node: NodeId) -> bool {
-    let is_local = |operation: &Operation| operation.is_final && operation.op.is_local();
-    let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
-    at_node.clone().any(|operation| !operation.is_final && operation.outcome.is_refusal())
-        && (!history.operations.iter().any(is_local)
-            || at_node.any(|operation| is_local(operation) && operation.reply().is_some()))
+    let at_node = || history.operations.iter().filter(|operation| operation.node == Some(node));
+    if !at_node().any(|operation| !operation.is_final && operation.outcome.is_refusal()) {
+        return false;
+    }
+
+    let is_local_read = |operation: &Operation| operation.is_final && operation.op.is_local();
+    let has_local_reads = history.operations.iter().any(is_local_read);
+    !has_local_reads || at_node().any(|read| is_local_read(read) && read.reply().is_some())
 }
 
 /// Describes the kind of operation that the store nearly always refused, if there is one. A longer
@@ -206,68 +272,110 @@ fn dominant_refusal(history: &History) -> Option<String> {
             *refusals.entry((operation.op.kind(), reason)).or_default() += 1;
         }
     }
-    let dominant = refusals.into_iter().filter_map(|((kind, reason), count)| {
-        let all = load().filter(|operation| operation.op.kind() == kind).count();
-        let is_dominant = count * 10 >= all * 9 && ((all - count) as u64) < OF_EACH_KIND;
-        is_dominant.then_some((count, all, kind, reason))
-    });
-    let (count, all, kind, reason) = dominant.max_by_key(|(count, ..)| *count)?;
+
+    let sent = |kind: OpKind| load().filter(|operation| operation.op.kind() == kind).count();
+    refusals.retain(|(kind, _), count| is_nearly_all(*count, sent(*kind)));
+
+    let ((kind, reason), count) = refusals.into_iter().max_by_key(|(_, count)| *count)?;
+    let all = sent(kind);
     Some(format!("{count} of {all} operations `{kind}` failed with \"{reason}\""))
 }
 
+/// Returns whether at least 90 % of `all` operations were refused, and the rest are too few to be evidence.
+fn is_nearly_all(refused: usize, all: usize) -> bool {
+    refused * 10 >= all * 9 && ((all - refused) as u64) < OF_EACH_KIND
+}
+
 /// Requires that a client ran into each fault while it was active.
-fn traffic(history: &History, faults: &[FaultRecord]) -> Check {
+fn traffic(history: &History, faults: &[FaultRecord]) -> EvidenceCheck {
     let counts = faults.iter().flat_map(|fault| {
         let by_victim = coverage::operations_during(history, fault);
         by_victim.into_iter().map(|(node, count)| (count, node, fault.id.0))
     });
     let lowest = counts.min();
+
     let rule = format!("open operations at each victim >= {INTO_EACH_FAULT}");
     let observed = match lowest {
         Some((count, node, fault)) => format!("lowest: {count} at {node} in fault {fault}"),
         None => "no fault was active".to_string(),
     };
     let is_met = lowest.is_some_and(|(count, ..)| count >= INTO_EACH_FAULT);
-    Check::new("traffic-into-faults", rule, observed, is_met)
+    EvidenceCheck::new("traffic-into-faults", rule, observed, is_met)
 }
 
 /// Requires that the store served around every fault that the suite lists. A mix may inject a fault
 /// while the store is still down from the last one, so one of its faults is enough. A control may stop
 /// serving to protect its data, so it needs no successes after a fault.
-fn served(run: &Facts<'_>) -> Option<Check> {
-    let Facts { setup, history, faults, .. } = run;
-    let margin = setup.rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1))).max(MARGIN.0);
-    let load = history.operations.iter().filter(|operation| !operation.is_final);
+fn served(run: &Facts<'_>) -> Option<EvidenceCheck> {
+    let twenty_arrivals = run.setup.rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1)));
+    let margin = Micros(twenty_arrivals).max(MARGIN);
+    let load = run.history.operations.iter().filter(|operation| !operation.is_final);
     let last_sent = load.map(|operation| operation.invoked.at).max().unwrap_or_default();
-    let is_control = matches!(setup.purpose, Purpose::Control { .. });
-    let lowest = |fault: &FaultRecord| {
-        let (in_force, healed) = (fault.in_force?, fault.healed.unwrap_or(last_sent));
-        // A store may still be blocked by the faults just before this one, so count from those.
-        let earlier = faults
-            .iter()
-            .filter(|other| other.healed.is_none_or(|healed| healed.0 + margin >= in_force.0));
-        let began = earlier.filter_map(|other| other.in_force).fold(in_force, Micros::min);
-        let count = |from, to| coverage::succeeded_in(history, Window { from, to });
-        let requested = fault.requested.unwrap_or(began).min(began);
-        // Nothing can succeed before a fault at the very start of the load.
-        let first_sent = history.operations.first()?.invoked.at;
-        let to = healed.max(Micros(first_sent.0 + margin));
-        let before = count(Micros(requested.0.saturating_sub(margin)), to);
-        let needs_after = last_sent.0 >= healed.0 + margin && !is_control;
-        let after = needs_after.then(|| count(began, Micros(u64::MAX)));
-        Some(match after.filter(|after| *after < before) {
-            Some(after) => (after, fault.id.0, "since the start of"),
-            None => (before, fault.id.0, "just before and during"),
-        })
-    };
-    let of = |mix| faults.iter().filter(move |fault| fault.from_mix == mix).filter_map(lowest);
-    let (count, fault, when) = of(false).chain(of(true).max()).min()?;
+
+    let mut listed = Vec::new();
+    let mut from_mix = Vec::new();
+    for fault in &run.faults {
+        let Some(successes) = successes_around(fault, run, margin, last_sent) else { continue };
+        if fault.from_mix {
+            from_mix.push(successes);
+        } else {
+            listed.push(successes);
+        }
+    }
+    let best_of_mix = from_mix.into_iter().max();
+    let Successes { count, fault, when } = listed.into_iter().chain(best_of_mix).min()?;
+
     let rule = format!("successful operations before and after each fault >= {AROUND_EACH_FAULT}");
-    let observed = format!("lowest: {count} {when} fault {fault}");
-    Some(Check::new("served-around-faults", rule, observed, count >= AROUND_EACH_FAULT))
+    let observed = format!("lowest: {count} {when} fault {}", fault.0);
+    Some(EvidenceCheck::new("served-around-faults", rule, observed, count >= AROUND_EACH_FAULT))
 }
 
-fn covered(required: &Requirement, hits: &[Hit]) -> Check {
+/// The successful operations in a period around a fault. Ordered by their number first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Successes {
+    /// Their number.
+    count: u64,
+    /// The fault.
+    fault: FaultId,
+    /// The period, in words that precede the name of the fault.
+    when: &'static str,
+}
+
+/// Counts the successes up to the heal of a fault and those since its start, and returns the lower count.
+/// `last_sent` is the last invocation of the load. Returns `None` if the fault was never active.
+fn successes_around(
+    fault: &FaultRecord,
+    run: &Facts<'_>,
+    margin: Micros,
+    last_sent: Micros,
+) -> Option<Successes> {
+    let in_force = fault.in_force?;
+    let healed = fault.healed.unwrap_or(last_sent);
+    let first_sent = run.history.operations.first()?.invoked.at;
+
+    // A store may still be blocked by the faults just before this one, so count from those.
+    let may_block =
+        |other: &&FaultRecord| other.healed.is_none_or(|at| at.0 + margin.0 >= in_force.0);
+    let starts = run.faults.iter().filter(may_block).filter_map(|other| other.in_force);
+    let began = starts.fold(in_force, Micros::min);
+
+    let requested = fault.requested.unwrap_or(began).min(began);
+    let from = Micros(requested.0.saturating_sub(margin.0));
+    // Nothing can succeed before a fault at the very start of the load.
+    let to = healed.max(Micros(first_sent.0 + margin.0));
+    let before = coverage::succeeded_in(run.history, Window { from, to });
+
+    let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
+    if last_sent.0 >= healed.0 + margin.0 && !is_control {
+        let after = coverage::succeeded_in(run.history, Window { from: began, to: END });
+        if after < before {
+            return Some(Successes { count: after, fault: fault.id, when: "since the start of" });
+        }
+    }
+    Some(Successes { count: before, fault: fault.id, when: "just before and during" })
+}
+
+fn covered(required: &Requirement, hits: &[Hit]) -> EvidenceCheck {
     let matches = |hit: &&Hit| {
         required.fault == hit.fault
             && required.form.as_ref().is_none_or(|form| *form == hit.form)
@@ -275,10 +383,15 @@ fn covered(required: &Requirement, hits: &[Hit]) -> Check {
             && required.cluster.is_none_or(|state| hit.cluster.contains(&state))
     };
     let count = hits.iter().filter(matches).count() as u64;
-    Check::new("coverage", required.to_string(), count.to_string(), count >= required.at_least)
+    EvidenceCheck::new(
+        "coverage",
+        required.to_string(),
+        count.to_string(),
+        count >= required.at_least,
+    )
 }
 
-fn backup(backup: Option<&Backup>) -> Check {
+fn backup(backup: Option<&Backup>) -> EvidenceCheck {
     let (observed, is_met) = match backup {
         Some(Backup::Restored { keys }) => (format!("{keys} keys"), *keys > 0),
         Some(Backup::Failed(_)) => ("no copy".to_string(), false),
@@ -286,22 +399,25 @@ fn backup(backup: Option<&Backup>) -> Check {
             ("no copy: the load ended first, or no write succeeded after its time".into(), false)
         }
     };
-    Check::new("backup", "a backup is restored, and the copy has keys", observed, is_met)
+    EvidenceCheck::new("backup", "a backup is restored, and the copy has keys", observed, is_met)
 }
 
 /// Requires that traffic between regions was delayed as planned. Pairs without traffic do not count.
-fn distances(regions: &RegionsRecord) -> Check {
-    let (mut observed, mut is_met) = (Vec::new(), true);
+fn distances(regions: &RegionsRecord) -> EvidenceCheck {
+    let mut observed = Vec::new();
+    let mut is_met = true;
     for distance in &regions.distances {
-        let (Some(measured), (one, other)) = (distance.measured, &distance.between) else {
-            continue;
-        };
+        let Some(measured) = distance.measured else { continue };
         is_met &= measured >= distance.planned;
-        let (measured, planned) = (units::duration(measured), units::duration(distance.planned));
-        observed.push(format!("{one}-{other} {measured} of {planned}"));
+
+        let (from, to) = &distance.between;
+        let measured = units::duration(measured);
+        let planned = units::duration(distance.planned);
+        observed.push(format!("{from}-{to} {measured} of {planned}"));
     }
+
     let rule = "bytes between regions take as long as the suite says, or longer";
-    Check::new("regions", rule, observed.join(", "), is_met && !observed.is_empty())
+    EvidenceCheck::new("regions", rule, observed.join(", "), is_met && !observed.is_empty())
 }
 
 fn join(items: impl Iterator<Item = String>) -> String {

@@ -74,29 +74,34 @@ impl ExitCode {
 /// Explains the exit code of a suite: which kinds of failure occurred, and how many of the
 /// `planned` runs did not take place.
 pub fn exit_reason(code: ExitCode, runs: &[RunRecord], planned: usize) -> String {
-    let mut reasons = Vec::new();
-    if code == ExitCode::Fail {
-        let not_met = || runs.iter().filter(|run| run.result == RunResult::Fail);
-        let is_canary = |run: &&RunRecord| run.expectation != Expectation::Pass;
-        let violated = |run: &RunRecord| run.verdict == Verdict::Fail;
-        if not_met().any(|run| !is_canary(&run) && violated(run)) {
-            reasons.push("a violation was proven".to_string());
-        }
-        if not_met().any(|run| !is_canary(&run) && !violated(run)) {
-            reasons.push("a gate failed".to_string());
-        }
-        if not_met().any(|run| is_canary(&run)) {
-            reasons.push("a canary did not fail as predicted, or broke a gate".to_string());
-        }
-    }
+    let mut reasons = if code == ExitCode::Fail { describe_failures(runs) } else { Vec::new() };
     if reasons.is_empty() {
         reasons.push(code.meaning().to_string());
     }
+
     if runs.len() < planned {
-        let missing = units::counted(planned as u64, "run");
-        reasons.push(format!("{} of {missing} did not take place", planned - runs.len()));
+        let all = units::counted(planned as u64, "run");
+        reasons.push(format!("{} of {all} did not take place", planned - runs.len()));
     }
     reasons.join("; ")
+}
+
+/// Returns a phrase for each kind of failure that occurred in `runs`.
+fn describe_failures(runs: &[RunRecord]) -> Vec<String> {
+    let failed = || runs.iter().filter(|run| run.result == RunResult::Fail);
+    let is_canary = |run: &RunRecord| run.expectation != Expectation::Pass;
+
+    let mut failures = Vec::new();
+    if failed().any(|run| !is_canary(run) && run.verdict == Verdict::Fail) {
+        failures.push("a violation was proven".to_string());
+    }
+    if failed().any(|run| !is_canary(run) && run.verdict != Verdict::Fail) {
+        failures.push("a gate failed".to_string());
+    }
+    if failed().any(is_canary) {
+        failures.push("a canary did not fail as predicted, or broke a gate".to_string());
+    }
+    failures
 }
 
 /// Returns the most severe result. Without any run the result is undecided.

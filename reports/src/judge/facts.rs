@@ -51,8 +51,22 @@ impl<'a> Facts<'a> {
     /// Returns `None` if the first event is not the setup.
     pub(super) fn collect(events: &'a [EventRecord], history: &'a History) -> Option<Facts<'a>> {
         let Event::Setup(setup) = &events.first()?.event else { return None };
-        let last = events.last()?;
-        let mut run = Facts {
+        let end = events.last()?.us;
+
+        let mut run = Facts::new(setup, events, history);
+        for record in events {
+            run.note_event(record, end);
+        }
+        run.is_complete &= run.faults.len() >= setup.faults;
+
+        let members = NodeId::first(setup.target.nodes + setup.spares).collect();
+        run.unproxied.apply(&members, run.regions.is_some(), &mut run.faults);
+        Some(run)
+    }
+
+    /// Returns the facts before any event is noted.
+    fn new(setup: &'a RunSetup, events: &'a [EventRecord], history: &'a History) -> Facts<'a> {
+        Facts {
             setup,
             events,
             history,
@@ -76,57 +90,68 @@ impl<'a> Facts<'a> {
             panic: None,
             is_interrupted: false,
             is_complete: false,
-        };
-        for EventRecord { us, event } in events {
-            match event {
-                Event::Phase(Phase::Load) => run.load = Some(Window { from: *us, to: last.us }),
-                Event::Phase(Phase::Stopped) => run.is_complete = true,
-                Event::LoadEnded { shed, background_cpu } => {
-                    run.load = run.load.map(|load| Window { to: *us, ..load });
-                    (run.shed, run.background_cpu) = (*shed, *background_cpu);
-                }
-                Event::FaultEnded(fault) => {
-                    let mut sidecars = setup.target.sidecars.clone();
-                    sidecars.retain(|process, _| fault.victims.contains(process));
-                    run.faults.push(FaultRecord { sidecars, ..(**fault).clone() });
-                }
-                Event::Process {
-                    node, change: ProcessChange::Exited { status, cause }, ..
-                } => match cause {
-                    ExitCause::Crash => run.crashes.push(format!("{node} {status}")),
-                    ExitCause::Environment => _ = run.external_kill.get_or_insert((*node, status)),
-                    ExitCause::Requested | ExitCause::Fault => {}
-                },
-                Event::WorkerExited { node, exit, .. } => run.note_worker(*node, exit),
-                Event::StopOverdue { node } => _ = run.overdue_stop.get_or_insert(*node),
-                Event::CrashLogged { node, line } => {
-                    run.crashes.push(format!("{node} logged: {line}"));
-                }
-                Event::Settling(settling) => run.settling = Some(settling),
-                Event::Serving(serving) => run.serving = Some(serving),
-                Event::Check(check) => run.checks.push(check.clone()),
-                Event::Backup(backup) => run.backup = Some(backup),
-                Event::Regions(regions) => run.regions = Some(regions),
-                Event::Bypass(bypass) => run.unproxied.bypasses.push(bypass),
-                // On proxies, peers connect from 127.0.0.1, so the cause is not in our network.
-                Event::Network(NetworkFinding::NoReplication)
-                    if setup.target.network != Some(NetworkPath::Switch) => {}
-                Event::Network(finding) => run.network.push(*finding),
-                Event::ViolationFound(violation) => {
-                    run.live_check.violation = Some(violation.clone());
-                }
-                Event::LiveCheckFailed(why) => run.live_check.failure = Some(why.clone()),
-                Event::StoppedEarly(stop) => run.live_check.stopped = Some(stop.clone()),
-                Event::Aborted(error) => _ = run.error.get_or_insert(error),
-                Event::Panicked(message) => run.panic = Some(message),
-                Event::Interrupted => run.is_interrupted = true,
-                _ => {}
-            }
         }
-        run.is_complete &= run.faults.len() >= setup.faults;
-        let members = NodeId::first(setup.target.nodes + setup.spares).collect();
-        run.unproxied.apply(&members, run.regions.is_some(), &mut run.faults);
-        Some(run)
+    }
+
+    /// Adds what one event says. `end` is the time of the last event, until which the load lasts if its
+    /// own end was not recorded.
+    fn note_event(&mut self, record: &'a EventRecord, end: Micros) {
+        match &record.event {
+            Event::Phase(Phase::Load) => self.load = Some(Window { from: record.us, to: end }),
+            Event::Phase(Phase::Stopped) => self.is_complete = true,
+            Event::LoadEnded { shed, background_cpu } => {
+                self.load = self.load.map(|load| Window { to: record.us, ..load });
+                self.shed = *shed;
+                self.background_cpu = *background_cpu;
+            }
+            Event::FaultEnded(fault) => self.note_fault(fault),
+
+            Event::Process { node, change: ProcessChange::Exited { status, cause }, .. } => {
+                self.note_exit(*node, status, *cause);
+            }
+            Event::WorkerExited { node, exit, .. } => self.note_worker(*node, exit),
+            Event::StopOverdue { node } => _ = self.overdue_stop.get_or_insert(*node),
+            Event::CrashLogged { node, line } => {
+                self.crashes.push(format!("{node} logged: {line}"));
+            }
+
+            Event::Settling(settling) => self.settling = Some(settling),
+            Event::Serving(serving) => self.serving = Some(serving),
+            Event::Check(check) => self.checks.push(check.clone()),
+            Event::Backup(backup) => self.backup = Some(backup),
+
+            Event::Regions(regions) => self.regions = Some(regions),
+            Event::Bypass(bypass) => self.unproxied.bypasses.push(bypass),
+            // On proxies, peers connect from 127.0.0.1, so the cause is not in our network.
+            Event::Network(NetworkFinding::NoReplication)
+                if self.setup.target.network != Some(NetworkPath::Switch) => {}
+            Event::Network(finding) => self.network.push(*finding),
+
+            Event::ViolationFound(violation) => self.live_check.violation = Some(violation.clone()),
+            Event::LiveCheckFailed(why) => self.live_check.failure = Some(why.clone()),
+            Event::StoppedEarly(stop) => self.live_check.stopped = Some(stop.clone()),
+
+            Event::Aborted(error) => _ = self.error.get_or_insert(error),
+            Event::Panicked(message) => self.panic = Some(message),
+            Event::Interrupted => self.is_interrupted = true,
+            _ => {}
+        }
+    }
+
+    /// Adds a fault, with the names of the sidecars among its victims.
+    fn note_fault(&mut self, fault: &FaultRecord) {
+        let mut sidecars = self.setup.target.sidecars.clone();
+        sidecars.retain(|process, _| fault.victims.contains(process));
+        self.faults.push(FaultRecord { sidecars, ..fault.clone() });
+    }
+
+    /// Notes the exit of a node, unless the harness or a fault caused it.
+    fn note_exit(&mut self, node: NodeId, status: &'a str, cause: ExitCause) {
+        match cause {
+            ExitCause::Crash => self.crashes.push(format!("{node} {status}")),
+            ExitCause::Environment => _ = self.external_kill.get_or_insert((node, status)),
+            ExitCause::Requested | ExitCause::Fault => {}
+        }
     }
 
     fn note_worker(&mut self, node: NodeId, exit: &WorkerExit) {

@@ -29,12 +29,36 @@ const CLOSE: f64 = 0.8;
 /// The observation of a gate whose phase the run did not reach.
 pub(super) const ENDED_BEFORE: &str = "the run ended before this";
 
-/// The result of comparing a measurement with a limit: the outcome, a description, and the number.
-pub(super) type Reading = (GateOutcome, String, Option<Quantity>);
+/// The result of comparing a measurement with a limit.
+#[derive(Debug, PartialEq)]
+pub(super) struct Reading {
+    /// Whether the limit was kept.
+    outcome: GateOutcome,
+    /// The measurement for people, or why there is none.
+    observed: String,
+    /// The measured value, if it is known exactly.
+    measured: Option<Quantity>,
+}
+
+impl Reading {
+    pub(super) fn new(
+        outcome: GateOutcome,
+        observed: String,
+        measured: Option<Quantity>,
+    ) -> Reading {
+        Reading { outcome, observed, measured }
+    }
+
+    /// Returns the reading of a gate that is held or broken by a known value.
+    fn decided(holds: bool, observed: String, measured: Quantity) -> Reading {
+        let outcome = if holds { Held } else { Broken };
+        Reading::new(outcome, observed, Some(measured))
+    }
+}
 
 /// Returns the reading of a gate that has no sample.
 pub(super) fn not_measured(why: impl Into<String>) -> Reading {
-    (NotMeasured, why.into(), None)
+    Reading::new(NotMeasured, why.into(), None)
 }
 
 /// Returns the reading of a gate in a run that was stopped early. A part of a run is no sample.
@@ -44,11 +68,10 @@ pub(super) fn stopped_early(stop: &StopRecord) -> Reading {
 
 /// Builds the record of a gate that the suite did not ask for.
 pub(super) fn implicit(name: &str, rule: &str, limit: Quantity, reading: Reading) -> GateRecord {
-    let (outcome, observed, measured) = reading;
-    let (name, rule) = (name.to_string(), rule.to_string());
+    let Reading { outcome, observed, measured } = reading;
     GateRecord {
-        name,
-        rule,
+        name: name.to_string(),
+        rule: rule.to_string(),
         observed,
         limit,
         measured,
@@ -61,7 +84,11 @@ pub(super) fn implicit(name: &str, rule: &str, limit: Quantity, reading: Reading
 /// Turns a broken gate into an unmeasured one if `starved` time explains it. The store is not blamed,
 /// but the run does not pass either.
 pub(super) fn unless_starved(record: GateRecord, starved: Option<Micros>) -> GateRecord {
-    let Some(starved) = starved.filter(|_| record.outcome == Broken) else { return record };
+    let Some(starved) = starved else { return record };
+    if record.outcome != Broken {
+        return record;
+    }
+
     let observed = format!(
         "{}, but the machine did not let Splitbrain or a node run for {}",
         record.observed,
@@ -73,11 +100,17 @@ pub(super) fn unless_starved(record: GateRecord, starved: Option<Micros>) -> Gat
 /// Evaluates the gates of every run. The first broken gate becomes the reason of the result, so
 /// `came-back` is first: it explains why a node exited.
 pub(super) fn built_in(run: &Facts<'_>, measures: &RunMeasures) -> Vec<GateRecord> {
-    let starved = run.starved_until(|event| matches!(event, Event::Settling(_)));
-    let came_back = came_back(run).map(|record| unless_starved(record, starved_in_failures(run)));
-    let settled = settled(run).map(|record| unless_starved(record, starved));
-    let gates = [came_back, Some(no_crash(run)), settled, converged(run, measures)];
-    gates.into_iter().flatten().collect()
+    let mut gates = Vec::new();
+    if let Some(record) = came_back(run) {
+        gates.push(unless_starved(record, starved_in_failures(run)));
+    }
+    gates.push(no_crash(run));
+    if let Some(record) = settled(run) {
+        let starved = run.starved_until(|event| matches!(event, Event::Settling(_)));
+        gates.push(unless_starved(record, starved));
+    }
+    gates.extend(converged(run, measures));
+    gates
 }
 
 /// Requires that the nodes converge at all, unless the suite has a limit of its own or knows that they do
@@ -89,60 +122,69 @@ fn converged(run: &Facts<'_>, measures: &RunMeasures) -> Option<GateRecord> {
     if has_gate || is_known || (convergence.is_none() && run.setup.leaders.is_one()) {
         return None;
     }
+
     let timeout = run.setup.convergence_timeout.unwrap_or_default();
     let observed = wording::convergence(convergence, run.setup.reads_locally);
     let reading = match convergence {
-        Some(Convergence::After { at_least, at_most, .. }) => (
-            if *at_least > timeout { Broken } else { Held },
-            observed,
-            Some(Quantity::Micros(*at_most)),
-        ),
-        Some(Convergence::Never { .. }) => (Broken, observed, None),
+        Some(Convergence::After { at_least, at_most, .. }) => {
+            Reading::decided(*at_least <= timeout, observed, Quantity::Micros(*at_most))
+        }
+        Some(Convergence::Never { .. }) => Reading::new(Broken, observed, None),
         Some(Convergence::Unknown { .. }) | None => not_measured(observed),
     };
+
     let rule =
         format!("all nodes hold the same data <= {} after the heal", units::duration(timeout));
     let record = implicit(Metric::Convergence.name(), &rule, Quantity::Micros(timeout), reading);
     // If the nodes can be compared, a run passes only if they were.
     let record = GateRecord { is_implicit: convergence.is_none(), ..record };
-    Some(unless_starved(record, run.starved_until(|event| matches!(event, Event::Compared(_)))))
+
+    let starved = run.starved_until(|event| matches!(event, Event::Compared(_)));
+    Some(unless_starved(record, starved))
 }
 
 /// Returns a broken gate if the target failed while a fault was injected or healed, and else none.
 fn came_back(run: &Facts<'_>) -> Option<GateRecord> {
-    let failures = run.faults.iter().filter_map(|fault| {
-        let failure = fault.failure.as_ref()?;
+    let mut failures = Vec::new();
+    for fault in &run.faults {
+        let Some(failure) = &fault.failure else { continue };
         let logged = failure.log_line.as_ref().map_or_else(String::new, |line| format!(": {line}"));
-        Some(format!("{} (fault {}, {}){logged}", failure.summary, fault.id.0, fault.kind))
-    });
-    let failures: Vec<String> = failures.collect();
-    let reading = (Broken, failures.join("; "), Some(Quantity::Count(failures.len() as u64)));
-    let rule = "every node comes back from a fault";
-    (!failures.is_empty()).then(|| implicit("came-back", rule, Quantity::Count(0), reading))
+        failures
+            .push(format!("{} (fault {}, {}){logged}", failure.summary, fault.id.0, fault.kind));
+    }
+    if failures.is_empty() {
+        return None;
+    }
+
+    let count = Quantity::Count(failures.len() as u64);
+    let reading = Reading::new(Broken, failures.join("; "), Some(count));
+    Some(implicit("came-back", "every node comes back from a fault", Quantity::Count(0), reading))
 }
 
 /// Returns the starved time if it explains every failure during an injection or a heal.
 fn starved_in_failures(run: &Facts<'_>) -> Option<Micros> {
     // A fault can also hit the first start, before the load.
     let starvation = Starvation::of(run.events, Micros(0));
-    let failed = run.faults.iter().filter(|fault| fault.failure.is_some());
-    let excuses = failed.map(|fault| {
+
+    let mut longest: Option<Micros> = None;
+    for fault in run.faults.iter().filter(|fault| fault.failure.is_some()) {
         let began = if fault.healed.is_some() { fault.requested } else { fault.heal_requested };
-        starvation.explains(Window { from: began?, to: fault.failed? })
-    });
-    excuses.collect::<Option<Vec<Micros>>>()?.into_iter().max()
+        let starved = starvation.explains(Window { from: began?, to: fault.failed? })?;
+        longest = longest.max(Some(starved));
+    }
+    longest
 }
 
 fn no_crash(run: &Facts<'_>) -> GateRecord {
     let count = Some(Quantity::Count(run.crashes.len() as u64));
     let reading = if !run.crashes.is_empty() {
-        (Broken, run.crashes.join(", "), count)
+        Reading::new(Broken, run.crashes.join(", "), count)
     } else if let Some(exit) = &run.doubtful_exit {
         not_measured(exit)
     } else if run.setup.is_external {
         not_measured("Splitbrain did not start the nodes")
     } else {
-        (Held, "0".to_string(), count)
+        Reading::new(Held, "0".to_string(), count)
     };
 
     let record = implicit("no-crash", "no node ends by itself", Quantity::Count(0), reading);
@@ -158,9 +200,12 @@ fn settled(run: &Facts<'_>) -> Option<GateRecord> {
         _ => return None,
     };
     let rule = format!("every node {what} <= {} after the heal", units::duration(bound));
+
     let reading = match run.settling {
-        Some(Settling::After(time)) => (Held, units::after(*time), Some(Quantity::Micros(*time))),
-        Some(Settling::Never { why, .. }) => (Broken, format!("never: {why}"), None),
+        Some(Settling::After(time)) => {
+            Reading::new(Held, units::after(*time), Some(Quantity::Micros(*time)))
+        }
+        Some(Settling::Never { why, .. }) => Reading::new(Broken, format!("never: {why}"), None),
         Some(Settling::NoPositions) => not_measured(NO_POSITIONS),
         None => not_measured(ENDED_BEFORE),
     };
@@ -168,38 +213,48 @@ fn settled(run: &Facts<'_>) -> Option<GateRecord> {
 }
 
 /// Evaluates the gates that the suite lists.
-pub(super) fn of_suite(
+pub(super) fn listed_by_suite(
     run: &Facts<'_>,
     judgements: &[Judgement],
     measures: &RunMeasures,
 ) -> Vec<GateRecord> {
     let starvation = run.starvation();
-    let evaluate = |gate: &Gate| {
-        let sample = sample(gate, run, judgements, measures);
-        let mut reading = run.stopped().map_or_else(|| compare(gate, &sample), stopped_early);
-        if gate.metric == Metric::DiscardedWrites && reading.0 != NotMeasured {
-            reading.1.push_str(", as far as the history shows");
-        }
-        let (bound, limit) = match gate.bound {
-            Bound::Time(time) => (units::duration(time), Quantity::Micros(time)),
-            Bound::Share(share) => {
-                (format!("{} %", percent(share)), Quantity::Percent(percent(share)))
-            }
-            Bound::Count(count) => (units::count(count), Quantity::Count(count)),
-            Bound::Within(share, time) => {
-                let bound = format!("{} % within {}", percent(share), units::duration(time));
-                (bound, Quantity::Micros(time))
-            }
-        };
-        let rule = format!("{} {bound}", gate.comparison);
-        let record = GateRecord {
-            is_close: reading.0 == Held && is_close(gate, &sample),
-            is_implicit: false,
-            ..implicit(gate.metric.name(), &rule, limit, reading)
-        };
-        unless_starved(record, excuse(gate, &sample, &starvation, run.load()))
+
+    let mut records = Vec::new();
+    for gate in &run.setup.gates {
+        let value = metric_value(gate, run, judgements, measures);
+        let record = evaluate(gate, &value, run.stopped());
+        records.push(unless_starved(record, excuse(gate, &value, &starvation, run.load())));
+    }
+    records
+}
+
+/// Builds the record of a gate that the suite lists, without regard to starvation.
+fn evaluate(gate: &Gate, value: &MetricValue, stop: Option<&StopRecord>) -> GateRecord {
+    let mut reading = match stop {
+        Some(stop) => stopped_early(stop),
+        None => compare(gate, value),
     };
-    run.setup.gates.iter().map(evaluate).collect()
+    if gate.metric == Metric::DiscardedWrites && reading.outcome != NotMeasured {
+        reading.observed.push_str(", as far as the history shows");
+    }
+
+    let (bound, limit) = match gate.bound {
+        Bound::Time(time) => (units::duration(time), Quantity::Micros(time)),
+        Bound::Share(share) => (format!("{} %", percent(share)), Quantity::Percent(percent(share))),
+        Bound::Count(count) => (units::count(count), Quantity::Count(count)),
+        Bound::Within(share, time) => {
+            let bound = format!("{} % within {}", percent(share), units::duration(time));
+            (bound, Quantity::Micros(time))
+        }
+    };
+    let rule = format!("{} {bound}", gate.comparison);
+
+    GateRecord {
+        is_close: reading.outcome == Held && is_close(gate, value),
+        is_implicit: false,
+        ..implicit(gate.metric.name(), &rule, limit, reading)
+    }
 }
 
 fn percent(hundredths: u16) -> f64 {
@@ -211,38 +266,49 @@ fn fraction(hundredths: u16) -> f64 {
 }
 
 /// Returns the starved time without which the gate might not have been broken, if there is one.
-fn excuse(gate: &Gate, sample: &Sample, starvation: &Starvation, load: Window) -> Option<Micros> {
-    let is_not_broken = |sample| compare(gate, &sample).0 != Broken;
-    match (gate.metric, sample) {
-        // Lost writes are proven, however slow the machine was.
-        (Metric::LostWrites | Metric::DiscardedWrites | Metric::RecoveryPoint, _)
-        | (_, Sample::Missing(_)) => None,
-        (_, Sample::Time(time) | Sample::AtLeast(time, _) | Sample::Between(time, _)) => {
+fn excuse(
+    gate: &Gate,
+    value: &MetricValue,
+    starvation: &Starvation,
+    load: Window,
+) -> Option<Micros> {
+    // Lost writes are proven, however slow the machine was.
+    if matches!(gate.metric, Metric::LostWrites | Metric::DiscardedWrites | Metric::RecoveryPoint) {
+        return None;
+    }
+
+    let is_not_broken = |value: MetricValue| compare(gate, &value).outcome != Broken;
+    match value {
+        MetricValue::Time(time) | MetricValue::AtLeast(time, _) | MetricValue::Between(time, _) => {
             let starved = starvation.at_most_in(*time);
-            let rest = Micros(time.0 - starved.0);
-            (starved.0 > 0 && is_not_broken(Sample::Time(rest))).then_some(starved)
+            let unstarved = MetricValue::Time(Micros(time.0 - starved.0));
+            (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)
         }
-        (_, Sample::Share(share)) => {
+        MetricValue::Share(share) => {
             let starved = starvation.within(load);
-            let share = share + starved.as_secs_f64() / load.length().as_secs_f64();
-            (starved.0 > 0 && is_not_broken(Sample::Share(share.min(1.0)))).then_some(starved)
+            let starved_share = starved.as_secs_f64() / load.length().as_secs_f64();
+            let unstarved = MetricValue::Share((share + starved_share).min(1.0));
+            (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)
         }
-        (_, Sample::Count(_) | Sample::Service(_)) => {
+        MetricValue::Count(_) | MetricValue::Service(_) => {
             let starved = starvation.at_most_in(Micros(1_000_000));
             (starved >= ELECTION_TIMEOUT).then_some(starved)
         }
+        MetricValue::Missing(_) => None,
     }
 }
 
-fn is_close(gate: &Gate, sample: &Sample) -> bool {
-    let (measured, bound) = match (sample, gate.bound) {
-        (Sample::Time(time) | Sample::Between(_, time), Bound::Time(bound)) => {
+/// Returns whether the value of a gate that held is near its bound; see [`CLOSE`].
+fn is_close(gate: &Gate, value: &MetricValue) -> bool {
+    let (measured, bound) = match (value, gate.bound) {
+        (MetricValue::Time(time) | MetricValue::Between(_, time), Bound::Time(bound)) => {
             (time.0 as f64, bound.0 as f64)
         }
-        (Sample::Share(share), Bound::Share(bound)) => (*share, fraction(bound)),
-        (Sample::Count(count), Bound::Count(bound)) => (*count as f64, bound as f64),
+        (MetricValue::Share(share), Bound::Share(bound)) => (*share, fraction(bound)),
+        (MetricValue::Count(count), Bound::Count(bound)) => (*count as f64, bound as f64),
         _ => return false,
     };
+
     match gate.comparison {
         Comparison::AtMost | Comparison::Below => measured > CLOSE * bound,
         Comparison::AtLeast | Comparison::Above => bound > CLOSE * measured,
@@ -251,7 +317,7 @@ fn is_close(gate: &Gate, sample: &Sample) -> bool {
 }
 
 /// The measured value of a metric.
-enum Sample {
+enum MetricValue {
     Time(Micros),
     /// A share between 0 and 1.
     Share(f64),
@@ -266,72 +332,104 @@ enum Sample {
     Missing(String),
 }
 
-fn sample(
+impl MetricValue {
+    /// Returns `value`, or else that it is missing for the reason `why`.
+    fn or_missing(value: Option<MetricValue>, why: &str) -> MetricValue {
+        value.unwrap_or_else(|| MetricValue::Missing(why.to_string()))
+    }
+
+    /// Converts the longest duration among the faults. `why_unknown` explains an unknown one.
+    fn from_longest(longest: LongestDuration, why_unknown: &str) -> MetricValue {
+        match longest {
+            LongestDuration::Exactly(time) => MetricValue::Time(time),
+            LongestDuration::AtLeast(time, why) => MetricValue::AtLeast(time, why),
+            LongestDuration::Unknown => MetricValue::Missing(why_unknown.to_string()),
+        }
+    }
+}
+
+/// Looks up the value of a gate's metric in the measures of a run.
+fn metric_value(
     gate: &Gate,
     run: &Facts<'_>,
     judgements: &[Judgement],
     measures: &RunMeasures,
-) -> Sample {
-    let or_missing = |sample: Option<Sample>, why: &str| {
-        sample.unwrap_or_else(|| Sample::Missing(why.to_string()))
-    };
-    let longest = |longest, if_none: &str| match longest {
-        LongestDuration::Exactly(time) => Sample::Time(time),
-        LongestDuration::AtLeast(time, why) => Sample::AtLeast(time, why),
-        LongestDuration::Unknown => Sample::Missing(if_none.to_string()),
-    };
-    let of_lost_writes = |sample| match judgements.iter().find(|one| one.checker == "lost-write") {
-        Some(judgement) if judgement.verdict != Verdict::Unknown => sample,
-        Some(judgement) => Sample::Missing(judgement.summary.clone()),
-        None => Sample::Missing("no checker counts lost writes".to_string()),
-    };
+) -> MetricValue {
+    use MetricValue::{Count, Missing, Service, Share, Time};
+
     let loss = measures.loss.as_ref();
     match gate.metric {
-        Metric::Recovery => longest(measures.recovery(), "no request was sent after a heal"),
+        Metric::Recovery => {
+            MetricValue::from_longest(measures.recovery(), "no request was sent after a heal")
+        }
         Metric::Unavailability => {
-            longest(measures.unavailability(&run.faults), "no fault was active")
+            MetricValue::from_longest(measures.unavailability(&run.faults), "no fault was active")
         }
-        Metric::Availability => {
-            or_missing(measures.availability.share().map(Sample::Share), "no operation was sent")
+        Metric::Availability => MetricValue::or_missing(
+            measures.availability.share().map(Share),
+            "no operation was sent",
+        ),
+        Metric::P50 => {
+            MetricValue::or_missing(measures.latency.p50.map(Time), "no operation succeeded")
         }
-        Metric::P50 => or_missing(measures.latency.p50.map(Sample::Time), "no operation succeeded"),
-        Metric::P99 => or_missing(measures.latency.p99.map(Sample::Time), "no operation succeeded"),
-        Metric::LostWrites => of_lost_writes(Sample::Count(loss.map_or(0, |loss| loss.count))),
+        Metric::P99 => {
+            MetricValue::or_missing(measures.latency.p99.map(Time), "no operation succeeded")
+        }
+        Metric::LostWrites => {
+            let count = loss.map_or(0, |loss| loss.count);
+            if_loss_is_known(Count(count), judgements)
+        }
         Metric::RecoveryPoint => {
-            of_lost_writes(Sample::Time(loss.map_or(Micros(0), |loss| loss.recovery_point)))
+            let recovery_point = loss.map_or(Micros(0), |loss| loss.recovery_point);
+            if_loss_is_known(Time(recovery_point), judgements)
         }
-        Metric::LeaderChanges => {
-            or_missing(measures.leader_changes.map(Sample::Count), "no node said that it leads")
-        }
+        Metric::LeaderChanges => MetricValue::or_missing(
+            measures.leader_changes.map(Count),
+            "no node said that it leads",
+        ),
         Metric::Lag => {
-            or_missing(measures.lag.map(Sample::Time), "not every node reported its position")
+            MetricValue::or_missing(measures.lag.map(Time), "not every node reported its position")
         }
         Metric::Restored => match &measures.restored {
-            Ok(seconds) => Sample::Service(seconds.clone()),
-            Err(why) => Sample::Missing((*why).to_string()),
+            Ok(seconds) => Service(seconds.clone()),
+            Err(why) => Missing((*why).to_string()),
         },
-        Metric::DiscardedWrites => {
-            let counted = judgements.iter().find_map(Judgement::discarded_writes);
-            let sample = counted.map(|writes| match gate.bound {
-                Bound::Share(_) => {
-                    Sample::Share(writes.discarded as f64 / writes.acknowledged as f64)
-                }
-                _ => Sample::Count(writes.discarded),
-            });
-            or_missing(sample, "no checker could count the discarded writes")
+        Metric::DiscardedWrites => discarded_writes(gate.bound, judgements),
+        Metric::Convergence => convergence_time(run, measures.convergence.as_ref()),
+    }
+}
+
+/// Returns `value` if the checker of lost writes decided, and else why it did not.
+fn if_loss_is_known(value: MetricValue, judgements: &[Judgement]) -> MetricValue {
+    match judgements.iter().find(|judgement| judgement.checker == "lost-write") {
+        Some(judgement) if judgement.verdict != Verdict::Unknown => value,
+        Some(judgement) => MetricValue::Missing(judgement.summary.clone()),
+        None => MetricValue::Missing("no checker counts lost writes".to_string()),
+    }
+}
+
+/// Returns the discarded writes in the unit of `bound`: as a share or as a count.
+fn discarded_writes(bound: Bound, judgements: &[Judgement]) -> MetricValue {
+    let Some(writes) = judgements.iter().find_map(Judgement::discarded_writes) else {
+        return MetricValue::Missing("no checker could count the discarded writes".to_string());
+    };
+    match bound {
+        Bound::Share(_) => MetricValue::Share(writes.discarded as f64 / writes.acknowledged as f64),
+        _ => MetricValue::Count(writes.discarded),
+    }
+}
+
+/// Returns the bounds of the time that the nodes took to converge.
+fn convergence_time(run: &Facts<'_>, convergence: Option<&Convergence>) -> MetricValue {
+    match convergence {
+        Some(Convergence::After { at_least, at_most, .. }) => {
+            // The store may or may not have needed the connections for which the audit has waited.
+            MetricValue::Between(*at_least, Micros(at_most.0 + wait_for_backoff(run).0))
         }
-        Metric::Convergence => match &measures.convergence {
-            Some(Convergence::After { at_least, at_most, .. }) => {
-                // The store may or may not have needed the connections for which the audit has waited.
-                Sample::Between(*at_least, Micros(at_most.0 + wait_for_backoff(run).0))
-            }
-            Some(Convergence::Never { at_least, differing, of, .. }) => {
-                Sample::AtLeast(*at_least, wording::difference(*differing, *of))
-            }
-            unknown => {
-                Sample::Missing(wording::convergence(unknown.as_ref(), run.setup.reads_locally))
-            }
-        },
+        Some(Convergence::Never { at_least, differing, of, .. }) => {
+            MetricValue::AtLeast(*at_least, wording::difference(*differing, *of))
+        }
+        unknown => MetricValue::Missing(wording::convergence(unknown, run.setup.reads_locally)),
     }
 }
 
@@ -350,65 +448,81 @@ fn wait_for_backoff(run: &Facts<'_>) -> Micros {
     Micros(0)
 }
 
-fn compare(gate: &Gate, sample: &Sample) -> Reading {
+/// Compares the value of a metric with the bound of its gate.
+fn compare(gate: &Gate, value: &MetricValue) -> Reading {
     let comparison = gate.comparison;
-    let outcome = |holds| if holds { Held } else { Broken };
-    match (sample, gate.bound) {
-        (Sample::Time(time), Bound::Time(bound)) => {
+    match (value, gate.bound) {
+        (MetricValue::Time(time), Bound::Time(bound)) => {
             let holds = comparison.holds(*time, bound);
-            (outcome(holds), units::duration(*time), Some(Quantity::Micros(*time)))
+            Reading::decided(holds, units::duration(*time), Quantity::Micros(*time))
         }
-        (Sample::Share(share), Bound::Share(bound)) => {
+        (MetricValue::Share(share), Bound::Share(bound)) => {
             let holds = comparison.holds(*share, fraction(bound));
             let observed = format_share(*share, fraction(bound), comparison);
-            (outcome(holds), observed, Some(Quantity::Percent((share * 1e8).round() / 1e6)))
+            let rounded_percent = (share * 1e8).round() / 1e6;
+            Reading::decided(holds, observed, Quantity::Percent(rounded_percent))
         }
-        (Sample::Count(count), Bound::Count(bound)) => {
+        (MetricValue::Count(count), Bound::Count(bound)) => {
             let holds = comparison.holds(*count, bound);
-            (outcome(holds), units::count(*count), Some(Quantity::Count(*count)))
+            Reading::decided(holds, units::count(*count), Quantity::Count(*count))
         }
-        (Sample::Service(seconds), Bound::Within(share, within)) => {
-            let rounded = |share: f64| format!("{:.0} %", share * 100.0);
-            let is_restored =
-                |second: &&ServiceLevel| comparison.holds(second.share, fraction(share));
-            if let Some(first) = seconds.iter().find(is_restored) {
-                let observed = format!("{} {}", rounded(first.share), units::after(first.after));
-                return (
-                    outcome(first.after <= within),
-                    observed,
-                    Some(Quantity::Micros(first.after)),
-                );
-            }
-            let best = rounded(seconds.iter().map(|second| second.share).fold(0.0, f64::max));
-            match seconds.last() {
-                Some(last) if last.after >= within => (Broken, format!("at most {best}"), None),
-                last => {
-                    let until = units::duration(last.map_or(Micros(0), |second| second.after));
-                    not_measured(format!(
-                        "at most {best} until the load ended {until} after the heal"
-                    ))
-                }
-            }
+        (MetricValue::Service(seconds), Bound::Within(share, within)) => {
+            compare_service(seconds, comparison, fraction(share), within)
         }
-        (Sample::AtLeast(time, why), Bound::Time(bound)) => {
+        (MetricValue::AtLeast(time, why), Bound::Time(bound)) => {
+            // The true value may be any higher, so a lower bound can only break a maximum.
             let is_maximum = matches!(comparison, Comparison::AtMost | Comparison::Below);
             let is_exceeded = is_maximum && !comparison.holds(*time, bound);
-            let observed = format!("at least {}; {why}", units::duration(*time));
-            (if is_exceeded { Broken } else { NotMeasured }, observed, None)
+            let outcome = if is_exceeded { Broken } else { NotMeasured };
+            Reading::new(outcome, format!("at least {}; {why}", units::duration(*time)), None)
         }
-        (Sample::Between(low, high), Bound::Time(bound)) => {
-            let (from, to) = (units::duration(*low), units::duration(*high));
-            match (comparison.holds(*low, bound), comparison.holds(*high, bound)) {
-                (true, false) => not_measured(format!(
-                    "between {from} and {to}; the nodes were not compared in that time, for example while TCP backed off"
-                )),
-                (_, holds) => (outcome(holds), to, Some(Quantity::Micros(*high))),
-            }
+        (MetricValue::Between(low, high), Bound::Time(bound)) => {
+            compare_interval(*low, *high, comparison, bound)
         }
-        (Sample::Missing(why), _) => not_measured(why),
+        (MetricValue::Missing(why), _) => not_measured(why),
         // Only an edited file can have this.
         _ => not_measured(format!("the bound of {} has the wrong unit", gate.metric)),
     }
+}
+
+/// Decides whether the service level reached `required_share` at most `within` after the heal.
+fn compare_service(
+    seconds: &[ServiceLevel],
+    comparison: Comparison,
+    required_share: f64,
+    within: Micros,
+) -> Reading {
+    let rounded = |share: f64| format!("{:.0} %", share * 100.0);
+
+    let restored = seconds.iter().find(|second| comparison.holds(second.share, required_share));
+    if let Some(first) = restored {
+        let observed = format!("{} {}", rounded(first.share), units::after(first.after));
+        return Reading::decided(first.after <= within, observed, Quantity::Micros(first.after));
+    }
+
+    // The level was never reached. That breaks the gate only if the load lasted long enough.
+    let best = rounded(seconds.iter().map(|second| second.share).fold(0.0, f64::max));
+    match seconds.last() {
+        Some(last) if last.after >= within => Reading::new(Broken, format!("at most {best}"), None),
+        last => {
+            let until = units::duration(last.map_or(Micros(0), |second| second.after));
+            not_measured(format!("at most {best} until the load ended {until} after the heal"))
+        }
+    }
+}
+
+/// Compares a time that is only known to lie between `low` and `high` with a bound.
+fn compare_interval(low: Micros, high: Micros, comparison: Comparison, bound: Micros) -> Reading {
+    let from = units::duration(low);
+    let to = units::duration(high);
+
+    let holds = comparison.holds(high, bound);
+    if !holds && comparison.holds(low, bound) {
+        return not_measured(format!(
+            "between {from} and {to}; the nodes were not compared in that time, for example while TCP backed off"
+        ));
+    }
+    Reading::decided(holds, to, Quantity::Micros(high))
 }
 
 /// Formats a share with enough digits to show on which side of the bound it is.
@@ -438,23 +552,23 @@ mod tests {
         let starvation = Starvation::of(&events, Micros(0));
         let (gate, load) =
             (at_most(Metric::P99, 1), Window { from: Micros(0), to: Micros(5_000_000) });
-        let excuse = |p99| excuse(&gate, &Sample::Time(Micros(p99)), &starvation, load);
+        let excuse = |p99| excuse(&gate, &MetricValue::Time(Micros(p99)), &starvation, load);
         assert_eq!(excuse(1_700_000), Some(Micros(800_000)));
         assert_eq!(excuse(1_900_000), None);
     }
 
     #[test]
     fn an_interval_decides_a_gate_only_if_the_limit_is_outside_it() {
-        let sample = Sample::Between(Micros(1_500_000), Micros(2_500_000));
-        let outcome = |seconds| compare(&at_most(Metric::Convergence, seconds), &sample).0;
+        let sample = MetricValue::Between(Micros(1_500_000), Micros(2_500_000));
+        let outcome = |seconds| compare(&at_most(Metric::Convergence, seconds), &sample).outcome;
         assert_eq!([1, 2, 3].map(outcome), [Broken, NotMeasured, Held]);
     }
 
     #[test]
     fn a_lower_bound_can_break_a_gate_but_cannot_hold_it() {
-        let sample = Sample::AtLeast(Micros(2_300_000), "no write was sent".to_string());
+        let sample = MetricValue::AtLeast(Micros(2_300_000), "no write was sent".to_string());
         let reading = |seconds| compare(&at_most(Metric::Unavailability, seconds), &sample);
         assert_eq!(reading(4), not_measured("at least 2.30 s; no write was sent"));
-        assert_eq!(reading(2).0, Broken);
+        assert_eq!(reading(2).outcome, Broken);
     }
 }

@@ -9,52 +9,87 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::facts::Facts;
-use super::gates::{implicit, not_measured};
+use super::gates::{Reading, implicit, not_measured};
 use crate::record::{
     Decrease, Event, EventRecord, FaultRecord, GateOutcome, GateRecord, Invariant, Leadership,
     OnData, ProcessChange, Quantity,
 };
 use crate::units;
 
-/// The time at which a violation was seen, and its description.
-type Violation = (Micros, String);
+/// A violation of an invariant. Ordered by time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Violation {
+    /// The time at which it was seen.
+    at: Micros,
+    /// Its description.
+    what: String,
+}
 
 /// Returns a gate for each of the target's invariants that is violated, or was checked only in part.
 pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
     // Consensus assumes that synced data is never lost, so nothing is checked after such a fault.
     let destructive =
         run.faults.iter().filter(|fault| fault.on_data.is_some_and(OnData::is_destructive));
-    let first = destructive.filter_map(|fault| Some((fault.requested?, fault.id))).min();
-    let end = first.map(|(at, _)| at);
-    let count =
-        run.events.iter().take_while(|record| end.is_none_or(|end| record.us < end)).count();
-    let events = &run.events[..count];
-    let decreases = |invariant| decreases(events, &run.faults, invariant);
-    let gate = |invariant: Invariant| {
-        let (rule, violations) = match invariant {
-            Invariant::ElectionSafety => ("no epoch has two leaders", two_leaders(events)),
-            Invariant::MonotonicEpoch => {
-                ("epochs never fall", [decreases(invariant), old_epochs(events)].concat())
-            }
-            Invariant::MonotonicCommit => {
-                ("a running node's committed position never falls", decreases(invariant))
-            }
-        };
-        let Some((at, what)) = violations.iter().min() else {
-            let (_, fault) = first?;
-            let why = format!("not checked after fault {}, which may destroy data", fault.0);
-            return Some(implicit(invariant.name(), rule, Quantity::Count(0), not_measured(why)));
-        };
-        let mut observed = format!("{what}{}", last_fault(&run.faults, *at));
-        if violations.len() > 1 {
-            observed += &format!("; {} more", violations.len() - 1);
+    let first_destructive =
+        destructive.filter_map(|fault| Some((fault.requested?, fault.id))).min();
+    let is_checked =
+        |record: &&EventRecord| first_destructive.is_none_or(|(end, _)| record.us < end);
+    let events = &run.events[..run.events.iter().take_while(is_checked).count()];
+
+    let mut gates = Vec::new();
+    for invariant in Invariant::ALL {
+        if !run.setup.invariants.contains(&invariant) {
+            continue;
         }
-        let count = Some(Quantity::Count(violations.len() as u64));
-        let reading = (GateOutcome::Broken, observed, count);
-        Some(implicit(invariant.name(), rule, Quantity::Count(0), reading))
-    };
-    let checked = Invariant::ALL.into_iter().filter(|one| run.setup.invariants.contains(one));
-    checked.filter_map(gate).collect()
+
+        let violations = find_violations(invariant, events, &run.faults);
+        let reading = if let Some(broken) = read(&violations, &run.faults) {
+            broken
+        } else if let Some((_, fault)) = first_destructive {
+            not_measured(format!("not checked after fault {}, which may destroy data", fault.0))
+        } else {
+            continue;
+        };
+        gates.push(implicit(invariant.name(), rule(invariant), Quantity::Count(0), reading));
+    }
+    gates
+}
+
+/// Returns the rule of an invariant's gate, for people.
+fn rule(invariant: Invariant) -> &'static str {
+    match invariant {
+        Invariant::ElectionSafety => "no epoch has two leaders",
+        Invariant::MonotonicEpoch => "epochs never fall",
+        Invariant::MonotonicCommit => "a running node's committed position never falls",
+    }
+}
+
+fn find_violations(
+    invariant: Invariant,
+    events: &[EventRecord],
+    faults: &[FaultRecord],
+) -> Vec<Violation> {
+    match invariant {
+        Invariant::ElectionSafety => two_leaders(events),
+        Invariant::MonotonicEpoch => {
+            let mut violations = decreases(events, faults, invariant);
+            violations.extend(old_epochs(events));
+            violations
+        }
+        Invariant::MonotonicCommit => decreases(events, faults, invariant),
+    }
+}
+
+/// Returns the reading of a broken gate, which describes the first violation; `None` if there is none.
+fn read(violations: &[Violation], faults: &[FaultRecord]) -> Option<Reading> {
+    let Violation { at, what } = violations.iter().min()?;
+    let mut observed = format!("{what}{}", last_fault(faults, *at));
+    if violations.len() > 1 {
+        observed += &format!("; {} more", violations.len() - 1);
+    }
+
+    let count = Quantity::Count(violations.len() as u64);
+    Some(Reading::new(GateOutcome::Broken, observed, Some(count)))
 }
 
 fn leaderships(events: &[EventRecord]) -> impl Iterator<Item = (Micros, Leadership)> {
@@ -73,16 +108,24 @@ fn restarts(events: &[EventRecord], of: NodeId) -> impl Iterator<Item = (Micros,
     })
 }
 
+/// Finds the nodes that led an epoch of a group which another node had led first.
 fn two_leaders(events: &[EventRecord]) -> Vec<Violation> {
-    let mut first = BTreeMap::new();
-    let second = leaderships(events).filter_map(|(at, Leadership { node, group, epoch })| {
-        let (then, other) = *first.entry((group, epoch)).or_insert((at, node));
-        let (then, now, group) = (units::moment(then), units::moment(at), group.suffix());
-        (other != node).then(|| {
-            (at, format!("{other} led epoch {epoch}{group} at {then}, and so did {node} at {now}"))
-        })
-    });
-    second.collect()
+    let mut first_leaders = BTreeMap::new();
+    let mut violations = Vec::new();
+    for (at, Leadership { node, group, epoch }) in leaderships(events) {
+        let (first_at, other) = *first_leaders.entry((group, epoch)).or_insert((at, node));
+        if other == node {
+            continue;
+        }
+
+        let then = units::moment(first_at);
+        let now = units::moment(at);
+        let group = group.suffix();
+        let what =
+            format!("{other} led epoch {epoch}{group} at {then}, and so did {node} at {now}");
+        violations.push(Violation { at, what });
+    }
+    violations
 }
 
 /// Finds the numbers that fell within one process. A restart may lower both: the commit index is
@@ -92,50 +135,75 @@ fn decreases(
     faults: &[FaultRecord],
     invariant: Invariant,
 ) -> Vec<Violation> {
-    let violation = |record: &EventRecord| {
-        let (what, Decrease { node, group, from, to, since }) = match (&record.event, invariant) {
+    let mut violations = Vec::new();
+    for record in events {
+        let (number, decrease) = match (&record.event, invariant) {
             (Event::EpochFell(fell), Invariant::MonotonicEpoch) => ("epoch", *fell),
             (Event::CommitFell(fell), Invariant::MonotonicCommit) => ("committed position", *fell),
-            _ => return None,
+            _ => continue,
         };
-        let is_restarting = |fault: &FaultRecord| {
-            fault.may_restart
-                && fault.victims.contains(&node)
-                && fault.requested.is_some_and(|began| began <= record.us)
-                && fault.healed.is_none_or(|healed| since <= healed)
-        };
-        let has_restarted = faults.iter().any(is_restarting)
-            || restarts(events, node).any(|(at, _)| since <= at && at <= record.us);
-        let (at, group) = (units::moment(record.us), group.suffix());
-        let text = format!("the {what} of {node}{group} fell from {from} to {to} at {at}");
-        (!has_restarted).then_some((record.us, text))
-    };
-    events.iter().filter_map(violation).collect()
+        let Decrease { node, group, from, to, since } = decrease;
+        if may_have_restarted(node, since, record.us, events, faults) {
+            continue;
+        }
+
+        let at = units::moment(record.us);
+        let group = group.suffix();
+        let what = format!("the {number} of {node}{group} fell from {from} to {to} at {at}");
+        violations.push(Violation { at: record.us, what });
+    }
+    violations
+}
+
+/// Returns whether a node was seen to exit or start between two times, or was then under a fault that
+/// may restart it.
+fn may_have_restarted(
+    node: NodeId,
+    from: Micros,
+    to: Micros,
+    events: &[EventRecord],
+    faults: &[FaultRecord],
+) -> bool {
+    let is_under_fault = faults.iter().any(|fault| {
+        fault.may_restart
+            && fault.victims.contains(&node)
+            && fault.requested.is_some_and(|began| began <= to)
+            && fault.healed.is_none_or(|healed| from <= healed)
+    });
+    is_under_fault || restarts(events, node).any(|(at, _)| from <= at && at <= to)
 }
 
 /// Finds the leaders of an epoch that was already over when their process started. A majority stores
 /// an epoch before it has a leader, so no earlier one can be won from then on. An older process can
 /// still get late votes.
 fn old_epochs(events: &[EventRecord]) -> Vec<Violation> {
-    let violation = |(at, Leadership { node, group, epoch }): (Micros, Leadership)| {
-        // The answer can be recorded after its process has exited, so it may be from the one before.
-        let (started, _) = restarts(events, node)
-            .take_while(|(time, _)| *time <= at)
-            .last()
-            .filter(|(_, change)| **change == ProcessChange::Started)?;
-        let (then, later) = leaderships(events)
-            .filter(|(then, other)| *then < started && other.group == group && other.epoch > epoch)
-            .max_by_key(|(_, other)| other.epoch)?;
-        let (then, started, now) = (units::moment(then), units::moment(started), units::moment(at));
-        let text = format!(
-            "{} led epoch {}{} at {then}, but {node}, started at {started}, led epoch {epoch} at {now}",
-            later.node,
-            later.epoch,
-            group.suffix()
-        );
-        Some((at, text))
-    };
-    leaderships(events).filter_map(violation).collect()
+    leaderships(events).filter_map(|(at, leadership)| old_epoch(events, at, leadership)).collect()
+}
+
+/// Checks one leadership, which was seen at `at`, for [`old_epochs`].
+fn old_epoch(events: &[EventRecord], at: Micros, leadership: Leadership) -> Option<Violation> {
+    let Leadership { node, group, epoch } = leadership;
+
+    // The answer can be recorded after its process has exited, so it may be from the one before.
+    let (started_at, change) = restarts(events, node).take_while(|(time, _)| *time <= at).last()?;
+    if *change != ProcessChange::Started {
+        return None;
+    }
+
+    let (higher_at, higher) = leaderships(events)
+        .filter(|(then, other)| *then < started_at && other.group == group && other.epoch > epoch)
+        .max_by_key(|(_, other)| other.epoch)?;
+
+    let then = units::moment(higher_at);
+    let started = units::moment(started_at);
+    let now = units::moment(at);
+    let what = format!(
+        "{} led epoch {}{} at {then}, but {node}, started at {started}, led epoch {epoch} at {now}",
+        higher.node,
+        higher.epoch,
+        group.suffix()
+    );
+    Some(Violation { at, what })
 }
 
 /// Names the fault that began last before a violation.

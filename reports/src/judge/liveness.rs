@@ -11,7 +11,7 @@ use super::facts::Facts;
 use super::gates::{self, Reading, implicit, not_measured, unless_starved};
 use super::serving;
 use crate::measure::groups::Groups;
-use crate::measure::progress::{self, Progress, Stall};
+use crate::measure::progress::{self, MajorityWindow, Progress, Stall};
 use crate::record::GateOutcome::{Broken, Held};
 use crate::record::{GateOutcome, GateRecord, Leaders, Quantity, RunSetup};
 use crate::units;
@@ -28,52 +28,92 @@ const BOUND_OF_EACH: Micros = Micros(3_000_000);
 /// Evaluates the gates `progress`, if it applies, and `serving`.
 pub(super) fn gates(run: &Facts<'_>) -> Vec<GateRecord> {
     let serving = serving::gate(run);
-    let applies = run.setup.liveness.is_some() || run.setup.promises_progress;
-    let progress = applies.then(|| progress(run, serving::accepts_writes(run, &serving)));
-    progress.into_iter().chain([serving]).collect()
+
+    let mut gates = Vec::new();
+    if run.setup.liveness.is_some() || run.setup.promises_progress {
+        gates.push(progress_gate(run, serving::accepts_writes(run, &serving)));
+    }
+    gates.push(serving);
+    gates
 }
 
-fn progress(run: &Facts<'_>, accepts_writes: GateOutcome) -> GateRecord {
-    let (setup, load) = (run.setup, run.load());
-    // Half of the load, so that a short run can break the default bound too.
-    let default = Micros(load.length().0 / 2).max(BOUND_MIN).min(setup.settle_bound);
-    let (nodes, events, faults) = (setup.target.nodes, run.events, &run.faults);
-    let groups = Groups::of(events);
-    let (default, demanded, condition) = match setup.leaders {
-        _ if groups.is_sharded() => (
-            default,
-            progress::demanded_of_groups(run.history, &groups, load, events, faults),
-            "while a majority of its group is up",
-        ),
-        Leaders::Many => (
-            BOUND_OF_EACH.max(Micros(setup.timeout.0 * 2)),
-            progress::demanded_of_each(nodes, load, events, faults),
-            "at any running node, even if it is cut off",
-        ),
-        Leaders::One | Leaders::None => {
-            (default, progress::demanded(nodes, load, events, faults), "while a majority is up")
+/// What the gate `progress` requires of a store, which depends on how it replicates.
+struct Demand {
+    /// The intervals in which it must accept writes.
+    windows: Vec<MajorityWindow>,
+    /// The longest allowed wait, unless the suite sets `liveness`.
+    default_bound: Micros,
+    /// These intervals in words, for the rule of the gate.
+    condition: &'static str,
+}
+
+impl Demand {
+    fn for_run(run: &Facts<'_>, groups: &Groups) -> Demand {
+        let Facts { setup, history, events, faults, .. } = run;
+        let nodes = setup.target.nodes;
+        let load = run.load();
+        // Half of the load, so that a short run can break the default bound too.
+        let majority_bound = Micros(load.length().0 / 2).max(BOUND_MIN).min(setup.settle_bound);
+
+        if groups.is_sharded() {
+            Demand {
+                windows: progress::demanded_of_groups(history, groups, load, events, faults),
+                default_bound: majority_bound,
+                condition: "while a majority of its group is up",
+            }
+        } else if setup.leaders == Leaders::Many {
+            Demand {
+                windows: progress::demanded_of_each_node(nodes, load, events, faults),
+                default_bound: BOUND_OF_EACH.max(Micros(setup.timeout.0 * 2)),
+                condition: "at any running node, even if it is cut off",
+            }
+        } else {
+            Demand {
+                windows: progress::demanded(nodes, load, events, faults),
+                default_bound: majority_bound,
+                condition: "while a majority is up",
+            }
         }
-    };
-    let bound = setup.liveness.unwrap_or(default);
-    let progress = progress::progress(run.history, &groups, &demanded, bound);
+    }
+}
+
+/// Evaluates the gate `progress`. `accepts_writes` says whether the writes of the final audit succeeded.
+fn progress_gate(run: &Facts<'_>, accepts_writes: GateOutcome) -> GateRecord {
+    let setup = run.setup;
+    let groups = Groups::of(run.events);
+    let Demand { windows, default_bound, condition } = Demand::for_run(run, &groups);
+    let bound = setup.liveness.unwrap_or(default_bound);
+
+    let progress = progress::progress(run.history, &groups, &windows, bound);
     let reading = match run.stopped() {
         Some(stop) => gates::stopped_early(stop),
         None => read(&progress, &groups, setup, accepts_writes),
     };
+
     let rule = format!("no write waits longer than {} {condition}", units::duration(bound));
     let record = GateRecord {
         is_implicit: setup.liveness.is_none(),
         ..implicit("progress", &rule, Quantity::Micros(bound), reading)
     };
-    let starvation = run.starvation();
-    let excuse = |stall: &Stall| {
-        let starved = starvation.within(stall.window);
-        (stall.window.length().0 - starved.0 <= bound.0).then_some(starved)
-    };
-    let excuses: Option<Vec<Micros>> = progress.stalls.iter().map(excuse).collect();
-    unless_starved(record, excuses.and_then(|all| all.into_iter().max()))
+    unless_starved(record, starved_in_stalls(run, &progress.stalls, bound))
 }
 
+/// Returns the longest starved time in a stall, if every stall is within `bound` without its starved time.
+fn starved_in_stalls(run: &Facts<'_>, stalls: &[Stall], bound: Micros) -> Option<Micros> {
+    let starvation = run.starvation();
+
+    let mut longest: Option<Micros> = None;
+    for stall in stalls {
+        let starved = starvation.within(stall.window);
+        if stall.window.length().0 - starved.0 > bound.0 {
+            return None;
+        }
+        longest = longest.max(Some(starved));
+    }
+    longest
+}
+
+/// Turns the waits and stalls of a run into the reading of the gate.
 fn read(
     progress: &Progress,
     groups: &Groups,
@@ -82,32 +122,19 @@ fn read(
 ) -> Reading {
     let is_explicit = setup.liveness.is_some();
     let measured = progress.longest.map(Quantity::Micros);
+
     if !progress.stalls.is_empty() {
-        let mut stalls: Vec<String> = progress.stalls.iter().take(STALLS_MAX).map(stall).collect();
-        if progress.stalls.len() > STALLS_MAX {
-            stalls.push(format!("{} more", progress.stalls.len() - STALLS_MAX));
-        }
-        stalls.extend((!is_explicit).then(|| "`liveness` sets another bound".to_string()));
-        return (Broken, format!("no write succeeded: {}", stalls.join("; ")), measured);
+        return Reading::new(Broken, describe_stalls(&progress.stalls, is_explicit), measured);
     }
     if accepts_writes == Broken {
-        return (Broken, "no write succeeded after the load".to_string(), None);
+        return Reading::new(Broken, "no write succeeded after the load".to_string(), None);
     }
+
     // A write of the final audit ends a wait that was still open. An explicit bound must be tested under load.
     let is_tested = progress.windows > 0 || (!is_explicit && accepts_writes == Held);
     match progress.longest {
-        Some(longest) if is_tested && groups.is_sharded() => {
-            let (longest, all) = (units::duration(longest), groups.all().len() as u64);
-            let all = units::counted(all, "group");
-            (
-                Held,
-                format!("longest wait {longest}; {} of {all} got writes", progress.groups.len()),
-                measured,
-            )
-        }
         Some(longest) if is_tested => {
-            let (longest, total) = (units::duration(longest), units::duration(progress.demanded));
-            (Held, format!("longest wait {longest} in {total}"), measured)
+            Reading::new(Held, describe_waits(longest, progress, groups), measured)
         }
         _ if setup.leaders == Leaders::Many => not_measured("no node got writes for that long"),
         Some(_) => not_measured("no majority was up and connected for that long"),
@@ -115,11 +142,38 @@ fn read(
     }
 }
 
-fn stall(stall: &Stall) -> String {
-    let nodes: Vec<String> = stall.nodes.iter().map(NodeId::to_string).collect();
-    let (nodes, when) = (nodes.join(", "), units::stretch(stall.window.from, stall.window.to));
-    match stall.group.is_default() {
-        true => format!("{nodes} in {when}"),
-        false => format!("group {} ({nodes}) in {when}", stall.group),
+/// Describes the longest wait of a run without stalls, and how much was tested.
+fn describe_waits(longest: Micros, progress: &Progress, groups: &Groups) -> String {
+    let longest = units::duration(longest);
+    if groups.is_sharded() {
+        let all = units::counted(groups.all().len() as u64, "group");
+        format!("longest wait {longest}; {} of {all} got writes", progress.groups.len())
+    } else {
+        let total = units::duration(progress.demanded);
+        format!("longest wait {longest} in {total}")
+    }
+}
+
+/// Lists the first stalls. Unless the suite has set the bound, also says how to do that.
+fn describe_stalls(stalls: &[Stall], is_bound_explicit: bool) -> String {
+    let mut phrases: Vec<String> = stalls.iter().take(STALLS_MAX).map(describe_stall).collect();
+    if stalls.len() > STALLS_MAX {
+        phrases.push(format!("{} more", stalls.len() - STALLS_MAX));
+    }
+    if !is_bound_explicit {
+        phrases.push("`liveness` sets another bound".to_string());
+    }
+    format!("no write succeeded: {}", phrases.join("; "))
+}
+
+fn describe_stall(stall: &Stall) -> String {
+    let names: Vec<String> = stall.nodes.iter().map(NodeId::to_string).collect();
+    let nodes = names.join(", ");
+    let when = units::stretch(stall.window.from, stall.window.to);
+
+    if stall.group.is_default() {
+        format!("{nodes} in {when}")
+    } else {
+        format!("group {} ({nodes}) in {when}", stall.group)
     }
 }

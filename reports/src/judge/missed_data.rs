@@ -41,6 +41,7 @@ pub(super) fn add_client_evidence(run: &mut Facts<'_>) {
     }
 }
 
+/// Returns why a fault on data did not meet the data of the load; `None` if it did, or is no such fault.
 fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     let effect = fault.on_data?;
     let mut has_changed = false;
@@ -68,15 +69,18 @@ fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     }
 }
 
+/// Returns whether no key that the load had written changed its owner during a task.
 fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
     // Owners are polled, so a move is only known to lie between two answers.
-    let moved = run.events.iter().filter_map(|record| match &record.event {
-        Event::Owner { key, moved_after: Some(after), .. } => {
-            (Some(*after) <= task.healed && Some(record.us) >= task.requested).then_some(key)
+    let mut moved: BTreeSet<&Key> = BTreeSet::new();
+    for record in run.events {
+        if let Event::Owner { key, moved_after: Some(after), .. } = &record.event
+            && Some(*after) <= task.healed
+            && Some(record.us) >= task.requested
+        {
+            moved.insert(key);
         }
-        _ => None,
-    });
-    let moved: BTreeSet<&Key> = moved.collect();
+    }
 
     // The first workload may be a bystander of the move. Each further one is still held to this rule.
     if !run.setup.alongside.is_empty() {

@@ -42,16 +42,17 @@ use splitbrain_workloads::verdict::Judgement;
 use splitbrain_workloads::verdict::Verdict;
 use thiserror::Error;
 
+use crate::measure::fault_coverage::Hit;
 use crate::measure::main_anomaly::main_anomaly;
 use crate::measure::{MeasureInput, RunMeasures, availability, fault_coverage};
-use crate::record::{EventRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
+use crate::record::{EventRecord, GateRecord, Opinion, Recheck, RunRecord, RunResult, Settling};
 pub use baseline::against_baseline;
 pub use controls::with_controls;
 pub use evidence::successes_required;
 pub use exit_code::{ExitCode, exit_reason, worst};
 use facts::Facts;
 pub use recheck::recheck;
-use result::Findings;
+use result::{Decision, Findings};
 pub use workloads::with_workloads;
 
 /// The name of the evidence that the faults of a run took effect.
@@ -78,29 +79,23 @@ pub struct MissingSetup;
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let setup = run.setup;
+
     let Assessment { mut verdict, mut judgements, .. } = judge(history, Options::default());
     if run.is_interrupted && verdict == Verdict::Fail {
         verdict = audit::withdraw_failures(&mut judgements);
     }
+
     missed_data::add_client_evidence(&mut run);
     // An anomaly shows that the faults reached the data, wherever that is.
     if verdict != Verdict::Fail {
         missed_data::withdraw_effects(&mut run);
     }
+
     let measures = measure(&run, &judgements);
     measures.fill(&mut run.faults);
     let hits = fault_coverage::hits(setup.target.nodes, events, &run.faults);
 
-    let mut suite_gates = gates::of_suite(&run, &judgements, &measures);
-    if !suite_gates.is_empty()
-        && let Some(backoff) = run.faults.iter().filter_map(|fault| fault.backoff).max()
-    {
-        let mut plain = Facts::collect(events, history).ok_or(MissingSetup)?;
-        plain.faults.iter_mut().for_each(|fault| fault.backoff = None);
-        let unexcused = gates::of_suite(&plain, &judgements, &measure(&plain, &judgements));
-        network::withdraw_excused(&mut suite_gates, &unexcused, backoff);
-    }
-
+    let suite_gates = evaluate_suite_gates(&run, &judgements, &measures)?;
     let checks = checks::gates(&run);
     let gates = [
         invariants::gates(&run),
@@ -110,10 +105,11 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         checks.clone(),
     ]
     .concat();
+
     let mut evidence = evidence::check(&run, &hits);
     evidence.extend(audit::evidence(&run, &judgements));
 
-    let (mut result, mut why) = result::decide(&Findings {
+    let mut decision = result::decide(&Findings {
         run: &run,
         verdict,
         judgements: &judgements,
@@ -122,28 +118,79 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         checks: &checks,
         evidence: &evidence,
     });
+
     let shown = main_anomaly(&judgements, setup.expectation.anomaly());
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
     if let Some(Recheck { opinion: Opinion::Contradicted, how, .. }) = &recheck {
-        why = format!("the brute force disagrees with the checker: {how}; before: {why}");
-        result = RunResult::HarnessBug;
+        let why =
+            format!("the brute force disagrees with the checker: {how}; before: {}", decision.why);
+        decision = Decision::new(RunResult::HarnessBug, why);
     }
 
-    // The levels are decided without the invalid answers, and would be reported as kept.
-    let is_valid = history.operations.iter().all(|op| op.outcome.as_invalid().is_none());
-    let levels = (result == RunResult::Fail && verdict == Verdict::Fail && is_valid)
-        .then(|| consistency::summarize_levels(history, &judgements))
-        .flatten();
-    let ok_outside_faults = availability::percent_outside_faults(history, run.load(), &run.faults);
+    let is_violation = decision.result == RunResult::Fail && verdict == Verdict::Fail;
+    let levels = if is_violation { describe_levels(history, &judgements) } else { None };
     let record = RunRecord {
-        load: run.load().length(),
-        load_began: run.load().from,
         verdict,
         judgements,
-        levels: levels.map(|levels| levels.to_string()),
+        levels,
         gates,
-        checks: run.checks,
         evidence: evidence.into_iter().map(|check| check.record).collect(),
+        recheck,
+        ..record_measurements(run, measures, &hits, decision)
+    };
+    Ok(Evaluation { record, minimal: minimal.flatten() })
+}
+
+/// Evaluates the gates that the suite lists. If TCP backed off after a fault, they are evaluated a
+/// second time without excusing that time, and a gate holds only if it holds both times.
+fn evaluate_suite_gates(
+    run: &Facts<'_>,
+    judgements: &[Judgement],
+    measures: &RunMeasures,
+) -> Result<Vec<GateRecord>, MissingSetup> {
+    let mut suite_gates = gates::listed_by_suite(run, judgements, measures);
+
+    if !suite_gates.is_empty()
+        && let Some(backoff) = run.faults.iter().filter_map(|fault| fault.backoff).max()
+    {
+        let mut plain = Facts::collect(run.events, run.history).ok_or(MissingSetup)?;
+        for fault in &mut plain.faults {
+            fault.backoff = None;
+        }
+        let unexcused = gates::listed_by_suite(&plain, judgements, &measure(&plain, judgements));
+        network::withdraw_excused(&mut suite_gates, &unexcused, backoff);
+    }
+    Ok(suite_gates)
+}
+
+/// Describes the consistency levels that a failed history satisfies and violates.
+fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String> {
+    // The levels are decided without the invalid answers, and would be reported as kept.
+    if history.operations.iter().any(|op| op.outcome.as_invalid().is_some()) {
+        return None;
+    }
+    consistency::summarize_levels(history, judgements).map(|levels| levels.to_string())
+}
+
+/// Returns a record with the decision, the facts and the measures of a run, but without the output of
+/// the checkers, gates and evidence.
+fn record_measurements(
+    run: Facts<'_>,
+    measures: RunMeasures,
+    hits: &[Hit],
+    decision: Decision,
+) -> RunRecord {
+    let load = run.load();
+    let ok_outside_faults = availability::percent_outside_faults(run.history, load, &run.faults);
+    let settled_after = match run.settling {
+        Some(Settling::After(time)) => Some(*time),
+        _ => None,
+    };
+
+    RunRecord {
+        load: load.length(),
+        load_began: load.from,
+        checks: run.checks,
         recovery: measures.recovery().exact(),
         unavailability: measures.unavailability(&run.faults).exact(),
         convergence: measures.convergence,
@@ -152,18 +199,13 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
         shed: run.shed,
         ok_outside_faults,
         background_cpu: run.background_cpu,
-        coverage: fault_coverage::matrix(&run.faults, &hits),
+        coverage: fault_coverage::matrix(&run.faults, hits),
         faults: run.faults,
-        settled_after: match run.settling {
-            Some(Settling::After(time)) => Some(*time),
-            _ => None,
-        },
-        recheck,
+        settled_after,
         regions: run.regions.cloned(),
         live_check: run.live_check,
-        ..RunRecord::new(setup, result, why)
-    };
-    Ok(Evaluation { record, minimal: minimal.flatten() })
+        ..RunRecord::new(run.setup, decision.result, decision.why)
+    }
 }
 
 fn measure(run: &Facts<'_>, judgements: &[Judgement]) -> RunMeasures {

@@ -5,7 +5,8 @@ use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::bypass::list;
-use super::evidence::Check;
+use super::evidence::EvidenceCheck;
+use super::facts::Facts;
 use super::result::{Decision, Findings};
 use crate::record::{
     FaultRecord, GateOutcome, GateRecord, NetworkFinding, NetworkPath, Party, RunResult,
@@ -20,15 +21,12 @@ const SWITCH_NOTE: &str = "each node has its own address and localhost, and comm
 ///
 /// A store may pass without some traffic, for example by falling back from UDP to TCP. A crash stands, and so
 /// does a violation, which no network excuses, unless the replicas never came to agree.
-pub(super) fn excuse(findings: &Findings<'_>, (result, why): Decision) -> Decision {
+pub(super) fn excuse(findings: &Findings<'_>, decision: Decision) -> Decision {
     let run = findings.run;
     let lost: Vec<_> = run.network.iter().filter(|finding| finding.remedy().is_some()).collect();
-    let Some((cause, help)) = list(&lost).zip(lost.first().and_then(|first| first.remedy())) else {
-        let is_on_switch = run.setup.target.network == Some(NetworkPath::Switch);
-        if is_on_switch && run.load.is_none() && mentions_connection_failure(&why) {
-            return (result, format!("{why}\n  = note: {SWITCH_NOTE}"));
-        }
-        return (result, why);
+    let remedy = lost.first().and_then(|first| first.remedy());
+    let Some((cause, help)) = list(&lost).zip(remedy) else {
+        return with_switch_note(run, decision);
     };
 
     let anomalies: Vec<_> =
@@ -37,18 +35,30 @@ pub(super) fn excuse(findings: &Findings<'_>, (result, why): Decision) -> Decisi
     let misses_node =
         lost.iter().any(|finding| matches!(finding, NetworkFinding::UnreachableNode { .. }));
 
-    match result {
-        RunResult::Pass if !misses_node => (result, why),
-        RunResult::Fail if is_violation || !run.crashes.is_empty() => (result, why),
+    match decision.result {
+        RunResult::Pass if !misses_node => decision,
+        RunResult::Fail if is_violation || !run.crashes.is_empty() => decision,
         RunResult::Pass | RunResult::Undecided | RunResult::Fail => {
-            (RunResult::Environment, format!("{cause}\n  = help: {help}"))
+            Decision::new(RunResult::Environment, format!("{cause}\n  = help: {help}"))
         }
-        _ => (result, format!("{why}\n  = note: {cause}; {help}")),
+        _ => decision.with_note(&format!("{cause}; {help}")),
     }
 }
 
+/// Adds [`SWITCH_NOTE`] if a store on the switch did not start, and its output suggests a network error.
+fn with_switch_note(run: &Facts<'_>, decision: Decision) -> Decision {
+    let is_on_switch = run.setup.target.network == Some(NetworkPath::Switch);
+    if is_on_switch && run.load.is_none() && mentions_connection_failure(&decision.why) {
+        return decision.with_note(SWITCH_NOTE);
+    }
+    decision
+}
+
 /// Names the differences from a real network. A run cannot pass if one may have let traffic evade a fault.
-pub(super) fn evidence(findings: &[NetworkFinding], faults: &[FaultRecord]) -> Option<Check> {
+pub(super) fn evidence(
+    findings: &[NetworkFinding],
+    faults: &[FaultRecord],
+) -> Option<EvidenceCheck> {
     const NAME: &str = "network";
 
     for finding in findings {
@@ -63,13 +73,15 @@ pub(super) fn evidence(findings: &[NetworkFinding], faults: &[FaultRecord]) -> O
         };
         if has_faulty_peer_link(*node, faults) {
             let rule = "no traffic evades the faults of links";
-            return Some(Check::new(NAME, rule, finding.to_string(), false).with_help(help));
+            return Some(
+                EvidenceCheck::new(NAME, rule, finding.to_string(), false).with_help(help),
+            );
         }
     }
 
     let found: Vec<String> = findings.iter().map(ToString::to_string).collect();
     (!found.is_empty())
-        .then(|| Check::not_measured(NAME, "it behaves like a real one", &found.join("; ")))
+        .then(|| EvidenceCheck::not_measured(NAME, "it behaves like a real one", &found.join("; ")))
 }
 
 fn has_faulty_peer_link(node: NodeId, faults: &[FaultRecord]) -> bool {
@@ -116,7 +128,7 @@ fn mentions_connection_failure(error: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::judge::gates::implicit;
+    use crate::judge::gates::{Reading, implicit};
     use crate::record::{FaultId, Quantity};
 
     fn is_undecided(finding: NetworkFinding, link: &str) -> bool {
@@ -128,8 +140,9 @@ mod tests {
     #[test]
     fn a_gate_stays_held_only_if_it_also_holds_with_the_backoff() {
         use GateOutcome::{Broken, Held, NotMeasured};
-        let gate =
-            |outcome| implicit("recovery", "", Quantity::Count(0), (outcome, String::new(), None));
+        let gate = |outcome| {
+            implicit("recovery", "", Quantity::Count(0), Reading::new(outcome, String::new(), None))
+        };
 
         for (unexcused, expected) in
             [(Held, Held), (Broken, NotMeasured), (NotMeasured, NotMeasured)]

@@ -1,6 +1,7 @@
 //! Confirms a violation with the brute-force checker, which shares no code with the other checkers.
 
-use splitbrain_workloads::checker::recheck::brute_force;
+use splitbrain_workloads::checker::recheck::brute_force::{self, BruteForceResult};
+use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::history::{History, jsonl};
 use splitbrain_workloads::judge;
 
@@ -14,31 +15,41 @@ pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<St
         Ok(minimal) => minimal,
         Err(how) => return (Recheck { file: None, opinion: Opinion::NotGiven, how }, None),
     };
+
     let level = judge::level_judged(history, shown.judgement);
     let search = match level {
         Some(level) => brute_force::levels::judge_file(&minimal, &level.to_string()),
         None => brute_force::judge_file(&minimal),
     };
+
     let (opinion, how) = match search {
         Ok(search) => {
-            let these = match search.operations {
-                // The minimal history omits operations that the checker named only as context.
-                fewer if fewer < shown.anomaly.operations.len() => format!("just {fewer} of them"),
-                1 => "this operation".to_string(),
-                several => format!("these {several} operations"),
-            };
-            let is = level.map_or("is possible".to_string(), |level| format!("keeps {level}"));
-            match (search.possible, search.orders_tried) {
-                (true, _) => (Opinion::Contradicted, format!("an order of {these} {is}")),
-                (false, 0) => (Opinion::Confirmed, format!("no order of {these} {is}")),
-                (false, tried) => {
-                    (Opinion::Confirmed, format!("no order of {these} {is}, {tried} tried"))
-                }
-            }
+            let opinion = if search.possible { Opinion::Contradicted } else { Opinion::Confirmed };
+            (opinion, describe_search(&search, level, shown.anomaly.operations.len()))
         }
         Err(error) => (Opinion::NotGiven, error),
     };
     (Recheck { file: None, opinion, how }, Some(minimal))
+}
+
+/// Says whether the brute force found a legal order. `named` is the number of operations that the
+/// anomaly names.
+fn describe_search(search: &BruteForceResult, level: Option<Level>, named: usize) -> String {
+    let operations = match search.operations {
+        // The minimal history omits operations that the checker named only as context.
+        fewer if fewer < named => format!("just {fewer} of them"),
+        1 => "this operation".to_string(),
+        several => format!("these {several} operations"),
+    };
+    let is_legal = level.map_or("is possible".to_string(), |level| format!("keeps {level}"));
+
+    if search.possible {
+        return format!("an order of {operations} {is_legal}");
+    }
+    match search.orders_tried {
+        0 => format!("no order of {operations} {is_legal}"),
+        tried => format!("no order of {operations} {is_legal}, {tried} tried"),
+    }
 }
 
 fn minimal_history(history: &History, shown: MainAnomaly<'_>) -> Result<String, String> {

@@ -3,10 +3,10 @@
 //! A verdict belongs to a history; a result compares the run with its expectation. A canary whose
 //! verdict is `fail (lost-write)` has the result `pass`. [`decide`] gives the order of precedence.
 
-use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::history::{Micros, Operation};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
-use super::evidence::Check;
+use super::evidence::EvidenceCheck;
 use super::facts::Facts;
 use super::{violation, wording};
 use crate::record::RunResult::{Environment, Fail, HarnessBug, Pass, Undecided};
@@ -17,7 +17,23 @@ use crate::record::{
 use crate::units;
 
 /// A result and its reason.
-pub(super) type Decision = (RunResult, String);
+pub(super) struct Decision {
+    /// The result of the run.
+    pub result: RunResult,
+    /// The reason, for people.
+    pub why: String,
+}
+
+impl Decision {
+    pub(super) fn new(result: RunResult, why: String) -> Decision {
+        Decision { result, why }
+    }
+
+    /// Appends a note to the reason, on a line of its own.
+    pub(super) fn with_note(self, note: &str) -> Decision {
+        Decision::new(self.result, format!("{}\n  = note: {note}", self.why))
+    }
+}
 
 /// The output of the checkers, gates and evidence for one run.
 pub(super) struct Findings<'a> {
@@ -29,7 +45,7 @@ pub(super) struct Findings<'a> {
     pub suite_gates: &'a [GateRecord],
     /// The subset of `gates` that stands for the user's checks.
     pub checks: &'a [GateRecord],
-    pub evidence: &'a [Check],
+    pub evidence: &'a [EvidenceCheck],
 }
 
 /// Decides one run, without regard to its controls.
@@ -37,123 +53,165 @@ pub(super) fn decide(findings: &Findings<'_>) -> Decision {
     super::network::excuse(findings, decide_as_observed(findings))
 }
 
+/// Decides one run as if its network had been a real one.
 fn decide_as_observed(findings: &Findings<'_>) -> Decision {
     let run = findings.run;
-    let mut decision = match run.setup.expectation {
-        Expectation::Pass => findings.as_test(),
-        Expectation::Fail(kind) => findings.within_gates(findings.as_canary(kind)),
-        Expectation::FailWithoutFaults(kind) => {
-            findings.within_gates(findings.as_canary_without_faults(kind))
-        }
-        Expectation::FailCheck(ref name) => {
-            findings.within_gates(findings.as_canary_of_check(name))
-        }
-    };
-    if run.setup.expectation.anomaly() == Some(AnomalyKind::Divergence)
-        && decision.0 == Pass
-        && let Some(gate) = findings.starved_convergence()
-    {
-        decision = (Undecided, not_measured(gate));
-    }
+    let mut decision = findings.against_expectation();
     if let Some(stop) = run.stopped() {
         decision = findings.after_stop(decision, stop);
     }
-    if !run.is_complete && decision.0 == Fail && findings.verdict == Verdict::Fail {
-        decision.1.push_str("; the events are cut off, so faults may be missing");
+    if !run.is_complete && decision.result == Fail && findings.verdict == Verdict::Fail {
+        decision.why.push_str("; the events are cut off, so faults may be missing");
     }
+
     // No problem of the environment hides a violation or a crash. A node that exits before the load
     // is the exception: it did not start, and nothing was tested.
     let is_proven = findings.verdict == Verdict::Fail || !run.crashes.is_empty();
     let failed_to_start = run.error.is_some() && run.load.is_none();
-    if decision.0 == Fail && is_proven && !failed_to_start {
+    if decision.result == Fail && is_proven && !failed_to_start {
         return decision;
     }
+
     if let Some(message) = run.panic {
-        return (HarnessBug, format!("Splitbrain {message}"));
+        return Decision::new(HarnessBug, format!("Splitbrain {message}"));
     }
+
     let disturbance = match run.error {
-        Some(error) if failed_to_start => Some((Environment, error.to_string())),
-        _ => findings.disturbance(decision.0),
+        Some(error) if failed_to_start => Some(Decision::new(Environment, error.to_string())),
+        _ => findings.disturbance(decision.result),
     };
     run.unproxied.correct(disturbance.unwrap_or(decision))
 }
 
 impl Findings<'_> {
+    /// Compares the findings with what the suite expects of the run.
+    fn against_expectation(&self) -> Decision {
+        let expectation = &self.run.setup.expectation;
+        let decision = match expectation {
+            Expectation::Pass => self.as_test(),
+            Expectation::Fail(kind) => self.within_gates(self.as_canary(*kind)),
+            Expectation::FailWithoutFaults(kind) => {
+                self.within_gates(self.as_canary_without_faults(*kind))
+            }
+            Expectation::FailCheck(name) => self.within_gates(self.as_canary_of_check(name)),
+        };
+
+        if expectation.anomaly() == Some(AnomalyKind::Divergence)
+            && decision.result == Pass
+            && let Some(gate) = self.starved_convergence()
+        {
+            return Decision::new(Undecided, not_measured(gate));
+        }
+        decision
+    }
+
     /// Returns the problem outside the store that overrides `result`, if there is one.
     fn disturbance(&self, result: RunResult) -> Option<Decision> {
         let run = self.run;
         if let Some((node, status)) = run.external_kill {
             let why = format!("{node} was ended by {status}, which Splitbrain did not send");
-            return Some((Environment, why));
+            return Some(Decision::new(Environment, why));
         }
         if let Some(error) = run.error {
-            return Some((Environment, error.to_string()));
+            return Some(Decision::new(Environment, error.to_string()));
         }
+
         // A failed backup can explain why an expected anomaly is missing, but not a broken gate.
         if let Some(Backup::Failed(error)) = run.backup
             && !(result == Fail && find(self.gates, GateOutcome::Broken).is_some())
         {
-            return Some((Environment, error.clone()));
+            return Some(Decision::new(Environment, error.clone()));
         }
+
         if let Some(node) = run.overdue_stop {
             let why =
                 format!("{node} did not end in time; if it is only slow, raise `timeouts.stop`");
-            return Some((Undecided, why));
+            return Some(Decision::new(Undecided, why));
         }
         if run.is_interrupted {
-            return Some((Undecided, "interrupted".to_string()));
+            return Some(Decision::new(Undecided, "interrupted".to_string()));
         }
-        (!run.is_complete).then(|| (Undecided, "the events are cut off before the end".to_string()))
+        if !run.is_complete {
+            return Some(Decision::new(
+                Undecided,
+                "the events are cut off before the end".to_string(),
+            ));
+        }
+        None
     }
 
     /// Decides a run that is expected to pass.
     fn as_test(&self) -> Decision {
+        if let Some(decision) = self.unexpected_violation() {
+            return decision;
+        }
+        if let Some(why) = self.run.setup.known.iter().find_map(|bug| self.why_outdated(bug)) {
+            return Decision::new(Fail, why);
+        }
+        if let Some(gate) = find(self.gates, GateOutcome::Broken) {
+            return Decision::new(Fail, broken(gate));
+        }
+        if let Some(doubt) = self.doubt() {
+            return Decision::new(Undecided, doubt);
+        }
+        Decision::new(Pass, self.why_passed())
+    }
+
+    /// Decides a test in which the checkers found a violation that no known bug explains.
+    fn unexpected_violation(&self) -> Option<Decision> {
         let known = &self.run.setup.known;
         let found = || self.judgements.iter().flat_map(|judgement| judgement.found.keys().copied());
         let unexpected = found().find(|kind| known.iter().all(|bug| bug.anomaly != *kind));
+
         if let Some(gate) = self.starved_convergence()
             && found().all(|kind| kind == AnomalyKind::Divergence)
             && find(self.gates, GateOutcome::Broken).is_none()
             && unexpected.is_some()
         {
-            return (Undecided, not_measured(gate));
+            return Some(Decision::new(Undecided, not_measured(gate)));
         }
+
         if self.verdict == Verdict::Fail && (unexpected.is_some() || found().next().is_none()) {
-            return (Fail, self.violation(unexpected.filter(|_| !known.is_empty())));
+            // The anomaly of a known bug must not be described in place of the unexpected one.
+            let described = if known.is_empty() { None } else { unexpected };
+            return Some(Decision::new(Fail, self.violation(described)));
         }
-        for KnownBug { anomaly, issue, until } in known {
-            let bug = format!("the known bug {anomaly} ({issue})");
-            if let Some(until) = until.filter(|until| self.run.setup.day > *until) {
-                return (Fail, format!("{bug} was to be fixed by {until}"));
-            }
-            // A run that tested too little says nothing about whether the bug is fixed.
-            if !self.has_undecided_checker()
-                && self.shortfall().is_none()
-                && self.count(*anomaly) == 0
-            {
-                return (Fail, format!("{bug} did not show; if it is fixed, remove `known`"));
-            }
+        None
+    }
+
+    /// Returns why a known bug fails the run: its date has passed, or it did not show.
+    fn why_outdated(&self, known: &KnownBug) -> Option<String> {
+        let KnownBug { anomaly, issue, until } = known;
+        let bug = format!("the known bug {anomaly} ({issue})");
+        if let Some(until) = until.filter(|until| self.run.setup.day > *until) {
+            return Some(format!("{bug} was to be fixed by {until}"));
         }
-        if let Some(gate) = find(self.gates, GateOutcome::Broken) {
-            return (Fail, broken(gate));
+
+        // A run that tested too little says nothing about whether the bug is fixed.
+        let tested_enough = !self.has_undecided_checker() && self.shortfall().is_none();
+        if tested_enough && self.count(*anomaly) == 0 {
+            return Some(format!("{bug} did not show; if it is fixed, remove `known`"));
         }
-        if let Some(doubt) = self.doubt() {
-            return (Undecided, doubt);
-        }
+        None
+    }
+
+    /// Returns the reason for a test that passed. It names the known bugs, or else the unmeasured gates.
+    fn why_passed(&self) -> String {
+        let known = &self.run.setup.known;
         if !known.is_empty() {
-            let found = known.iter().map(|KnownBug { anomaly, issue, .. }| {
+            let bugs = known.iter().map(|KnownBug { anomaly, issue, .. }| {
                 format!("{} ({issue})", wording::anomalies(self.count(*anomaly), *anomaly))
             });
-            let found = found.collect::<Vec<_>>().join(", ");
-            return (Pass, format!("nothing was found except known bugs: {found}"));
+            let found = bugs.collect::<Vec<_>>().join(", ");
+            return format!("nothing was found except known bugs: {found}");
         }
+
         let unmeasured = self.gates.iter().filter(|gate| gate.outcome != GateOutcome::Held);
-        match unmeasured.map(|gate| gate.name.as_str()).collect::<Vec<_>>().join(", ").as_str() {
-            "" => (Pass, "every checker and every gate passed".to_string()),
-            names => (
-                Pass,
-                format!("every checker and every measured gate passed; not measured: {names}"),
-            ),
+        let names = unmeasured.map(|gate| gate.name.as_str()).collect::<Vec<_>>().join(", ");
+        if names.is_empty() {
+            "every checker and every gate passed".to_string()
+        } else {
+            format!("every checker and every measured gate passed; not measured: {names}")
         }
     }
 
@@ -187,24 +245,30 @@ impl Findings<'_> {
         if self.count(kind) == 0 {
             return self.anomaly_missing(kind);
         }
+
         let effective = self.run.faults.iter().filter(|fault| fault.took_effect());
         match effective.filter_map(|fault| fault.in_force).min() {
             // A fault may lose a write that was sent before it.
             Some(first) if kind == AnomalyKind::LostWrite || self.begins_after(kind, first) => {
-                (Pass, format!("found {kind}, as predicted"))
+                Decision::new(Pass, format!("found {kind}, as predicted"))
             }
-            Some(_) => (Fail, format!("every {kind} began before the first fault took effect")),
-            None => (Undecided, format!("found {kind}, but no fault took effect")),
+            Some(_) => Decision::new(
+                Fail,
+                format!("every {kind} began before the first fault took effect"),
+            ),
+            None => Decision::new(Undecided, format!("found {kind}, but no fault took effect")),
         }
     }
 
     /// Decides a run whose settings alone are expected to cause an anomaly. Faults only make it more
     /// likely, so it may occur at any time.
     fn as_canary_without_faults(&self, kind: AnomalyKind) -> Decision {
-        match (self.count(kind), self.run.faults.is_empty()) {
-            (0, _) => self.anomaly_missing(kind),
-            (_, true) => (Pass, format!("found {kind} without any fault, as predicted")),
-            (_, false) => (Pass, format!("found {kind}, as predicted")),
+        if self.count(kind) == 0 {
+            self.anomaly_missing(kind)
+        } else if self.run.faults.is_empty() {
+            Decision::new(Pass, format!("found {kind} without any fault, as predicted"))
+        } else {
+            Decision::new(Pass, format!("found {kind}, as predicted"))
         }
     }
 
@@ -213,17 +277,26 @@ impl Findings<'_> {
         let faults = &self.run.faults;
         let effective = faults.iter().filter(|fault| fault.took_effect()).count();
         let gate = self.checks.iter().find(|gate| gate.name == check_gate(name));
-        let Some(gate) = gate else { return (Undecided, format!("there is no check {name}")) };
+        let Some(gate) = gate else {
+            return Decision::new(Undecided, format!("there is no check {name}"));
+        };
+
         match gate.outcome {
-            GateOutcome::NotMeasured => (Undecided, not_measured(gate)),
-            GateOutcome::Broken if effective == 0 && !faults.is_empty() => {
-                (Undecided, format!("the check {name} failed, but no fault took effect"))
+            GateOutcome::NotMeasured => Decision::new(Undecided, not_measured(gate)),
+            GateOutcome::Broken if effective == 0 && !faults.is_empty() => Decision::new(
+                Undecided,
+                format!("the check {name} failed, but no fault took effect"),
+            ),
+            GateOutcome::Broken => {
+                Decision::new(Pass, format!("the check {name} failed, as predicted"))
             }
-            GateOutcome::Broken => (Pass, format!("the check {name} failed, as predicted")),
-            GateOutcome::Held if effective < faults.len() => {
-                (Undecided, format!("the check {name} held, but a fault had no proven effect"))
+            GateOutcome::Held if effective < faults.len() => Decision::new(
+                Undecided,
+                format!("the check {name} held, but a fault had no proven effect"),
+            ),
+            GateOutcome::Held => {
+                Decision::new(Fail, format!("the check {name} held, but was expected to fail"))
             }
-            GateOutcome::Held => (Fail, format!("the check {name} held, but was expected to fail")),
         }
     }
 
@@ -232,12 +305,18 @@ impl Findings<'_> {
         let faults = &self.run.faults;
         match self.verdict {
             Verdict::Fail => {
-                return (Fail, format!("expected {kind}, found {}", self.violation(None)));
+                return Decision::new(
+                    Fail,
+                    format!("expected {kind}, found {}", self.violation(None)),
+                );
             }
-            Verdict::Unknown => return (Undecided, self.why_undecided()),
-            Verdict::Pass if faults.is_empty() => return (Fail, format!("no {kind} was found")),
+            Verdict::Unknown => return Decision::new(Undecided, self.why_undecided()),
+            Verdict::Pass if faults.is_empty() => {
+                return Decision::new(Fail, format!("no {kind} was found"));
+            }
             Verdict::Pass => {}
         }
+
         // A clean history means nothing if a fault had no effect, or if a node did not come back and
         // so could not be asked what it had lost.
         if let Some(fault) =
@@ -248,12 +327,17 @@ impl Findings<'_> {
                 Some(failure) => format!("after fault {id} {}", failure.summary),
                 None => format!("fault {id} had no proven effect"),
             };
-            return (Undecided, format!("no {kind} was found, but {problem}"));
+            return Decision::new(Undecided, format!("no {kind} was found, but {problem}"));
         }
+
         // The same holds if the store served too little, as on a starved machine.
         if let Some(shortfall) = self.shortfall() {
-            return (Undecided, format!("no {kind} was found, but there is {shortfall}"));
+            return Decision::new(
+                Undecided,
+                format!("no {kind} was found, but there is {shortfall}"),
+            );
         }
+
         // A promotion also takes effect if the wrong node becomes leader, which may explain the miss.
         let promotions = faults.iter().filter_map(|fault| match &fault.effect {
             Effect::Seen(evidence) if fault.promotes => {
@@ -262,37 +346,52 @@ impl Findings<'_> {
             _ => None,
         });
         let promotions: String = promotions.collect();
-        (Fail, format!("no {kind} was found although every fault took effect{promotions}"))
+        Decision::new(
+            Fail,
+            format!("no {kind} was found although every fault took effect{promotions}"),
+        )
     }
 
     /// Applies the suite's gates to a canary, such as a limit on lost writes. The built-in gates do not
     /// apply, because the expected anomaly may break them. It may also fail the user's checks, but they
     /// must have a result.
-    fn within_gates(&self, (result, why): Decision) -> Decision {
-        let gate = |outcome| find(self.suite_gates, outcome).filter(|_| result == Pass);
-        let check = find(self.checks, GateOutcome::NotMeasured).filter(|_| result == Pass);
-        match (gate(GateOutcome::Broken), gate(GateOutcome::NotMeasured).or(check)) {
-            (Some(gate), _) => (Fail, format!("{why}, but {}", broken(gate))),
-            (None, Some(gate)) => (Undecided, format!("{why}, but {}", not_measured(gate))),
-            (None, None) => (result, why),
+    fn within_gates(&self, decision: Decision) -> Decision {
+        if decision.result != Pass {
+            return decision;
         }
+
+        let why = &decision.why;
+        if let Some(gate) = find(self.suite_gates, GateOutcome::Broken) {
+            return Decision::new(Fail, format!("{why}, but {}", broken(gate)));
+        }
+        let unmeasured = find(self.suite_gates, GateOutcome::NotMeasured)
+            .or_else(|| find(self.checks, GateOutcome::NotMeasured));
+        if let Some(gate) = unmeasured {
+            return Decision::new(Undecided, format!("{why}, but {}", not_measured(gate)));
+        }
+        decision
     }
 
     /// Decides a run that the live check stopped. The whole history must show a violation too, and for
     /// a canary the expected one.
-    fn after_stop(&self, (result, why): Decision, stop: &StopRecord) -> Decision {
+    fn after_stop(&self, decision: Decision, stop: &StopRecord) -> Decision {
+        let Decision { result, why } = decision;
         let at = units::moment(stop.at);
         let stopped = format!("stopped at {at} because of {}", stop.kind);
         let absent = format!("{stopped}, but the checkers do not find it in the whole history");
+
         match (self.verdict, self.run.setup.expectation.anomaly()) {
-            (Verdict::Pass, _) => (HarnessBug, absent),
-            (Verdict::Unknown, _) => (Undecided, absent),
+            (Verdict::Pass, _) => Decision::new(HarnessBug, absent),
+            (Verdict::Unknown, _) => Decision::new(Undecided, absent),
             // Later operations may reclassify a violation, and a full run might have shown `kind`.
             (Verdict::Fail, Some(kind)) if self.count(kind) == 0 => {
                 let found = self.violation(None);
-                (Undecided, format!("{stopped}; the checkers found {found} in the end"))
+                Decision::new(
+                    Undecided,
+                    format!("{stopped}; the checkers found {found} in the end"),
+                )
             }
-            (Verdict::Fail, _) => (result, format!("{why}; stopped early at {at}")),
+            (Verdict::Fail, _) => Decision::new(result, format!("{why}; stopped early at {at}")),
         }
     }
 
@@ -303,7 +402,8 @@ impl Findings<'_> {
     }
 
     fn why_undecided(&self) -> String {
-        let undecided = self.judgements.iter().filter(|one| one.verdict == Verdict::Unknown);
+        let undecided =
+            self.judgements.iter().filter(|judgement| judgement.verdict == Verdict::Unknown);
         // Invalid answers come first: they are the reason why other checkers have nothing to check.
         match undecided.min_by_key(|judgement| judgement.checker != "answers") {
             Some(judgement) => format!("{}: {}", judgement.checker, judgement.summary),
@@ -324,13 +424,20 @@ impl Findings<'_> {
         counts.copied().max().unwrap_or(0)
     }
 
+    /// Returns whether some anomaly of a kind began at or after `time`.
     fn begins_after(&self, kind: AnomalyKind, time: Micros) -> bool {
         let culprits = self.judgements.iter().filter_map(|judgement| judgement.culprits.get(&kind));
-        culprits.flatten().map(|id| self.run.history.operation(*id)).any(|culprit| {
-            // A watch that was opened before a fault can get its events after it.
-            let end = culprit.completed.filter(|_| !culprit.op.wait().is_zero());
-            end.unwrap_or(culprit.invoked).at >= time
-        })
+        culprits.flatten().any(|id| anomaly_time(self.run.history.operation(*id)) >= time)
+    }
+}
+
+/// Returns the time that counts as the start of an operation's anomaly.
+fn anomaly_time(culprit: &Operation) -> Micros {
+    let is_watch = !culprit.op.wait().is_zero();
+    match culprit.completed {
+        // A watch that was opened before a fault can get its events after it.
+        Some(completed) if is_watch => completed.at,
+        _ => culprit.invoked.at,
     }
 }
 

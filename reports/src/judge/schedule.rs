@@ -4,12 +4,12 @@
 //! Faults that were drawn at random may be impossible in the state that the previous ones leave, so
 //! they need not begin or reach their `until`. `require` makes them mandatory.
 
-use super::evidence::Check;
+use super::evidence::EvidenceCheck;
 use super::{FAULTS_TOOK_EFFECT, WAITS_MET, wording};
 use crate::record::{Effect, FaultRecord, Purpose, WaitResult};
 
 /// Requires that every listed or injected fault took effect, and at least one.
-pub(super) fn effects(faults: &[FaultRecord]) -> Check {
+pub(super) fn effects(faults: &[FaultRecord]) -> EvidenceCheck {
     let effective = faults.iter().filter(|fault| fault.took_effect()).count();
     let mut observed = format!("{effective} of {}", faults.len());
 
@@ -28,8 +28,9 @@ pub(super) fn effects(faults: &[FaultRecord]) -> Check {
         "every listed or injected fault"
     };
     let untested = faults.iter().find_map(why_untested);
-    let check = Check::new(FAULTS_TOOK_EFFECT, rule, observed, effective > 0 && untested.is_none());
-    Check { shortfall: untested.or(check.shortfall), ..check }
+    let check =
+        EvidenceCheck::new(FAULTS_TOOK_EFFECT, rule, observed, effective > 0 && untested.is_none());
+    EvidenceCheck { shortfall: untested.or(check.shortfall), ..check }
 }
 
 fn why_untested(fault: &FaultRecord) -> Option<String> {
@@ -49,14 +50,15 @@ fn labels(faults: &[FaultRecord], is_wanted: fn(&Effect) -> bool) -> String {
 }
 
 /// Reports the listed faults that were healed before their `until` was met, if there are any.
-pub(super) fn waits(faults: &[FaultRecord], purpose: &Purpose) -> Option<Check> {
+pub(super) fn waits(faults: &[FaultRecord], purpose: &Purpose) -> Option<EvidenceCheck> {
     let listed = faults.iter().filter(|fault| !fault.from_mix);
     let unmet: Vec<String> = listed.filter_map(|fault| unmet_end(fault, purpose)).collect();
     if unmet.is_empty() {
         return None;
     }
 
-    let check = Check::new(WAITS_MET, "every fault ends as `until` asks", unmet.join("; "), false);
+    let check =
+        EvidenceCheck::new(WAITS_MET, "every fault ends as `until` asks", unmet.join("; "), false);
     Some(check.with_help("raise `at_most` and `duration`, or end the fault with `for`"))
 }
 

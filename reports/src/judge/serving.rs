@@ -3,7 +3,7 @@
 use splitbrain_workloads::history::Micros;
 
 use super::facts::Facts;
-use super::gates::{self, implicit, not_measured, unless_starved};
+use super::gates::{self, Reading, implicit, not_measured, unless_starved};
 use super::wording;
 use crate::measure::Window;
 use crate::record::GateOutcome::{Broken, Held, NotMeasured};
@@ -21,7 +21,7 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
     let undecided = |why: String| GateRecord { is_implicit: false, ..record(not_measured(why)) };
 
     match run.serving {
-        Some(Serving::Served(probed)) => record((Held, describe_probed(*probed), None)),
+        Some(Serving::Served(probed)) => record(Reading::new(Held, describe_probed(*probed), None)),
         Some(Serving::Skipped(why)) => record(not_measured(why)),
         None => undecided(gates::ENDED_BEFORE.to_string()),
         Some(Serving::Failed { from, to, failures }) => {
@@ -34,7 +34,8 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
             // The audit waits longer on a starved machine, so the store may have had its time anyway.
             let starved = run.starvation().explains(wait);
             let had_too_little = |starved: &Micros| wait.length().0 - starved.0 < bound.0;
-            unless_starved(record((Broken, observed, None)), starved.filter(had_too_little))
+            let broken = record(Reading::new(Broken, observed, None));
+            unless_starved(broken, starved.filter(had_too_little))
         }
     }
 }
@@ -53,6 +54,7 @@ pub(super) fn accepts_writes(run: &Facts<'_>, gate: &GateRecord) -> GateOutcome 
     }
 }
 
+/// Returns whether a failed probe counts against the store, and cannot be an error in its description.
 fn is_certain(unserved: &Unserved) -> bool {
     matches!(
         unserved.failure,
@@ -66,36 +68,52 @@ fn is_certain(unserved: &Unserved) -> bool {
 
 fn describe_probed(Probed { kinds, nodes, keys, .. }: Probed) -> String {
     let mut parts = vec![format!("{} of operation", units::counted(kinds, "kind"))];
-    parts.extend((nodes > 0).then(|| units::counted(nodes, "node")));
-    parts.extend((keys > 0).then(|| units::counted(keys, "key")));
+    if nodes > 0 {
+        parts.push(units::counted(nodes, "node"));
+    }
+    if keys > 0 {
+        parts.push(units::counted(keys, "key"));
+    }
     wording::row(&parts)
 }
 
+/// Describes one failed probe, preferably a certain one.
 fn describe_failures(failures: &[Unserved], wait: Window) -> String {
-    let Some(shown) = failures.iter().find(|one| is_certain(one)).or(failures.first()) else {
+    let certain = failures.iter().find(|failure| is_certain(failure));
+    let Some(shown) = certain.or(failures.first()) else {
         return "the events name no failed probe".to_string();
     };
-    let Unserved { scope, operation, node, failure, .. } = shown;
 
-    let subject = match scope {
-        _ if matches!(failure, ProbeFailure::NotAtKey(_)) => {
-            "a listed element was not at its key".to_string()
-        }
-        _ if matches!(failure, ProbeFailure::Differs(_)) => {
-            "two nodes answered a read differently".to_string()
-        }
-        _ if *failure == ProbeFailure::WriteNotShown => {
-            "an acknowledged write of the audit was missing".to_string()
-        }
-        _ if matches!(failure, ProbeFailure::ElementLost(_)) => {
+    let Unserved { operation, node, failure, .. } = shown;
+    let subject = describe_problem(shown);
+    let answer = describe_answer(failure);
+    let time = units::duration(wait.length());
+    format!("{subject} for {time}; the last attempt was `{operation}` at {node}: {answer}")
+}
+
+/// Says what was wrong: a wrong answer if there was one, and else what was not served.
+fn describe_problem(probe: &Unserved) -> String {
+    match probe.failure {
+        ProbeFailure::NotAtKey(_) => "a listed element was not at its key".to_string(),
+        ProbeFailure::Differs(_) => "two nodes answered a read differently".to_string(),
+        ProbeFailure::WriteNotShown => "an acknowledged write of the audit was missing".to_string(),
+        ProbeFailure::ElementLost(_) => {
             "after a write of the audit, an older element was missing".to_string()
         }
-        ProbeScope::Kind => "no node served an operation".to_string(),
-        ProbeScope::Node(node) => format!("{node} did not serve"),
-        ProbeScope::Key if shown.is_write => "a key accepted no write".to_string(),
-        ProbeScope::Key => "a key could not be read".to_string(),
-    };
-    let answer = match failure {
+        ProbeFailure::Error(_) | ProbeFailure::NewRefusal(_) | ProbeFailure::NotUnderstood(_) => {
+            match probe.scope {
+                ProbeScope::Kind => "no node served an operation".to_string(),
+                ProbeScope::Node(node) => format!("{node} did not serve"),
+                ProbeScope::Key if probe.is_write => "a key accepted no write".to_string(),
+                ProbeScope::Key => "a key could not be read".to_string(),
+            }
+        }
+    }
+}
+
+/// Says what the store answered to the last attempt of a probe.
+fn describe_answer(failure: &ProbeFailure) -> String {
+    match failure {
         ProbeFailure::Error(why)
         | ProbeFailure::Differs(why)
         | ProbeFailure::NotUnderstood(why) => why.clone(),
@@ -107,7 +125,5 @@ fn describe_failures(failures: &[Unserved], wait: Window) -> String {
         ProbeFailure::NewRefusal(why) => format!(
             "{why}, which no healthy node had answered; if only its wording varies, point `reason` at a code"
         ),
-    };
-    let time = units::duration(wait.length());
-    format!("{subject} for {time}; the last attempt was `{operation}` at {node}: {answer}")
+    }
 }

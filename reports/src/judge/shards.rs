@@ -37,53 +37,74 @@ pub(super) fn by_group<'h>(
 /// Counts the operations of each group: `40 in group g1 (led by n2), 2 in group g3 (led by n1)`. The
 /// leaders are those at the invocations. `None` if no owner is known.
 pub(crate) fn counts(operations: &[&Operation], cluster: &ClusterHistory) -> Option<String> {
-    let by_group = by_group(operations, cluster);
-    let phrases = by_group.iter().map(|(group, own)| {
-        let roles = cluster.of_group(Some(*group));
+    let mut phrases = Vec::new();
+    for (group, own) in by_group(operations, cluster) {
+        let is_all = own.len() == operations.len();
+        let count = if is_all { "all".to_string() } else { units::count(own.len() as u64) };
+
+        let roles = cluster.of_group(Some(group));
         let leaders: BTreeSet<_> = own.iter().flat_map(|op| roles.leaders(op.invoked.at)).collect();
-        let leaders: Vec<String> = leaders.iter().map(ToString::to_string).collect();
-        let count = match own.len() == operations.len() {
-            true => "all".to_string(),
-            false => units::count(own.len() as u64),
-        };
-        match &leaders[..] {
-            [] => format!("{count} in group {group}"),
-            leaders => format!("{count} in group {group} (led by {})", wording::row(leaders)),
+        let names: Vec<String> = leaders.iter().map(ToString::to_string).collect();
+
+        if names.is_empty() {
+            phrases.push(format!("{count} in group {group}"));
+        } else {
+            phrases.push(format!("{count} in group {group} (led by {})", wording::row(&names)));
         }
-    });
-    shortened(phrases.collect(), |more| {
-        format!("the rest in {}", units::counted(more, "other group"))
-    })
+    }
+    shortened(phrases, |more| format!("the rest in {}", units::counted(more, "other group")))
 }
 
 /// Describes the moves of the operations' keys around their invocations: `r3 moved from g1 to g2 (first
 /// seen at 2.310 s)`. The next move after a write counts however late it is seen, because it can lose the
 /// write, and the owner of a key is not asked for while no client uses it.
 pub(crate) fn moves(operations: &[&Operation], cluster: &ClusterHistory) -> Option<String> {
-    let mut moved = BTreeMap::<(GroupId, GroupId), (Micros, BTreeSet<&Key>)>::new();
-    for operation in operations {
+    let mut phrases = Vec::new();
+    for MovedKeys { first, keys } in moved_keys(operations, cluster) {
+        let keys = match keys.first() {
+            Some(only) if keys.len() == 1 => only.to_string(),
+            _ => units::counted(keys.len() as u64, "key"),
+        };
+        let Move { seen, from, to } = first;
+        phrases.push(format!(
+            "{keys} moved from {from} to {to} (first seen at {})",
+            units::moment(seen)
+        ));
+    }
+    shortened(phrases, |more| units::counted(more, "other move"))
+}
+
+/// The keys that moved from one group to another.
+struct MovedKeys<'h> {
+    /// The move that was seen first.
+    first: Move,
+    /// The keys of all these moves.
+    keys: BTreeSet<&'h Key>,
+}
+
+/// Collects the moves that [`moves`] describes by their pair of groups, the earliest first.
+fn moved_keys<'h>(operations: &[&'h Operation], cluster: &ClusterHistory) -> Vec<MovedKeys<'h>> {
+    let mut by_groups = BTreeMap::<(GroupId, GroupId), MovedKeys<'h>>::new();
+    for &operation in operations {
         let at = operation.invoked.at;
         for key in operation.op.keys() {
             let moves = || cluster.groups.moves_of(key);
             let next = moves().find(|next| next.seen > at && !operation.op.is_read());
             let near = moves().filter(|near| near.seen.0.abs_diff(at.0) <= NEAR.0);
-            for Move { seen, from, to } in near.chain(next) {
-                let (first, keys) = moved.entry((from, to)).or_insert((seen, BTreeSet::new()));
-                *first = seen.min(*first);
-                keys.insert(key);
+
+            for change in near.chain(next) {
+                let moved = by_groups
+                    .entry((change.from, change.to))
+                    .or_insert(MovedKeys { first: change, keys: BTreeSet::new() });
+                moved.first.seen = moved.first.seen.min(change.seen);
+                moved.keys.insert(key);
             }
         }
     }
-    let mut moved = Vec::from_iter(moved);
-    moved.sort_by_key(|(_, (first, _))| *first);
-    let phrases = moved.into_iter().filter_map(|((from, to), (first, keys))| {
-        let keys = match keys.len() {
-            1 => keys.first()?.to_string(),
-            count => units::counted(count as u64, "key"),
-        };
-        Some(format!("{keys} moved from {from} to {to} (first seen at {})", units::moment(first)))
-    });
-    shortened(phrases.collect(), |more| units::counted(more, "other move"))
+
+    let mut moved: Vec<MovedKeys<'h>> = by_groups.into_values().collect();
+    moved.sort_by_key(|moved| moved.first.seen);
+    moved
 }
 
 /// Joins at most [`NAMED_MAX`] phrases, and one for the number of the others.

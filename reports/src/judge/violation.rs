@@ -1,14 +1,16 @@
 //! Summarizes a violation: how many anomalies there are, when their operations were sent, during
 //! which fault, and which node was the leader.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use splitbrain_workloads::checker::final_state::sums;
 use splitbrain_workloads::history::{History, Micros, Operation, OperationId};
-use splitbrain_workloads::operation::{Op, Reply, Value};
+use splitbrain_workloads::operation::{NodeId, Op, Reply, Value};
 use splitbrain_workloads::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{shards, wording};
+use crate::measure::Window;
 use crate::measure::cluster::ClusterHistory;
 use crate::measure::convergence::rounds;
 use crate::measure::loss::{self, Blame};
@@ -29,18 +31,21 @@ pub fn describe(
     events: &[EventRecord],
     faults: &[FaultRecord],
 ) -> String {
-    let text = found(judgements);
-    let Some(times) = AnomalyTimes::of(history, judgements, expected) else { return text };
+    let counts = found(judgements);
+    let Some(times) = AnomalyTimes::collect(history, judgements, expected) else { return counts };
     let cluster = ClusterHistory::of(history.header.nodes, events, faults);
-    let lost =
-        judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
-    let lost: Vec<OperationId> = lost.flatten().copied().collect();
-    let held = wording::still_held(&loss::still_held(history, &lost));
+
     let text = match &shards::by_group(&times.sorted, &cluster)[..] {
-        [] => text,
-        [(group, _)] => text + &group.suffix(),
-        several => format!("{text} in {} groups", several.len()),
+        [] => counts,
+        [(group, _)] => counts + &group.suffix(),
+        several => format!("{counts} in {} groups", several.len()),
     };
+
+    let lost_by_checker =
+        judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
+    let lost: Vec<OperationId> = lost_by_checker.flatten().copied().collect();
+    let held = wording::still_held(&loss::still_held(history, &lost));
+
     format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
 }
 
@@ -50,93 +55,141 @@ pub(crate) fn answers(
     history: &History,
     events: &[EventRecord],
 ) -> Option<Vec<(&'static str, String)>> {
-    let times = AnomalyTimes::of(history, &run.judgements, run.expectation.anomaly())?;
+    let times = AnomalyTimes::collect(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = ClusterHistory::of(history.header.nodes, events, &run.faults);
-    let others = times.are_lost.then(|| first_of_others(history, &run.judgements)).flatten();
-    let subject = match others {
-        Some(_) => "lost writes: ",
-        None if times.are_unreplicated => "the writes on which the nodes differ were ",
-        None => "",
-    };
-    let mut when = format!("{subject}sent at {} of the run", times.when());
-    let clock = |at| units::time_of_day(&run.began, at);
-    if let (Some(first), Some(last)) = (clock(times.first()), clock(times.last())) {
-        let span = if first == last { first } else { format!("{first} – {last}") };
-        when.push_str(&format!(", which was {span} by the clock"));
+
+    let mut answers = vec![
+        ("what", found(&run.judgements)),
+        ("when", answer_when(&times, run, history)),
+        ("fault", answer_fault(&times, &run.faults, &cluster)),
+    ];
+    if let Some(groups) = answer_group(&times, &cluster) {
+        answers.push(("group", groups));
     }
-    when.extend(others.map(|first| format!("\nother anomalies: from {}", units::moment(first))));
-    if let Some(end) = end_of_watches(history, &run.judgements) {
-        let end = units::moment(end);
-        when.push_str(&format!("\nwatches: open until {end}, so a later fault can be the cause"));
+    if let Some(leaders) = answer_leader(&times, history, &run.faults, &cluster) {
+        answers.push(("leader", leaders));
     }
-    let blamed = times.blamed(&run.faults, &cluster);
-    let only = match &blamed[..] {
-        [blame] if times.unexplained(&run.faults, &cluster) == 0 => {
-            run.faults.iter().find(|fault| fault.id == blame.fault).zip(blamed.first())
-        }
-        _ => None,
-    };
-    let fault = match only {
-        Some((fault, blame)) => {
-            let active = match (fault.in_force, fault.healed) {
-                (Some(from), Some(to)) => format!(", active at {}", units::stretch(from, to)),
-                (Some(from), None) => format!(", active from {}", units::moment(from)),
-                (None, _) => String::new(),
-            };
-            let fault = wording::fault(fault);
-            format!(
-                "{}{active}; sent {}",
-                fault.replacen("fault ", "", 1),
-                relative_time(blame, None)
-            )
-        }
-        None => times.attribution(&run.faults, &cluster),
-    };
-    let mut answers = vec![("what", found(&run.judgements)), ("when", when), ("fault", fault)];
-    let end = history.operations.iter().map(|operation| operation.invoked.at).max();
-    let end = end.unwrap_or_default();
-    let (counts, moves) =
-        (shards::counts(&times.sorted, &cluster), shards::moves(&times.sorted, &cluster));
-    answers.extend(counts.map(|counts| {
-        ("group", counts + &moves.map_or(String::new(), |moves| format!("\n{moves}")))
-    }));
-    let leaders: Vec<String> = match cluster.groups.is_sharded() {
-        false => times.leaders(&run.faults, &cluster, end).into_iter().collect(),
-        true => {
-            let groups =
-                shards::by_group(&times.sorted, &cluster).into_iter().take(shards::NAMED_MAX);
-            let of_group = |(group, sorted)| {
-                let leaders =
-                    AnomalyTimes { sorted, ..times }.leaders(&run.faults, &cluster, end)?;
-                Some(format!("in {group}: {leaders}"))
-            };
-            groups.filter_map(of_group).collect()
-        }
-    };
-    answers.extend((!leaders.is_empty()).then(|| ("leader", leaders.join("\n"))));
-    answers.extend(run.convergence.as_ref().map(|convergence| {
-        let text = match convergence {
-            Convergence::After { from, at_most, .. } if times.are_lost => {
-                let last = rounds(events).last().map_or(*from, |round| round.began);
-                let [agreed, waited] = [*at_most, Micros(last.0 - from.0)].map(units::duration);
-                format!("held the same data {agreed} after the heal, and still lacked these writes after {waited}")
-            }
-            Convergence::After { at_most, .. } => {
-                format!("held the same data {} after the heal", units::duration(*at_most))
-            }
-            Convergence::Never { at_least, differing, of, .. } => {
-                let (waited, difference) = (units::duration(*at_least), wording::difference(*differing, *of));
-                format!("did not converge: {waited} after the heal, {difference}\nif the store is only slow, raise `convergence-timeout` in its description")
-            }
-            Convergence::Unknown { .. } => wording::convergence(Some(convergence), true),
-        };
-        ("nodes", text)
-    }));
+    if let Some(convergence) = &run.convergence {
+        answers.push(("nodes", answer_nodes(&times, convergence, events)));
+    }
     if run.leaders == Leaders::Many && history.header.consistency.is_none() {
         let note = "the suite expects linearizability; if the store promises less, write `consistency: eventual`";
         answers.push(("note", note.to_string()));
     }
     Some(answers)
+}
+
+/// Says when the anomalous operations were sent, in the time of the run and by the wall clock.
+fn answer_when(times: &AnomalyTimes<'_>, run: &RunRecord, history: &History) -> String {
+    let others_began =
+        if times.are_lost { first_of_others(history, &run.judgements) } else { None };
+    let subject = match others_began {
+        Some(_) => "lost writes: ",
+        None if times.are_unreplicated => "the writes on which the nodes differ were ",
+        None => "",
+    };
+    let mut when = format!("{subject}sent at {} of the run", times.when());
+
+    if let Some(first) = units::time_of_day(&run.began, times.first())
+        && let Some(last) = units::time_of_day(&run.began, times.last())
+    {
+        let span = if first == last { first } else { format!("{first} – {last}") };
+        when.push_str(&format!(", which was {span} by the clock"));
+    }
+
+    if let Some(began) = others_began {
+        when.push_str(&format!("\nother anomalies: from {}", units::moment(began)));
+    }
+    if let Some(end) = end_of_watches(history, &run.judgements) {
+        let end = units::moment(end);
+        when.push_str(&format!("\nwatches: open until {end}, so a later fault can be the cause"));
+    }
+    when
+}
+
+/// Names the faults behind the anomalies. If one fault explains them all, also says when it was active.
+fn answer_fault(
+    times: &AnomalyTimes<'_>,
+    faults: &[FaultRecord],
+    cluster: &ClusterHistory,
+) -> String {
+    let blamed = times.blamed(faults, cluster);
+    if let [blame] = &blamed[..]
+        && times.unexplained(faults, cluster) == 0
+        && let Some(fault) = faults.iter().find(|fault| fault.id == blame.fault)
+    {
+        // The label of the line already says "fault".
+        let name = wording::fault(fault).replacen("fault ", "", 1);
+        let active = match (fault.in_force, fault.healed) {
+            (Some(from), Some(to)) => format!(", active at {}", units::stretch(from, to)),
+            (Some(from), None) => format!(", active from {}", units::moment(from)),
+            (None, _) => String::new(),
+        };
+        return format!("{name}{active}; sent {}", relative_time(blame, None));
+    }
+    times.attribution(faults, cluster)
+}
+
+/// Names the groups of the anomalous operations, and the moves of their keys.
+fn answer_group(times: &AnomalyTimes<'_>, cluster: &ClusterHistory) -> Option<String> {
+    let mut text = shards::counts(&times.sorted, cluster)?;
+    if let Some(moves) = shards::moves(&times.sorted, cluster) {
+        text.push_str(&format!("\n{moves}"));
+    }
+    Some(text)
+}
+
+/// Names the leaders around the anomalies; in a sharded store, those of the most affected groups.
+fn answer_leader(
+    times: &AnomalyTimes<'_>,
+    history: &History,
+    faults: &[FaultRecord],
+    cluster: &ClusterHistory,
+) -> Option<String> {
+    let invocations = history.operations.iter().map(|operation| operation.invoked.at);
+    let end = invocations.max().unwrap_or_default();
+    if !cluster.groups.is_sharded() {
+        return times.leaders(faults, cluster, end);
+    }
+
+    let mut lines = Vec::new();
+    let by_group = shards::by_group(&times.sorted, cluster);
+    for (group, sorted) in by_group.into_iter().take(shards::NAMED_MAX) {
+        let group_times = AnomalyTimes { sorted, ..*times };
+        if let Some(leaders) = group_times.leaders(faults, cluster, end) {
+            lines.push(format!("in {group}: {leaders}"));
+        }
+    }
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Says whether and when the nodes came to hold the same data.
+fn answer_nodes(
+    times: &AnomalyTimes<'_>,
+    convergence: &Convergence,
+    events: &[EventRecord],
+) -> String {
+    match convergence {
+        Convergence::After { from, at_most, .. } if times.are_lost => {
+            let last_compared = rounds(events).last().map_or(*from, |round| round.began);
+            let agreed = units::duration(*at_most);
+            let waited = units::duration(Micros(last_compared.0 - from.0));
+            format!(
+                "held the same data {agreed} after the heal, and still lacked these writes after {waited}"
+            )
+        }
+        Convergence::After { at_most, .. } => {
+            format!("held the same data {} after the heal", units::duration(*at_most))
+        }
+        Convergence::Never { at_least, differing, of, .. } => {
+            let waited = units::duration(*at_least);
+            let difference = wording::difference(*differing, *of);
+            format!(
+                "did not converge: {waited} after the heal, {difference}\nif the store is only slow, raise `convergence-timeout` in its description"
+            )
+        }
+        Convergence::Unknown { .. } => wording::convergence(Some(convergence), true),
+    }
 }
 
 /// Returns the time of the first anomalous operation that is not a lost write.
@@ -149,8 +202,8 @@ fn first_of_others(history: &History, judgements: &[Judgement]) -> Option<Micros
 
 /// Returns the time at which the last anomalous watch ended.
 fn end_of_watches(history: &History, judgements: &[Judgement]) -> Option<Micros> {
-    let culprits = judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
-    let culprits = culprits.filter_map(|id| history.operations.get(id.0 as usize));
+    let ids = judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
+    let culprits = ids.filter_map(|id| history.operations.get(id.0 as usize));
     let watches = culprits.filter(|culprit| !culprit.op.wait().is_zero());
     watches.filter_map(|watch| Some(watch.completed?.at)).max()
 }
@@ -161,7 +214,7 @@ pub(crate) fn fault<'r>(
     history: &History,
     events: &[EventRecord],
 ) -> Option<&'r FaultRecord> {
-    let times = AnomalyTimes::of(history, &run.judgements, run.expectation.anomaly())?;
+    let times = AnomalyTimes::collect(history, &run.judgements, run.expectation.anomaly())?;
     let cluster = ClusterHistory::of(history.header.nodes, events, &run.faults);
     let most = times.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
     run.faults.iter().find(|fault| fault.id == most.fault)
@@ -170,48 +223,57 @@ pub(crate) fn fault<'r>(
 /// Lists the counts, lost writes first and then by size: `57 of 1 204 acknowledged writes lost and
 /// 3 stale reads`.
 fn found(judgements: &[Judgement]) -> String {
-    let mut found: Vec<_> = wording::found(judgements).into_iter().collect();
-    found.retain(|(_, number)| *number > 0);
-    found.sort_by_key(|(kind, number)| {
-        (*kind != AnomalyKind::LostWrite, std::cmp::Reverse(*number))
+    let mut counts: Vec<_> = wording::found(judgements).into_iter().collect();
+    counts.retain(|(_, number)| *number > 0);
+    counts.sort_by_key(|(kind, number)| (*kind != AnomalyKind::LostWrite, Reverse(*number)));
+
+    let phrases = counts.into_iter().map(|(kind, number)| match kind {
+        AnomalyKind::LostWrite => describe_lost_writes(number, judgements),
+        _ => wording::anomalies(number, kind),
     });
-    // Only the checker `lost-write` knows which lost writes were acknowledged, and only if it could
-    // decide. Other checkers also find lost writes that were merely read.
-    let counter = judgements.iter().find(|judgement| {
-        judgement.checker == AnomalyKind::LostWrite.name() && judgement.verdict != Verdict::Unknown
-    });
-    let acknowledged = counter.and_then(|judgement| judgement.counts.get("acknowledged")).copied();
+    wording::row(&phrases.collect::<Vec<_>>())
+}
+
+/// Formats a number of lost writes, in relation to the acknowledged ones if a checker counted those.
+fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
     // This checker finds one anomaly for each counter, however many adds it lacks.
     let totals = judgements
         .iter()
         .find(|judgement| judgement.checker == sums::NAME && judgement.verdict == Verdict::Fail);
-    let adds =
-        totals.and_then(|totals| totals.counts.get("lost").zip(totals.counts.get("acknowledged")));
-    let counts = found.into_iter().map(|(kind, number)| match (kind, acknowledged) {
-        (AnomalyKind::LostWrite, _) if adds.is_some() => {
-            let (lost, all) = adds.expect("the guard has checked it");
-            let (all, counters) =
-                (units::counted(*all, "acknowledged add"), units::counted(number, "counter"));
-            format!("at least {} of {all} lost in {counters}", units::count(*lost))
-        }
-        (AnomalyKind::LostWrite, Some(_))
-            if counter.is_some_and(|judgement| judgement.found.is_empty()) =>
-        {
-            let writes = units::counted(number, "unacknowledged write");
-            format!("{writes} read and then lost")
-        }
-        (AnomalyKind::LostWrite, Some(all)) if all >= number => {
-            let writes = units::counted(all, "acknowledged write");
-            format!("{} of {writes} lost", units::count(number))
-        }
-        _ => wording::anomalies(number, kind),
+    if let Some(totals) = totals
+        && let Some(&lost) = totals.counts.get("lost")
+        && let Some(&acknowledged) = totals.counts.get("acknowledged")
+    {
+        let all = units::counted(acknowledged, "acknowledged add");
+        let counters = units::counted(number, "counter");
+        return format!("at least {} of {all} lost in {counters}", units::count(lost));
+    }
+
+    // Only the checker `lost-write` knows which lost writes were acknowledged, and only if it could
+    // decide. Other checkers also find lost writes that were merely read.
+    let lost_write = judgements.iter().find(|judgement| {
+        judgement.checker == AnomalyKind::LostWrite.name() && judgement.verdict != Verdict::Unknown
     });
-    wording::row(&counts.collect::<Vec<_>>())
+    if let Some(judgement) = lost_write
+        && let Some(&acknowledged) = judgement.counts.get("acknowledged")
+    {
+        if judgement.found.is_empty() {
+            let writes = units::counted(number, "unacknowledged write");
+            return format!("{writes} read and then lost");
+        }
+        if acknowledged >= number {
+            let writes = units::counted(acknowledged, "acknowledged write");
+            return format!("{} of {writes} lost", units::count(number));
+        }
+    }
+
+    wording::anomalies(number, AnomalyKind::LostWrite)
 }
 
 /// The anomalous operations; only the lost writes, if the counterexample
 /// is a lost write.
 struct AnomalyTimes<'h> {
+    /// Whether the operations are lost writes.
     are_lost: bool,
     /// Whether the times are those of the writes behind divergences, instead of the final reads.
     are_unreplicated: bool,
@@ -220,7 +282,8 @@ struct AnomalyTimes<'h> {
 }
 
 impl<'h> AnomalyTimes<'h> {
-    fn of(
+    /// Returns `None` if no anomalous operation is known.
+    fn collect(
         history: &'h History,
         judgements: &[Judgement],
         expected: Option<AnomalyKind>,
@@ -232,6 +295,7 @@ impl<'h> AnomalyTimes<'h> {
         }
         let kind = main.anomaly.kind;
         let are_lost = kind == AnomalyKind::LostWrite;
+
         let is_eventual =
             history.header.consistency.is_some_and(|level| level.conflicts().is_some());
         if kind == AnomalyKind::Divergence && is_eventual {
@@ -240,18 +304,8 @@ impl<'h> AnomalyTimes<'h> {
                 return Some(AnomalyTimes { are_lost, are_unreplicated: true, sorted });
             }
         }
-        // Only this checker knows which lost writes were acknowledged.
-        let counter = |judgement: &&Judgement| judgement.checker == AnomalyKind::LostWrite.name();
-        let counter = judgements
-            .iter()
-            .filter(counter)
-            .find(|judgement| are_lost && !judgement.culprits.is_empty());
-        let of = counter.map_or(judgements, std::slice::from_ref);
-        let culprits = of.iter().flat_map(|judgement| &judgement.culprits);
-        let culprits = culprits.filter(|(kind, _)| !are_lost || **kind == AnomalyKind::LostWrite);
-        let operation = |id: &OperationId| history.operations.get(id.0 as usize);
-        let mut sorted: Vec<_> = culprits.flat_map(|(_, ids)| ids).filter_map(operation).collect();
-        sorted.sort_by_key(|operation| operation.invoked.at);
+
+        let sorted = sorted_culprits(history, judgements, are_lost);
         (!sorted.is_empty()).then_some(AnomalyTimes { are_lost, are_unreplicated: false, sorted })
     }
 
@@ -264,9 +318,10 @@ impl<'h> AnomalyTimes<'h> {
     }
 
     fn when(&self) -> String {
-        match self.first() == self.last() {
-            true => units::moment(self.first()),
-            false => units::stretch(self.first(), self.last()),
+        if self.first() == self.last() {
+            units::moment(self.first())
+        } else {
+            units::stretch(self.first(), self.last())
         }
     }
 
@@ -282,24 +337,29 @@ impl<'h> AnomalyTimes<'h> {
     /// Names the faults, ordered by the number of operations that are attributed to each.
     fn attribution(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> String {
         let mut blamed = self.blamed(faults, cluster);
-        blamed.sort_by_key(|blame| std::cmp::Reverse(blame.count));
-        let named = blamed.iter().take(FAULTS_MAX).filter_map(|blame| {
-            let fault = faults.iter().find(|fault| fault.id == blame.fault)?;
-            Some(relative_time(blame, Some(&wording::fault(fault))))
-        });
-        let mut named: Vec<String> = named.collect();
+        blamed.sort_by_key(|blame| Reverse(blame.count));
+
+        let mut phrases = Vec::new();
+        for blame in blamed.iter().take(FAULTS_MAX) {
+            if let Some(fault) = faults.iter().find(|fault| fault.id == blame.fault) {
+                phrases.push(relative_time(blame, Some(&wording::fault(fault))));
+            }
+        }
         if blamed.len() > FAULTS_MAX {
-            named.push(units::counted((blamed.len() - FAULTS_MAX) as u64, "more fault"));
+            phrases.push(units::counted((blamed.len() - FAULTS_MAX) as u64, "more fault"));
         }
+
+        if phrases.is_empty() {
+            let had_fault = faults.iter().any(|fault| fault.in_force.is_some());
+            let text = if had_fault { "before any fault" } else { "without any fault" };
+            return text.to_string();
+        }
+
         let unexplained = self.unexplained(faults, cluster);
-        if unexplained > 0 && !named.is_empty() {
-            named.insert(0, format!("{unexplained} of {} before any fault", self.sorted.len()));
+        if unexplained > 0 {
+            phrases.insert(0, format!("{unexplained} of {} before any fault", self.sorted.len()));
         }
-        match (named.is_empty(), faults.iter().any(|fault| fault.in_force.is_some())) {
-            (false, _) => named.join("; "),
-            (true, true) => "before any fault".to_string(),
-            (true, false) => "without any fault".to_string(),
-        }
+        phrases.join("; ")
     }
 
     /// Lists the leaders from the first anomaly until its faults were healed. The end of a term at
@@ -310,15 +370,13 @@ impl<'h> AnomalyTimes<'h> {
         cluster: &ClusterHistory,
         end: Micros,
     ) -> Option<String> {
-        let blamed = self.blamed(faults, cluster);
-        let healed =
-            faults.iter().filter(|fault| blamed.iter().any(|blame| blame.fault == fault.id));
-        let to = healed.filter_map(|fault| fault.healed).max().max(Some(self.last()))?;
-        let cluster = cluster.of_group(cluster.group_of(self.sorted[0]));
-        let terms = cluster.terms();
-        let terms = terms.into_iter().filter(|(_, led)| led.touches(self.first(), to));
-        let terms: Vec<_> = cluster.last_leader(self.first()).into_iter().chain(terms).collect();
-        let phrases = terms.iter().map(|(node, led)| {
+        let terms = self.terms(faults, cluster);
+        if terms.is_empty() {
+            return None;
+        }
+
+        let mut phrases = Vec::new();
+        for (node, led) in &terms {
             let mut text = node.to_string();
             if led.from > self.first() || (led.to >= end && terms.len() > 1) {
                 text.push_str(&format!(" from {}", units::moment(led.from)));
@@ -326,32 +384,68 @@ impl<'h> AnomalyTimes<'h> {
             if led.to < end {
                 text.push_str(&format!(" until {}", units::moment(led.to)));
             }
-            text
-        });
-        let phrases: Vec<String> = phrases.collect();
-        let two = terms.windows(2).any(|pair| pair[1].1.from < pair[0].1.to);
-        let two = if two { "; two nodes led at once" } else { "" };
-        (!phrases.is_empty()).then(|| format!("{}{two}", phrases.join(", ")))
+            phrases.push(text);
+        }
+
+        let mut text = phrases.join(", ");
+        let intervals: Vec<Window> = terms.iter().map(|(_, led)| *led).collect();
+        if intervals.windows(2).any(|pair| pair[1].from < pair[0].to) {
+            text.push_str("; two nodes led at once");
+        }
+        Some(text)
     }
+
+    /// Returns the leaders' terms from the first anomaly until its faults were healed, ordered by start.
+    /// If no node led at the first anomaly, they begin with the last term before it.
+    fn terms(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> Vec<(NodeId, Window)> {
+        let blamed = self.blamed(faults, cluster);
+        let is_blamed = |fault: &&FaultRecord| blamed.iter().any(|blame| blame.fault == fault.id);
+        let heals = faults.iter().filter(is_blamed).filter_map(|fault| fault.healed);
+        let to = heals.fold(self.last(), Micros::max);
+
+        let roles = cluster.of_group(cluster.group_of(self.sorted[0]));
+        let during = roles.terms().into_iter().filter(|(_, led)| led.touches(self.first(), to));
+        roles.last_leader(self.first()).into_iter().chain(during).collect()
+    }
+}
+
+/// Returns the operations that the checkers blame for anomalies, ordered by invocation.
+fn sorted_culprits<'h>(
+    history: &'h History,
+    judgements: &[Judgement],
+    only_lost_writes: bool,
+) -> Vec<&'h Operation> {
+    // Only this checker knows which lost writes were acknowledged.
+    let lost_write = judgements.iter().find(|judgement| {
+        judgement.checker == AnomalyKind::LostWrite.name() && !judgement.culprits.is_empty()
+    });
+    let relevant = match lost_write {
+        Some(judgement) if only_lost_writes => std::slice::from_ref(judgement),
+        _ => judgements,
+    };
+
+    let mut culprits: Vec<&Operation> = Vec::new();
+    for (kind, ids) in relevant.iter().flat_map(|judgement| &judgement.culprits) {
+        if !only_lost_writes || *kind == AnomalyKind::LostWrite {
+            culprits.extend(ids.iter().filter_map(|id| history.operations.get(id.0 as usize)));
+        }
+    }
+    culprits.sort_by_key(|operation| operation.invoked.at);
+    culprits
 }
 
 /// Returns the writes whose values only one side of a divergence holds.
 fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Operation> {
-    let held = |read: &OperationId| -> Option<BTreeSet<Value>> {
-        match history.operations.get(read.0 as usize)?.reply()? {
-            Reply::Read(value) => Some(value.iter().copied().collect()),
-            Reply::Listed(values) => Some(values.iter().copied().collect()),
-            Reply::Siblings(siblings) => Some(siblings.values.clone()),
-            _ => None,
-        }
-    };
-    let mut differing = BTreeSet::new();
+    let mut differing: BTreeSet<Value> = BTreeSet::new();
     let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
     for anomaly in anomalies.filter(|anomaly| anomaly.kind == AnomalyKind::Divergence) {
-        if let [one, other] = &anomaly.operations.iter().filter_map(held).collect::<Vec<_>>()[..] {
-            differing.extend(one ^ other);
+        let sides: Vec<_> =
+            anomaly.operations.iter().filter_map(|read| values_read(history, *read)).collect();
+        if let [left, right] = &sides[..] {
+            differing.extend(left.symmetric_difference(right));
         }
     }
+
     // A workload writes each value once.
     let writes = history.operations.iter().filter(|write| match &write.op {
         Op::Write { value, .. }
@@ -364,26 +458,39 @@ fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Ve
     writes
 }
 
+/// Returns the values in the reply of a successful read.
+fn values_read(history: &History, read: OperationId) -> Option<BTreeSet<Value>> {
+    match history.operations.get(read.0 as usize)?.reply()? {
+        Reply::Read(value) => Some(value.iter().copied().collect()),
+        Reply::Listed(values) => Some(values.iter().copied().collect()),
+        Reply::Siblings(siblings) => Some(siblings.values.clone()),
+        _ => None,
+    }
+}
+
 /// Places operations relative to a fault: `during fault 1 (kill of n1) and up to 1.49 s after its
 /// heal`. Without `name` the fault is called "it".
 fn relative_time(blame: &Blame, name: Option<&str>) -> String {
-    let up_to = if blame.count > 1 { "up to " } else { "" };
-    let before = blame.before.map(|time| format!("{up_to}{} before", units::duration(time)));
-    let after = blame.after.map(|time| format!("{up_to}{} after", units::duration(time)));
     let fault = name.unwrap_or("it");
-    match (blame.during, before, after) {
-        (true, None, None) => format!("during {fault}"),
-        (true, Some(before), None) => format!("during {fault} and {before} it"),
-        (true, None, Some(after)) => format!("during {fault} and {after} its heal"),
-        (_, Some(_), Some(_)) => {
-            let [before, after] = [blame.before, blame.after].map(Option::unwrap_or_default);
-            let (before, after) = (units::duration(before), units::duration(after));
-            format!("from {before} before {fault} to {after} after its heal")
+    let up_to = if blame.count > 1 { "up to " } else { "" };
+    let before = |time: Micros| format!("{up_to}{} before", units::duration(time));
+    let after = |time: Micros| format!("{up_to}{} after", units::duration(time));
+
+    match (blame.before, blame.after) {
+        (Some(earliest), Some(latest)) => {
+            let earliest = units::duration(earliest);
+            let latest = units::duration(latest);
+            format!("from {earliest} before {fault} to {latest} after its heal")
         }
-        (false, Some(before), None) => format!("{before} {fault}"),
-        (false, None, after) => {
+        (None, None) if blame.during => format!("during {fault}"),
+        (Some(time), None) if blame.during => format!("during {fault} and {} it", before(time)),
+        (None, Some(time)) if blame.during => {
+            format!("during {fault} and {} its heal", after(time))
+        }
+        (Some(time), None) => format!("{} {fault}", before(time)),
+        (None, time) => {
             let heal = name.map_or("its heal".to_string(), |name| format!("the heal of {name}"));
-            format!("{} {heal}", after.unwrap_or_default())
+            format!("{} {heal}", time.map(after).unwrap_or_default())
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::units;
 
 /// Formats a number of anomalies: `57 lost writes`.
 pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
-    let (one, many) = match kind {
+    let (singular, plural) = match kind {
         AnomalyKind::LostWrite => ("lost write", "lost writes"),
         AnomalyKind::StaleRead => ("stale read", "stale reads"),
         AnomalyKind::FlipFlop => ("flip-flop", "flip-flops"),
@@ -76,7 +76,7 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
         AnomalyKind::TokenOrder => ("token out of order", "tokens out of order"),
         AnomalyKind::StaleToken => ("write with a stale token", "writes with a stale token"),
     };
-    if number == 1 { format!("1 {one}") } else { format!("{} {many}", units::count(number)) }
+    if number == 1 { format!("1 {singular}") } else { format!("{} {plural}", units::count(number)) }
 }
 
 /// Counts the anomalies of each kind. Two checkers may find the same ones, so the count is the
@@ -88,6 +88,7 @@ pub(crate) fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
         let most: &mut u64 = found.entry(*kind).or_default();
         *most = (*most).max(*number);
     }
+
     for (kind, number) in &mut found {
         let own = judgements.iter().find(|judgement| judgement.checker == kind.name());
         if let Some(own) = own.and_then(|own| own.found.get(kind)).filter(|own| **own > 0) {
@@ -99,17 +100,21 @@ pub(crate) fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
 
 /// Formats a fault for a sentence: `fault 2 (partition of the leader n3)`.
 pub fn fault(fault: &FaultRecord) -> String {
-    let victims = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
-        true => match groups_led(fault, *node) {
-            Some(groups) => format!("the leader {node} of {groups}"),
-            None => format!("the leader {node}"),
-        },
-        false => process_name(&fault.sidecars, *node),
-    });
-    let victims: Vec<String> = victims.collect();
+    let victims: Vec<String> = fault.victims.iter().map(|node| victim(fault, *node)).collect();
     match &victims[..] {
         [] => format!("fault {} ({})", fault.id.0, fault.kind),
         _ => format!("fault {} ({} of {})", fault.id.0, fault.kind, row(&victims)),
+    }
+}
+
+/// Formats a victim of a fault: `n1`, `the leader n3`, or `the leader n3 of g1`.
+fn victim(fault: &FaultRecord, node: NodeId) -> String {
+    if !fault.leaders.contains(&node) {
+        return process_name(&fault.sidecars, node);
+    }
+    match groups_led(fault, node) {
+        Some(groups) => format!("the leader {node} of {groups}"),
+        None => format!("the leader {node}"),
     }
 }
 
@@ -137,7 +142,7 @@ pub(crate) fn still_held(held: &BTreeMap<NodeId, u64>) -> String {
 pub(crate) fn row(items: &[String]) -> String {
     match items {
         [] => String::new(),
-        [one] => one.clone(),
+        [only] => only.clone(),
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_workloads::history::History;
+use splitbrain_workloads::history::{History, Operation};
 use splitbrain_workloads::operation::{NodeId, Outcome};
 
 use super::Window;
@@ -27,6 +27,12 @@ impl Availability {
     pub fn share(self) -> Option<f64> {
         (self.asked > 0).then(|| self.ok as f64 / self.asked as f64)
     }
+
+    /// Counts one requested operation.
+    fn count(&mut self, operation: &Operation) {
+        self.asked += 1;
+        self.ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
+    }
 }
 
 /// Measures the availability during the load.
@@ -34,8 +40,7 @@ pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
     let mut availability = Availability::default();
     for operation in &history.operations {
         if !operation.is_final && load.contains(operation.invoked.at) {
-            availability.asked += 1;
-            availability.ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
+            availability.count(operation);
         }
     }
     availability.asked += shed;
@@ -50,16 +55,16 @@ pub fn percent_outside_faults(
     load: Window,
     faults: &[FaultRecord],
 ) -> Option<u8> {
-    let faults: Vec<Window> = faults.iter().filter_map(Window::of_fault).collect();
+    let faults: Vec<Window> = faults.iter().filter_map(Window::from_fault).collect();
     let is_outside = |at| load.contains(at) && !faults.iter().any(|fault| fault.contains(at));
-    let (mut ok, mut asked) = (0_u64, 0);
+
+    let mut outside = Availability::default();
     for operation in &history.operations {
         if !operation.is_final && is_outside(operation.invoked.at) {
-            asked += 1;
-            ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
+            outside.count(operation);
         }
     }
-    (100 * ok).checked_div(asked).map(|percent| percent as u8)
+    (100 * outside.ok).checked_div(outside.asked).map(|percent| percent as u8)
 }
 
 /// Measures the availability of each node. Shed arrivals belong to no node, and are left out.
@@ -67,9 +72,7 @@ pub fn by_node(history: &History) -> BTreeMap<NodeId, Availability> {
     let mut nodes = BTreeMap::<NodeId, Availability>::new();
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {
         let Some(node) = operation.first_node() else { continue };
-        let availability = nodes.entry(node).or_default();
-        availability.asked += 1;
-        availability.ok += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
+        nodes.entry(node).or_default().count(operation);
     }
     nodes
 }

@@ -68,27 +68,39 @@ static UNKNOWN: ClusterHistory = ClusterHistory {
 impl ClusterHistory {
     /// Reconstructs the states of `nodes` nodes from the events and faults of a run.
     pub fn of(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> ClusterHistory {
-        let of_nodes = |group, nodes: Vec<NodeId>| {
-            let changes = |node| (node, changes_of(node, group, events, faults));
-            let changes = nodes.into_iter().map(changes).collect();
-            let cluster = ClusterHistory { changes, ..UNKNOWN.clone() };
-            ClusterHistory { split_brains: cluster.find_split_brains(), ..cluster }
-        };
         let groups = Groups::of(events);
-        let by_group = groups.all().into_iter();
-        let by_group =
-            by_group.map(|(group, nodes)| (group, of_nodes(group, Vec::from_iter(nodes))));
-        let whole = of_nodes(GroupId::DEFAULT, NodeId::first(nodes).collect());
-        ClusterHistory { by_group: by_group.collect(), groups, ..whole }
+        let mut by_group = BTreeMap::new();
+        for (group, members) in groups.all() {
+            by_group.insert(group, ClusterHistory::for_group(group, members, events, faults));
+        }
+
+        let whole =
+            ClusterHistory::for_group(GroupId::DEFAULT, NodeId::first(nodes), events, faults);
+        ClusterHistory { by_group, groups, ..whole }
+    }
+
+    /// Reconstructs the states of `members`, with their roles in `group`.
+    fn for_group(
+        group: GroupId,
+        members: impl IntoIterator<Item = NodeId>,
+        events: &[EventRecord],
+        faults: &[FaultRecord],
+    ) -> ClusterHistory {
+        let mut cluster = UNKNOWN.clone();
+        for node in members {
+            cluster.changes.insert(node, replay_states(node, group, events, faults));
+        }
+        cluster.split_brains = cluster.find_split_brains();
+        cluster
     }
 
     /// Returns the history of the nodes of one group, with their roles in it; an empty one if the group
     /// is unknown. A store that is not sharded has only its own history.
     pub fn of_group(&self, group: Option<GroupId>) -> &ClusterHistory {
-        match self.groups.is_sharded() {
-            true => group.and_then(|group| self.by_group.get(&group)).unwrap_or(&UNKNOWN),
-            false => self,
+        if !self.groups.is_sharded() {
+            return self;
         }
+        group.and_then(|group| self.by_group.get(&group)).unwrap_or(&UNKNOWN)
     }
 
     /// Returns the group that owned the first key of an operation.
@@ -106,9 +118,14 @@ impl ClusterHistory {
         self.changes.keys().copied()
     }
 
+    /// Returns the state changes of a node, ordered by time; none if the node is unknown.
+    fn changes_of(&self, node: NodeId) -> &[(Micros, NodeState)] {
+        self.changes.get(&node).map_or(&[][..], Vec::as_slice)
+    }
+
     /// Returns the state of `node` at time `at`.
     pub fn at(&self, node: NodeId, at: Micros) -> NodeState {
-        let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
+        let changes = self.changes_of(node);
         let before = changes.partition_point(|(moment, _)| *moment <= at);
         before.checked_sub(1).map_or(NodeState::Unknown, |last| changes[last].1)
     }
@@ -128,18 +145,17 @@ impl ClusterHistory {
         let mut moments: Vec<Micros> = changes.map(|(moment, _)| *moment).collect();
         moments.sort_unstable();
         moments.dedup();
+
         let mut split_brains = Vec::new();
         let mut since = None;
         for at in moments {
-            match (self.leaders(at).len() > 1, since) {
-                (true, None) => since = Some(at),
-                (false, Some(from)) => {
-                    split_brains.push(Window { from, to: at });
-                    since = None;
-                }
-                _ => {}
+            if self.leaders(at).len() > 1 {
+                since.get_or_insert(at);
+            } else if let Some(from) = since.take() {
+                split_brains.push(Window { from, to: at });
             }
         }
+
         split_brains.extend(since.map(|from| Window { from, to: Micros(u64::MAX) }));
         split_brains
     }
@@ -166,8 +182,11 @@ impl ClusterHistory {
     /// Returns the last leader before `at` and its interval. Returns `None` if there is a leader at
     /// `at`, or there was none before.
     pub fn last_leader(&self, at: Micros) -> Option<(NodeId, Window)> {
+        if !self.leaders(at).is_empty() {
+            return None;
+        }
         let before = self.terms().into_iter().filter(|(_, led)| led.to <= at);
-        before.max_by_key(|(_, led)| led.to).filter(|_| self.leaders(at).is_empty())
+        before.max_by_key(|(_, led)| led.to)
     }
 
     /// Returns the first node that became a leader after `at`, and when.
@@ -182,19 +201,24 @@ impl ClusterHistory {
 
     /// Whether a node led at any moment up to `at`.
     pub fn led_before(&self, node: NodeId, at: Micros) -> bool {
-        let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
+        let changes = self.changes_of(node);
         changes.iter().take_while(|(moment, _)| *moment <= at).any(|(_, state)| state.leads())
     }
 
     /// Returns the intervals within `window` in which `node` was a leader.
     pub fn led_in(&self, node: NodeId, window: Window) -> Vec<(Window, NodeState)> {
-        let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
+        let changes = self.changes_of(node);
+        // Each state lasts until the next change.
         let ends = changes.iter().skip(1).map(|(moment, _)| *moment).chain([window.to]);
-        let stretches = changes.iter().zip(ends).filter(|((_, state), _)| state.leads());
-        let clipped = stretches.map(|((from, state), to)| {
-            (Window { from: (*from).max(window.from), to: to.min(window.to) }, *state)
-        });
-        clipped.filter(|(stretch, _)| stretch.from < stretch.to).collect()
+
+        let mut intervals = Vec::new();
+        for (&(from, state), to) in changes.iter().zip(ends) {
+            let clipped = Window { from: from.max(window.from), to: to.min(window.to) };
+            if state.leads() && clipped.from < clipped.to {
+                intervals.push((clipped, state));
+            }
+        }
+        intervals
     }
 
     /// Returns the first time after `at` at which `node` was not a leader.
@@ -206,15 +230,18 @@ impl ClusterHistory {
 
     /// Returns the state in which `node` spent most of `window`. The last state wins a tie.
     pub fn mostly(&self, node: NodeId, window: Window) -> NodeState {
-        let changes = self.changes.get(&node).map_or(&[][..], Vec::as_slice);
+        let changes = self.changes_of(node);
         let mut spent: BTreeMap<NodeState, u64> = BTreeMap::new();
-        let (mut since, mut state) = (window.from, self.at(node, window.from));
+        let mut since = window.from;
+        let mut state = self.at(node, window.from);
         let within = changes.iter().filter(|(at, _)| window.from < *at && *at < window.to);
         for (at, next) in within {
             *spent.entry(state).or_default() += at.0 - since.0;
-            (since, state) = (*at, *next);
+            since = *at;
+            state = *next;
         }
         *spent.entry(state).or_default() += window.to.0.saturating_sub(since.0);
+
         let longest = spent.values().copied().max().unwrap_or(0);
         if spent.get(&state) == Some(&longest) {
             return state;
@@ -224,14 +251,38 @@ impl ClusterHistory {
 }
 
 /// The facts that determine a node's state, while the events are replayed.
+#[derive(Default)]
 struct NodeFacts {
+    /// Whether its process exists; `None` before its first start or exit.
     up: Option<bool>,
+    /// Whether its process is paused.
     stopped: bool,
+    /// The role that its current process last reported.
     role: Option<Role>,
+    /// The number of active faults that cut its links.
     cuts: u32,
 }
 
 impl NodeFacts {
+    fn apply(&mut self, change: &Change<'_>) {
+        match change {
+            Change::Process(ProcessChange::Started) => self.reset_process(true),
+            Change::Process(ProcessChange::Exited { .. }) => self.reset_process(false),
+            Change::Process(ProcessChange::Stopped) => self.stopped = true,
+            Change::Process(ProcessChange::Continued) => self.stopped = false,
+            Change::Role(role) => self.role = Some(*role),
+            Change::CutBegins => self.cuts += 1,
+            Change::CutEnds => self.cuts = self.cuts.saturating_sub(1),
+        }
+    }
+
+    /// Notes a start or an exit. A restarted node has no role until it reports one.
+    fn reset_process(&mut self, is_up: bool) {
+        self.up = Some(is_up);
+        self.stopped = false;
+        self.role = None;
+    }
+
     fn state(&self) -> NodeState {
         match (self.up, self.stopped, self.role) {
             (Some(false), _, _) => NodeState::Down,
@@ -256,43 +307,17 @@ enum Change<'a> {
     CutEnds,
 }
 
-fn changes_of(
+/// Returns each new state of a node in a group, ordered by time.
+fn replay_states(
     node: NodeId,
     group: GroupId,
     events: &[EventRecord],
     faults: &[FaultRecord],
 ) -> Vec<(Micros, NodeState)> {
-    let mut changes: Vec<(Micros, Change<'_>)> = Vec::new();
-    for record in events {
-        match &record.event {
-            Event::Process { node: subject, change, .. } if *subject == node => {
-                changes.push((record.us, Change::Process(change)));
-            }
-            event => {
-                let role = role_in(group, event).filter(|(subject, _)| *subject == node);
-                changes.extend(role.map(|(_, role)| (record.us, Change::Role(role))));
-            }
-        }
-    }
-    // Ignore cuts without evidence of an effect.
-    let had_effect = |fault: &&FaultRecord| fault.took_effect();
-    let is_cut = |fault: &&FaultRecord| {
-        !fault.links.is_empty() && matches!(fault.on_links, OnLinks::Cut | OnLinks::CutByTurns)
-    };
-    let cuts = faults.iter().filter(is_cut).filter(had_effect);
-    for fault in cuts.filter(|fault| fault.victims.contains(&node)) {
-        if let Some(from) = fault.in_force {
-            changes.push((from, Change::CutBegins));
-            // A cut that was never healed lasts to the end of the run.
-            changes.extend(fault.healed.map(|to| (to, Change::CutEnds)));
-        }
-    }
-    changes.sort_by_key(|(at, _)| *at);
-
-    let mut facts = NodeFacts { up: None, stopped: false, role: None, cuts: 0 };
+    let mut facts = NodeFacts::default();
     let mut states: Vec<(Micros, NodeState)> = Vec::new();
-    for (at, change) in changes {
-        apply(&mut facts, &change);
+    for (at, change) in collect_changes(node, group, events, faults) {
+        facts.apply(&change);
         if states.last().map(|(_, state)| *state) != Some(facts.state()) {
             states.push((at, facts.state()));
         }
@@ -300,21 +325,43 @@ fn changes_of(
     states
 }
 
-fn apply(facts: &mut NodeFacts, change: &Change<'_>) {
-    match change {
-        Change::Process(ProcessChange::Started) => {
-            // A restarted node has no role until it reports one.
-            (facts.up, facts.stopped, facts.role) = (Some(true), false, None);
+/// Collects the changes of a node's process, of its role in a group, and of its links, ordered by time.
+fn collect_changes<'e>(
+    node: NodeId,
+    group: GroupId,
+    events: &'e [EventRecord],
+    faults: &[FaultRecord],
+) -> Vec<(Micros, Change<'e>)> {
+    let mut changes = Vec::new();
+    for record in events {
+        if let Event::Process { node: subject, change, .. } = &record.event
+            && *subject == node
+        {
+            changes.push((record.us, Change::Process(change)));
+        } else if let Some((subject, role)) = role_in(group, &record.event)
+            && subject == node
+        {
+            changes.push((record.us, Change::Role(role)));
         }
-        Change::Process(ProcessChange::Exited { .. }) => {
-            (facts.up, facts.stopped, facts.role) = (Some(false), false, None);
-        }
-        Change::Process(ProcessChange::Stopped) => facts.stopped = true,
-        Change::Process(ProcessChange::Continued) => facts.stopped = false,
-        Change::Role(role) => facts.role = Some(*role),
-        Change::CutBegins => facts.cuts += 1,
-        Change::CutEnds => facts.cuts = facts.cuts.saturating_sub(1),
     }
+
+    for fault in faults.iter().filter(|fault| cuts_links_of(fault, node)) {
+        if let Some(from) = fault.in_force {
+            changes.push((from, Change::CutBegins));
+            // A cut that was never healed lasts to the end of the run.
+            changes.extend(fault.healed.map(|to| (to, Change::CutEnds)));
+        }
+    }
+
+    changes.sort_by_key(|(at, _)| *at);
+    changes
+}
+
+/// Returns whether a fault cut links of its victim `node`. Cuts without evidence of an effect are ignored.
+fn cuts_links_of(fault: &FaultRecord, node: NodeId) -> bool {
+    let is_cut =
+        !fault.links.is_empty() && matches!(fault.on_links, OnLinks::Cut | OnLinks::CutByTurns);
+    is_cut && fault.took_effect() && fault.victims.contains(&node)
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 
 use splitbrain_workloads::history::Micros;
 
+use super::Window;
 use crate::record::{Convergence, Event, EventRecord, Phase, ReplicaComparison};
 
 /// The shortest time for which an agreement must last.
@@ -25,30 +26,46 @@ pub struct Agreement {
 
 /// Returns the agreement with which `rounds` end, if there is one. `from` is the time of the heal.
 pub fn agreement(from: Micros, rounds: &[ReplicaComparison]) -> Option<Agreement> {
-    let equal = rounds.iter().rposition(|round| round.differing > 0).map_or(0, |index| index + 1);
-    let unchanged = rounds.iter().rposition(|round| round.changed).unwrap_or(0);
-    let mut complete =
-        rounds[equal.max(unchanged)..].iter().filter(|round| round.silent.is_empty());
+    let equal_since =
+        rounds.iter().rposition(|round| round.differing > 0).map_or(0, |index| index + 1);
+    let unchanged_since = rounds.iter().rposition(|round| round.changed).unwrap_or(0);
+    let agreeing = &rounds[equal_since.max(unchanged_since)..];
+
+    // Only a round in which every node answered shows an agreement.
+    let mut complete = agreeing.iter().filter(|round| round.silent.is_empty());
     let first = complete.next()?;
-    let changes = rounds.iter().filter(|round| round.changed).map(|round| round.began);
-    let changes: Vec<Micros> = [from].into_iter().chain(changes).collect();
-    let pauses = changes.windows(2).map(|pair| pair[1].0.saturating_sub(pair[0].0));
-    let quiet = pauses.fold(QUIET_MIN.0, u64::max);
-    let is_stable = complete.next_back().is_some_and(|last| last.began.0 >= first.ended.0 + quiet);
+
+    let quiet = required_quiet(from, rounds);
+    let is_stable =
+        complete.next_back().is_some_and(|last| last.began.0 >= first.ended.0 + quiet.0);
     Some(Agreement { since: first.ended, is_stable })
 }
 
+/// Returns how long an agreement must last: the longest pause before a change since the heal at `from`,
+/// and at least [`QUIET_MIN`].
+fn required_quiet(from: Micros, rounds: &[ReplicaComparison]) -> Micros {
+    let mut quiet = QUIET_MIN;
+    let mut previous = from;
+    for round in rounds.iter().filter(|round| round.changed) {
+        quiet = quiet.max(Window { from: previous, to: round.began }.length());
+        previous = round.began;
+    }
+    quiet
+}
+
 /// Measures the convergence of a run; `None` if the nodes were not compared to the end.
-pub fn of(events: &[EventRecord]) -> Option<Convergence> {
+pub fn measure(events: &[EventRecord]) -> Option<Convergence> {
     let reached = |phase| events.iter().find(|record| record.event == Event::Phase(phase));
     let from = reached(Phase::FinalReads).and(reached(Phase::Quiesce))?.us;
     let rounds: Vec<_> = rounds(events).filter(|round| round.began >= from).cloned().collect();
     let last = rounds.last()?;
+
     let since_heal = |at: Micros| Micros(at.0.saturating_sub(from.0));
     // A change happened after the round before the one that saw it.
     let changed = rounds.windows(2).filter(|pair| pair[1].changed).map(|pair| &pair[0]);
     let unfinished = rounds.iter().filter(|round| round.differing > 0).chain(changed);
     let at_least = since_heal(unfinished.map(|round| round.began).max().unwrap_or(from));
+
     Some(match agreement(from, &rounds) {
         Some(Agreement { since, is_stable: true }) => {
             Convergence::After { from, at_least, at_most: since_heal(since) }
@@ -88,7 +105,7 @@ mod tests {
         let phases = [Phase::Quiesce, Phase::FinalReads].map(Event::Phase);
         let events = (0..).zip(rounds.chars()).map(round).chain(phases);
         let events: Vec<_> = events.map(|event| EventRecord { us: Micros(0), event }).collect();
-        match of(&events) {
+        match measure(&events) {
             Some(Convergence::After { at_least, at_most, .. }) => {
                 format!("{} to {}", at_least.as_secs_f64(), at_most.as_secs_f64())
             }

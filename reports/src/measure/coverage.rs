@@ -9,6 +9,7 @@ use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::{NodeId, OpKind, Outcome, Reply};
 
 use super::Window;
+use super::recovery::ended_at;
 use crate::record::FaultRecord;
 
 /// Counts of the successful operations of a run.
@@ -31,9 +32,11 @@ impl Coverage {
     pub fn of(history: &History) -> Coverage {
         let nodes = history.header.client_nodes().map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
+
         for operation in history.operations.iter().filter(|operation| !operation.is_final) {
             let is_swap = operation.op.kind() == OpKind::CompareAndSet;
             coverage.mismatches += u64::from(is_swap && operation.outcome.is_unmet_condition());
+
             let Outcome::Ok(reply) = &operation.outcome else { continue };
             *coverage.ok_by_kind.entry(operation.op.kind()).or_default() += 1;
             for node in operation.nodes() {
@@ -64,19 +67,19 @@ pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<Nod
     };
     let window = Window { from, to: to.unwrap_or(Micros(u64::MAX)) };
 
-    let served: Vec<NodeId> = history.header.client_nodes().collect();
-    let mut asked: BTreeMap<NodeId, u64> = fault.victims.iter().map(|node| (*node, 0)).collect();
+    let client_nodes: Vec<NodeId> = history.header.client_nodes().collect();
+    let mut counts: BTreeMap<NodeId, u64> = fault.victims.iter().map(|node| (*node, 0)).collect();
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {
-        let ended = operation.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);
-        if window.touches(operation.invoked.at, ended) {
-            let is_asked = |node: NodeId| {
-                operation.nodes().any(|asked| asked == node) || !served.contains(&node)
-            };
-            let asked = asked.iter_mut().filter(|(node, _)| is_asked(**node));
-            asked.for_each(|(_, count)| *count += 1);
+        if !window.touches(operation.invoked.at, ended_at(operation)) {
+            continue;
+        }
+        for (victim, count) in &mut counts {
+            if operation.nodes().any(|node| node == *victim) || !client_nodes.contains(victim) {
+                *count += 1;
+            }
         }
     }
-    asked
+    counts
 }
 
 /// How many operations of the load succeeded within a window.

@@ -74,25 +74,30 @@ pub fn noticed(history: &History, began: Micros) -> Option<String> {
         acknowledgements.split_at(acknowledgements.partition_point(|(at, _)| *at < began));
     let writers: BTreeSet<NodeId> = before.iter().filter_map(|(_, node)| *node).collect();
 
-    if let Some(node) =
-        after.iter().filter_map(|(_, node)| *node).find(|node| !writers.contains(node))
-    {
+    let mut later_writers = after.iter().filter_map(|(_, node)| *node);
+    if let Some(node) = later_writers.find(|node| !writers.contains(node)) {
         return Some(format!("{node} began to acknowledge writes"));
     }
 
-    // Errors prove nothing if they also occur without the failover.
-    let errors = load(history).filter(|operation| {
-        let is_error = !matches!(operation.outcome, Outcome::Ok(_));
-        is_error && operation.node.is_some_and(|node| writers.contains(&node))
-    });
-    let (earlier, later): (Vec<_>, Vec<_>) =
-        errors.partition(|error| error.completed.is_some_and(|completed| completed.at < began));
-    let is_new = |error: &&&Operation| earlier.iter().all(|old| old.outcome != error.outcome);
-    let new = later.iter().filter(is_new).count() as u64;
-    if new > 0 {
-        return Some(format!("{} did not succeed", units::counted(new, "operation")));
+    let errors = count_new_errors(history, &writers, began);
+    if errors > 0 {
+        return Some(format!("{} did not succeed", units::counted(errors, "operation")));
     }
 
     let (WriteGap::Ended(gap) | WriteGap::Open(gap)) = longest_write_gap(history, began);
     (gap >= NOTICED_GAP).then(|| format!("no write was acknowledged for {}", units::duration(gap)))
+}
+
+/// Counts the operations at `writers` that ended with an error which did not occur there before `began`.
+/// Errors prove nothing if they also occur without the failover.
+fn count_new_errors(history: &History, writers: &BTreeSet<NodeId>, began: Micros) -> u64 {
+    let errors = load(history).filter(|operation| {
+        let is_error = !matches!(operation.outcome, Outcome::Ok(_));
+        is_error && operation.node.is_some_and(|node| writers.contains(&node))
+    });
+    let (earlier, later): (Vec<&Operation>, Vec<&Operation>) =
+        errors.partition(|error| error.completed.is_some_and(|completed| completed.at < began));
+
+    let is_new = |error: &&Operation| earlier.iter().all(|old| old.outcome != error.outcome);
+    later.into_iter().filter(is_new).count() as u64
 }

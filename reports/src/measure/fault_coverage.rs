@@ -18,7 +18,7 @@ use splitbrain_workloads::history::Micros;
 
 use super::cluster::{ClusterHistory, NodeState};
 use crate::record::{
-    ClusterState, CoverageCell, CoverageRecord, Effect, EventRecord, FaultRecord, VictimRole,
+    ClusterState, CoverageCell, CoverageRecord, EventRecord, FaultRecord, VictimRole,
 };
 
 /// A fault that took effect, with the roles of its victims and the state of the cluster.
@@ -38,29 +38,32 @@ pub struct Hit {
 pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<Hit> {
     // Leave out the faults, because a node that is cut off still has a role.
     let cluster = ClusterHistory::of(nodes, events, &[]);
-    let hit = |fault: &FaultRecord| {
-        let requested = fault.requested.filter(|_| matches!(fault.effect, Effect::Seen(_)))?;
-        // An event in the same microsecond may have been caused by this fault.
-        let at = Micros(requested.0.saturating_sub(1));
-        // A follower that was chosen in one group may lead another.
-        let roles = if fault.group.is_some() { cluster.of_group(fault.group) } else { &cluster };
-        Some(Hit {
-            fault: fault.kind.clone(),
-            form: fault.form.clone(),
-            victims: fault
-                .victims
-                .iter()
-                .map(|node| {
-                    role(
-                        if roles.nodes().any(|member| member == *node) { roles } else { &cluster }
-                            .at(*node, at),
-                    )
-                })
-                .collect(),
-            cluster: states(&cluster, faults, fault, at),
-        })
-    };
-    faults.iter().filter_map(hit).collect()
+    faults.iter().filter_map(|fault| find_hit(fault, faults, &cluster)).collect()
+}
+
+/// Returns the circumstances of `fault`, which is one of `faults`; `None` unless it took effect.
+fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistory) -> Option<Hit> {
+    if !fault.took_effect() {
+        return None;
+    }
+    // An event in the same microsecond may have been caused by this fault.
+    let at = Micros(fault.requested?.0.saturating_sub(1));
+
+    // A follower that was chosen in one group may lead another.
+    let group = if fault.group.is_some() { cluster.of_group(fault.group) } else { cluster };
+    let mut victims = BTreeSet::new();
+    for &victim in &fault.victims {
+        let is_member = group.nodes().any(|member| member == victim);
+        let roles = if is_member { group } else { cluster };
+        victims.insert(role(roles.at(victim, at)));
+    }
+
+    Some(Hit {
+        fault: fault.kind.clone(),
+        form: fault.form.clone(),
+        victims,
+        cluster: states(cluster, faults, fault, at),
+    })
 }
 
 /// Counts the hits of a run for each kind and form of fault.
@@ -69,27 +72,34 @@ pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
     for fault in faults {
         *planned.entry((&fault.kind, &fault.form)).or_default() += 1;
     }
-    let record = |((kind, form), planned): ((&str, &str), u64)| {
-        let matching = || hits.iter().filter(|hit| hit.fault == kind && hit.form == form);
-        let cells = VictimRole::ALL
-            .into_iter()
-            .flat_map(|victim| ClusterState::ALL.into_iter().map(move |cluster| (victim, cluster)));
-        let cell = |(victim, cluster)| CoverageCell {
-            victim,
-            cluster,
-            count: matching()
-                .filter(|hit| hit.victims.contains(&victim) && hit.cluster.contains(&cluster))
-                .count() as u64,
-        };
-        CoverageRecord {
+
+    let mut records = Vec::new();
+    for ((kind, form), planned) in planned {
+        let matching: Vec<&Hit> =
+            hits.iter().filter(|hit| hit.fault == kind && hit.form == form).collect();
+        records.push(CoverageRecord {
             fault: kind.to_string(),
             form: form.to_string(),
             planned,
-            seen: matching().count() as u64,
-            cells: cells.map(cell).collect(),
+            seen: matching.len() as u64,
+            cells: count_cells(&matching),
+        });
+    }
+    records
+}
+
+/// Counts hits for every combination of a victim's role and a state of the cluster.
+fn count_cells(hits: &[&Hit]) -> Vec<CoverageCell> {
+    let mut cells = Vec::new();
+    for victim in VictimRole::ALL {
+        for cluster in ClusterState::ALL {
+            let matching = hits
+                .iter()
+                .filter(|hit| hit.victims.contains(&victim) && hit.cluster.contains(&cluster));
+            cells.push(CoverageCell { victim, cluster, count: matching.count() as u64 });
         }
-    };
-    planned.into_iter().map(record).collect()
+    }
+    cells
 }
 
 /// Adds up the matrices of several runs.
@@ -101,6 +111,7 @@ pub fn sum<'a>(runs: impl IntoIterator<Item = &'a [CoverageRecord]>) -> Vec<Cove
             sum.insert(key, record.clone());
             continue;
         };
+
         known.planned += record.planned;
         known.seen += record.seen;
         for cell in &record.cells {
@@ -130,34 +141,26 @@ fn role(state: NodeState) -> VictimRole {
     }
 }
 
+/// Returns the states in which the cluster was at `at`, just before the fault `own`.
 fn states(
     cluster: &ClusterHistory,
     faults: &[FaultRecord],
     own: &FaultRecord,
     at: Micros,
 ) -> BTreeSet<ClusterState> {
-    let had_effect = |fault: &&FaultRecord| {
-        fault.id != own.id && matches!(fault.effect, Effect::Seen(_)) && fault.in_force.is_some()
+    let is_other_with_effect = |fault: &&FaultRecord| {
+        fault.id != own.id && fault.took_effect() && fault.in_force.is_some()
     };
-    let others = || faults.iter().filter(had_effect);
+    let others = || faults.iter().filter(is_other_with_effect);
+
     let mut states = BTreeSet::new();
-    let is_electing = |group: &ClusterHistory| {
-        let any_is = |state| group.nodes().any(|node| group.at(node, at) == state);
-        // Elections cannot be observed if nodes report no roles.
-        (group.leaders(at).is_empty() && !any_is(NodeState::Up)) || any_is(NodeState::Candidate)
-    };
-    if cluster.of_each_group().into_iter().any(is_electing) {
+    if cluster.of_each_group().into_iter().any(|group| is_electing(group, at)) {
         states.insert(ClusterState::Electing);
     }
-    if others().any(|fault| {
-        fault.in_force.is_some_and(|from| from <= at) && fault.healed.is_none_or(|to| at < to)
-    }) {
+    if others().any(|fault| is_active(fault, at)) {
         states.insert(ClusterState::OtherFault);
     }
-    if others().any(|fault| {
-        let served = fault.healed.zip(fault.recovered_after);
-        served.is_some_and(|(healed, after)| healed <= at && at.0 < healed.0 + after.0)
-    }) {
+    if others().any(|fault| is_recovering_from(fault, at)) {
         states.insert(ClusterState::Recovering);
     }
     if states.is_empty() {
@@ -166,10 +169,25 @@ fn states(
     states
 }
 
+fn is_electing(group: &ClusterHistory, at: Micros) -> bool {
+    let any_is = |state| group.nodes().any(|node| group.at(node, at) == state);
+    // Elections cannot be observed if nodes report no roles.
+    (group.leaders(at).is_empty() && !any_is(NodeState::Up)) || any_is(NodeState::Candidate)
+}
+
+fn is_active(fault: &FaultRecord, at: Micros) -> bool {
+    fault.in_force.is_some_and(|from| from <= at) && fault.healed.is_none_or(|to| at < to)
+}
+
+fn is_recovering_from(fault: &FaultRecord, at: Micros) -> bool {
+    let recovery = fault.healed.zip(fault.recovered_after);
+    recovery.is_some_and(|(healed, after)| healed <= at && at.0 < healed.0 + after.0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Role;
+    use crate::record::{Effect, Role};
     use crate::samples::{Events, fault};
 
     fn events() -> Events {

@@ -50,38 +50,55 @@ pub(super) fn rows(
     cluster: &ClusterHistory,
 ) -> Vec<GroupRow> {
     let mut operations = cluster.groups.operations(history);
-    let row = |(group, nodes)| {
-        let roles = cluster.of_group(Some(group));
-        let has_roles = !roles.terms().is_empty();
-        let failing = failing(timeline, &operations.remove(&group).unwrap_or_default());
-        let state = |(column, is_failing)| {
-            let window = timeline.window_of(column);
-            match roles.leaders(Micros(window.from.0.midpoint(window.to.0)))[..] {
-                [] if has_roles => GroupState::NoLeader,
-                [_, _, ..] => GroupState::SplitBrain,
-                _ if is_failing => GroupState::Failing,
-                [leader] => GroupState::Led(leader),
-                [] => GroupState::Up,
-            }
-        };
-        GroupRow { group, nodes, states: failing.into_iter().enumerate().map(state).collect() }
-    };
-    cluster.groups.all().into_iter().map(row).collect()
+
+    let mut rows = Vec::new();
+    for (group, nodes) in cluster.groups.all() {
+        let own_operations = operations.remove(&group).unwrap_or_default();
+        let states = states(timeline, cluster.of_group(Some(group)), &own_operations);
+        rows.push(GroupRow { group, nodes, states });
+    }
+    rows
+}
+
+/// Returns the state of one group in each column. Its leaders are those in the middle of the column.
+fn states(
+    timeline: &Timeline,
+    roles: &ClusterHistory,
+    operations: &[&Operation],
+) -> Vec<GroupState> {
+    let has_roles = !roles.terms().is_empty();
+
+    let mut states = Vec::new();
+    for (column, is_failing) in failing(timeline, operations).into_iter().enumerate() {
+        let window = timeline.window_of(column);
+        let leaders = roles.leaders(Micros(window.from.0.midpoint(window.to.0)));
+        states.push(match leaders[..] {
+            [] if has_roles => GroupState::NoLeader,
+            [_, _, ..] => GroupState::SplitBrain,
+            _ if is_failing => GroupState::Failing,
+            [leader] => GroupState::Led(leader),
+            [] => GroupState::Up,
+        });
+    }
+    states
 }
 
 /// Returns for each column whether the writes that were sent in it all failed. A column without writes
 /// counts if a recent one does, unless the next write succeeded.
 fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
+    // `None` stands for a column without writes.
     let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];
     for write in operations.iter().filter(|operation| !operation.op.is_read()) {
         if let Some(column) = timeline.column_of(write.invoked.at) {
             *failed[column].get_or_insert(true) &= write.reply().is_none();
         }
     }
+
     let recent = (PAUSE_MAX.0 / timeline.column.0) as usize;
     let is_failing = |column: usize| {
-        let before = failed[..=column].iter().rev().take(recent + 1).flatten().next();
-        before == Some(&true) && failed[column..].iter().flatten().next() != Some(&false)
+        let previous_failed = failed[..=column].iter().rev().take(recent + 1).flatten().next();
+        let next_failed = failed[column..].iter().flatten().next();
+        previous_failed == Some(&true) && next_failed != Some(&false)
     };
     (0..failed.len()).map(is_failing).collect()
 }

@@ -35,12 +35,17 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
         let Event::Lag { node, behind, positions, reported, group } = record.event else {
             continue;
         };
+
+        // A node has an entry even if it reported its position only outside the load.
         let lag = lags.entry(node).or_default();
         if !load.contains(record.us) {
             continue;
         }
+
         if behind > lag.behind {
-            (lag.behind, lag.at, lag.group) = (behind, record.us, group);
+            lag.behind = behind;
+            lag.at = record.us;
+            lag.group = group;
         }
         lag.positions = lag.positions.max(positions);
         lag.reported = lag.reported.max(reported);
@@ -52,11 +57,16 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
 pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micros> {
     let lags = by_node(events, load);
     let groups = Groups::of(events);
-    let is_complete = match groups.is_sharded() {
-        true => groups.all().values().flatten().all(|node| lags.contains_key(node)),
-        false => NodeId::first(nodes).all(|node| lags.contains_key(&node)),
+
+    let is_complete = if groups.is_sharded() {
+        groups.all().values().flatten().all(|node| lags.contains_key(node))
+    } else {
+        NodeId::first(nodes).all(|node| lags.contains_key(&node))
     };
-    lags.values().map(|lag| lag.behind).max().filter(|_| is_complete)
+    if !is_complete {
+        return None;
+    }
+    lags.values().map(|lag| lag.behind).max()
 }
 
 /// Returns the age of the stalest read at each node.

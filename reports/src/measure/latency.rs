@@ -56,14 +56,15 @@ impl Default for Latencies {
 
 /// Returns the latency of an operation, or `None` if it did not succeed or is a final read.
 pub fn latency(operation: &Operation) -> Option<Micros> {
-    let Outcome::Ok(_) = operation.outcome else { return None };
-    let completed = operation.completed.filter(|_| !operation.is_final)?;
-    let took = completed.at.0.saturating_sub(operation.invoked.at.0);
+    if operation.is_final || !matches!(operation.outcome, Outcome::Ok(_)) {
+        return None;
+    }
+    let took = operation.completed?.at.0.saturating_sub(operation.invoked.at.0);
     Some(Micros(took + operation.waited.0))
 }
 
 /// Summarizes the latencies of all operations of a history.
-pub fn of(history: &History) -> LatencyRecord {
+pub fn summarize(history: &History) -> LatencyRecord {
     let mut latencies = Latencies::new();
     history.operations.iter().filter_map(latency).for_each(|latency| latencies.add(latency));
     latencies.record()
@@ -118,6 +119,6 @@ mod tests {
         operations[0].waited = Micros(30_000);
         history.operations = Operations::new(operations).unwrap();
         let took = Some(Micros(32_000));
-        assert_eq!(of(&history), LatencyRecord { p50: took, p99: took, max: took });
+        assert_eq!(summarize(&history), LatencyRecord { p50: took, p99: took, max: took });
     }
 }

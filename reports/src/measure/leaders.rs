@@ -15,33 +15,35 @@ use crate::record::{EventRecord, GroupId, Role};
 /// Counts the leader changes. Returns `None` if no node ever reported to be the leader.
 pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
     let groups = Groups::of(events);
-    match groups.is_sharded() {
-        true => groups
-            .all()
-            .into_keys()
-            .filter_map(|group| changes_in(group, events, load))
-            .reduce(|sum, changes| sum + changes),
-        false => changes_in(GroupId::DEFAULT, events, load),
+    if !groups.is_sharded() {
+        return changes_in(GroupId::DEFAULT, events, load);
     }
+
+    let by_group = groups.all().into_keys().filter_map(|group| changes_in(group, events, load));
+    by_group.reduce(|sum, changes| sum + changes)
 }
 
+/// Counts the leader changes of one group. Returns `None` if it never had a leader.
 fn changes_in(group: GroupId, events: &[EventRecord], load: Window) -> Option<u64> {
     let mut roles: BTreeMap<NodeId, Role> = BTreeMap::new();
-    let mut last = None;
+    let mut last_leader = None;
     let mut changes = 0;
+
     for record in events {
         let Some((node, role)) = role_in(group, &record.event) else { continue };
         if role == Role::Silent {
             continue;
         }
-        let before = roles.insert(node, role);
-        let became = role == Role::Leader && before != Some(Role::Leader);
-        if became && last != Some(node) {
-            changes += u64::from(last.is_some() && load.contains(record.us));
-            last = Some(node);
+
+        let previous_role = roles.insert(node, role);
+        let became_leader = role == Role::Leader && previous_role != Some(Role::Leader);
+        if became_leader && last_leader != Some(node) {
+            changes += u64::from(last_leader.is_some() && load.contains(record.us));
+            last_leader = Some(node);
         }
     }
-    last.map(|_| changes)
+
+    last_leader.is_some().then_some(changes)
 }
 
 #[cfg(test)]

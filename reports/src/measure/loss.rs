@@ -62,6 +62,26 @@ pub struct Blame {
     pub after: Option<Micros>,
 }
 
+impl Blame {
+    /// Returns a blame without any operation.
+    fn new(fault: FaultId) -> Blame {
+        Blame { fault, count: 0, during: false, before: None, after: None }
+    }
+
+    /// Adds an operation that was invoked at `at`. `fault` is the record of the blamed fault.
+    fn add(&mut self, at: Micros, fault: &FaultRecord) {
+        self.count += 1;
+        // Use the time at which the fault took effect, as all reports do.
+        match (fault.in_force, fault.healed) {
+            (Some(from), _) if from > at => {
+                self.before = self.before.max(Some(Micros(from.0 - at.0)))
+            }
+            (_, Some(to)) if to <= at => self.after = self.after.max(Some(Micros(at.0 - to.0))),
+            _ => self.during = true,
+        }
+    }
+}
+
 /// Returns all lost writes in order of invocation. Returns `None` if that is unknown: no checker names
 /// them, or it did not decide.
 pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
@@ -114,38 +134,57 @@ pub fn of(
 ) -> Option<Loss> {
     let writes: Vec<_> =
         lost.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect();
-    let acknowledged =
-        |write: &Operation| write.completed.map_or(write.invoked.at, |stamp| stamp.at);
     let first_invoked = writes.iter().map(|write| write.invoked.at).min()?;
-    let last_acknowledged = writes.iter().map(|write| acknowledged(write)).max()?;
-    // The interval of lost writes for each fault.
-    let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
-    for write in &writes {
-        for fault in culprits(write, faults, cluster, true) {
-            let struck = fault.in_force.unwrap_or(acknowledged(write));
-            let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
-            (*from, *to) = ((*from).min(write.invoked.at), (*to).max(acknowledged(write)));
-        }
-    }
-    let lengths = merged(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0));
-    let whole = Micros(last_acknowledged.0.saturating_sub(first_invoked.0));
+    let last_acknowledged = writes.iter().copied().map(acknowledged_at).max()?;
+
+    // If no fault explains the loss, all lost writes count as one failure.
+    let whole = Window { from: first_invoked, to: last_acknowledged };
+    let recovery_point = recovery_point(&writes, faults, cluster).unwrap_or(whole.length());
+
     Some(Loss {
         count: writes.len() as u64,
         first_invoked,
         last_acknowledged,
-        recovery_point: lengths.max().unwrap_or(whole),
+        recovery_point,
         blamed: blamed(&writes, faults, cluster, true),
     })
+}
+
+/// Returns the time of a write's completion, or of its invocation if it has none.
+fn acknowledged_at(write: &Operation) -> Micros {
+    write.completed.map_or(write.invoked.at, |stamp| stamp.at)
+}
+
+/// Returns the longest interval of `writes` that one failure lost; `None` if no fault explains any.
+fn recovery_point(
+    writes: &[&Operation],
+    faults: &[FaultRecord],
+    cluster: &ClusterHistory,
+) -> Option<Micros> {
+    // The interval of lost writes for each fault.
+    let mut spans: BTreeMap<FaultId, (Micros, Micros)> = BTreeMap::new();
+    for write in writes {
+        let acknowledged = acknowledged_at(write);
+        for fault in culprits(write, faults, cluster, true) {
+            let struck = fault.in_force.unwrap_or(acknowledged);
+            let (from, to) = spans.entry(fault.id).or_insert((write.invoked.at, struck));
+            *from = write.invoked.at.min(*from);
+            *to = acknowledged.max(*to);
+        }
+    }
+
+    merged(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0)).max()
 }
 
 /// Merges intervals that overlap or touch.
 fn merged(spans: impl Iterator<Item = (Micros, Micros)>) -> impl Iterator<Item = (Micros, Micros)> {
     let mut spans: Vec<_> = spans.collect();
     spans.sort_unstable();
+
     let mut merged: Vec<(Micros, Micros)> = Vec::new();
     for (from, to) in spans {
         match merged.last_mut() {
-            Some(before) if from <= before.1 => before.1 = before.1.max(to),
+            Some((_, end)) if from <= *end => *end = to.max(*end),
             _ => merged.push((from, to)),
         }
     }
@@ -175,26 +214,9 @@ pub fn blamed(
 ) -> Vec<Blame> {
     let mut blamed: BTreeMap<FaultId, Blame> = BTreeMap::new();
     for operation in operations {
-        let at = &operation.invoked.at;
         for fault in culprits(operation, faults, cluster, is_loss) {
-            let blame = blamed.entry(fault.id).or_insert(Blame {
-                fault: fault.id,
-                count: 0,
-                during: false,
-                before: None,
-                after: None,
-            });
-            blame.count += 1;
-            // Use the time at which the fault took effect, as all reports do.
-            match (fault.in_force, fault.healed) {
-                (Some(from), _) if from > *at => {
-                    blame.before = blame.before.max(Some(Micros(from.0 - at.0)));
-                }
-                (_, Some(to)) if to <= *at => {
-                    blame.after = blame.after.max(Some(Micros(at.0 - to.0)));
-                }
-                _ => blame.during = true,
-            }
+            let blame = blamed.entry(fault.id).or_insert(Blame::new(fault.id));
+            blame.add(operation.invoked.at, fault);
         }
     }
     blamed.into_values().collect()
@@ -207,29 +229,51 @@ fn culprits<'a>(
     cluster: &ClusterHistory,
     is_loss: bool,
 ) -> Vec<&'a FaultRecord> {
-    let (at, group) = (operation.invoked.at, cluster.group_of(operation));
-    let cluster = cluster.of_group(group);
-    let is_of_another_group = |fault: &FaultRecord| {
-        let hits_member = cluster.nodes().any(|node| fault.victims.contains(&node));
-        // A task runs at one node, but may change any group.
-        group.is_some() && fault.group.is_some() && !hits_member && !fault.is_task()
-    };
-    let faults = faults.iter().filter(|fault| !is_of_another_group(fault));
-    let split = cluster.split_brains().iter().find(|split| split.contains(at));
-    let at = split.map_or(at, |split| split.from);
-    let windows = faults.filter_map(|fault| Some((fault, Window::of_fault(fault)?)));
-    let windows: Vec<_> = windows.filter(|(_, window)| is_loss || window.from <= at).collect();
-    let during = windows.iter().filter(|(_, window)| window.contains(at));
-    let during: Vec<_> = during.map(|(fault, _)| *fault).collect();
+    let group = cluster.group_of(operation);
+    let roles = cluster.of_group(group);
+
+    // An operation during a split brain counts as invoked when that began.
+    let invoked = operation.invoked.at;
+    let split_brain = roles.split_brains().iter().find(|split| split.contains(invoked));
+    let at = split_brain.map_or(invoked, |split| split.from);
+
+    let mut candidates: Vec<(&FaultRecord, Window)> = Vec::new();
+    for fault in faults {
+        if group.is_some() && is_aimed_at_another_group(fault, roles) {
+            continue;
+        }
+        // Only a lost write can be caused by a later fault.
+        if let Some(window) = Window::from_fault(fault)
+            && (is_loss || window.from <= at)
+        {
+            candidates.push((fault, window));
+        }
+    }
+
+    let active = candidates.iter().filter(|(_, window)| window.contains(at));
+    let during: Vec<_> = active.map(|(fault, _)| *fault).collect();
     if !during.is_empty() {
         return during;
     }
-    let distance = |window: &Window| match window.from > at {
-        true => window.from.0 - at.0,
-        false => at.0.saturating_sub(window.to.0),
-    };
-    let nearest = windows.iter().min_by_key(|(_, window)| distance(window));
+
+    let nearest = candidates.iter().min_by_key(|(_, window)| distance(*window, at));
     nearest.map(|(fault, _)| *fault).into_iter().collect()
+}
+
+/// Returns whether a fault chose its victims in some group, and none of them is a member of `group`.
+fn is_aimed_at_another_group(fault: &FaultRecord, group: &ClusterHistory) -> bool {
+    let hits_member = group.nodes().any(|node| fault.victims.contains(&node));
+    // A task runs at one node, but may change any group.
+    fault.group.is_some() && !hits_member && !fault.is_task()
+}
+
+/// Returns how long before or after `window` the time `at` is.
+fn distance(window: Window, at: Micros) -> Micros {
+    if window.from > at {
+        Micros(window.from.0 - at.0)
+    } else {
+        Micros(at.0.saturating_sub(window.to.0))
+    }
 }
 
 #[cfg(test)]

@@ -21,13 +21,18 @@ pub fn main_anomaly(
     judgements: &[Judgement],
     expected: Option<AnomalyKind>,
 ) -> Option<MainAnomaly<'_>> {
-    let all = || {
-        judgements.iter().flat_map(|judgement| {
-            judgement.anomalies.iter().map(move |anomaly| MainAnomaly { judgement, anomaly })
-        })
-    };
-    let of = |kind| all().find(|shown| shown.anomaly.kind == kind);
-    expected.and_then(of).or_else(|| of(AnomalyKind::LostWrite)).or_else(|| all().next())
+    let first_of_kind = |kind| all_anomalies(judgements).find(|shown| shown.anomaly.kind == kind);
+    expected
+        .and_then(first_of_kind)
+        .or_else(|| first_of_kind(AnomalyKind::LostWrite))
+        .or_else(|| all_anomalies(judgements).next())
+}
+
+/// Returns each listed anomaly with its judgement, in the order of the checkers.
+fn all_anomalies(judgements: &[Judgement]) -> impl Iterator<Item = MainAnomaly<'_>> {
+    judgements.iter().flat_map(|judgement| {
+        judgement.anomalies.iter().map(move |anomaly| MainAnomaly { judgement, anomaly })
+    })
 }
 
 /// Returns all listed anomalies, beginning with those of the main anomaly's kind.

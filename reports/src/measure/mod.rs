@@ -66,7 +66,7 @@ impl Window {
 
     /// Returns the interval from the request of a fault to its confirmed heal, which is unbounded
     /// if it was never healed. Returns `None` if the fault was never started.
-    pub fn of_fault(fault: &FaultRecord) -> Option<Window> {
+    pub fn from_fault(fault: &FaultRecord) -> Option<Window> {
         let from = fault.requested.or(fault.in_force)?;
         Some(Window { from, to: fault.healed.unwrap_or(Micros(u64::MAX)) })
     }
@@ -128,42 +128,45 @@ pub struct FaultMeasures {
 impl RunMeasures {
     /// Computes all measures of a run.
     pub fn of(run: MeasureInput<'_>) -> RunMeasures {
-        let lost = loss::lost_writes(run.judgements);
-        let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
-        let loss = |lost: &Vec<_>| loss::of(run.history, lost, run.faults, &cluster);
-        let loss = lost.as_ref().map(loss);
+        let MeasureInput { history, load, shed, events, faults, judgements } = run;
+        let cluster = ClusterHistory::of(history.header.nodes, events, faults);
+        let lost = loss::lost_writes(judgements);
+        let loss = lost.as_ref().and_then(|lost| loss::of(history, lost, faults, &cluster));
+
+        let mut fault_measures = Vec::new();
+        for fault in faults {
+            let (service, _) = recovery::worst_service(history, &cluster.groups, fault);
+            let is_loss_known = lost.is_some() && Window::from_fault(fault).is_some();
+            let lost_writes = loss.as_ref().map_or(0, |loss| loss.by(fault.id));
+            fault_measures.push(FaultMeasures {
+                fault: fault.id,
+                service,
+                recovery: recovery::recovery(history, events, faults, fault),
+                lost_writes: is_loss_known.then_some(lost_writes),
+            });
+        }
+
         RunMeasures {
-            operations: operations::count(run.history),
-            latency: latency::of(run.history),
-            availability: availability::over_load(run.history, run.load, run.shed),
-            faults: run
-                .faults
-                .iter()
-                .map(|fault| FaultMeasures {
-                    fault: fault.id,
-                    service: recovery::worst_service(run.history, &cluster.groups, fault).0,
-                    recovery: recovery::recovery(run.history, run.events, run.faults, fault),
-                    lost_writes: Window::of_fault(fault)
-                        .and(loss.as_ref())
-                        .map(|loss| loss.as_ref().map_or(0, |loss| loss.by(fault.id))),
-                })
-                .collect(),
-            loss: loss.flatten(),
-            lag: lag::longest(run.history.header.nodes, run.events, run.load),
-            leader_changes: leaders::changes(run.events, run.load),
-            restored: restored::restored(run.history, run.load, run.faults),
-            convergence: convergence::of(run.events),
+            operations: operations::count(history),
+            latency: latency::summarize(history),
+            availability: availability::over_load(history, load, shed),
+            faults: fault_measures,
+            loss,
+            lag: lag::longest(history.header.nodes, events, load),
+            leader_changes: leaders::changes(events, load),
+            restored: restored::restored(history, load, faults),
+            convergence: convergence::measure(events),
         }
     }
 
     /// Returns the recovery of the run: the longest over all faults.
     pub fn recovery(&self) -> LongestDuration {
-        LongestDuration::of(self.faults.iter().map(|fault| fault.recovery.duration()))
+        LongestDuration::combine(self.faults.iter().map(|fault| fault.recovery.duration()))
     }
 
     /// Returns the unavailability of the run: the longest over all faults, without the backoff of TCP.
     pub fn unavailability(&self, faults: &[FaultRecord]) -> LongestDuration {
-        LongestDuration::of(
+        LongestDuration::combine(
             self.faults.iter().map(|measured| measured.service.without_backoff(faults).outage()),
         )
     }

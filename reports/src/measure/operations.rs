@@ -16,25 +16,12 @@ pub fn count(history: &History) -> Vec<OperationStats> {
     let mut kinds: BTreeMap<OpKind, Tally> = BTreeMap::new();
     let of_clients = |op: &&Operation| !op.is_final && op.client != ClientId::INITIAL;
     for operation in history.operations.iter().filter(of_clients) {
-        let tally = kinds.entry(operation.op.kind()).or_default();
-        if let Some(latency) = latency(operation) {
-            tally.latencies.add(latency);
-        }
-        match &operation.outcome {
-            Outcome::Ok(_) => tally.ok += 1,
-            Outcome::Fail(reason) => {
-                tally.fail += 1;
-                *tally.reasons.entry(reason.clone()).or_default() += 1;
-            }
-            Outcome::Info(reason) => {
-                tally.info += 1;
-                *tally.reasons.entry(reason.word()).or_default() += 1;
-            }
-        }
+        kinds.entry(operation.op.kind()).or_default().add(operation);
     }
     kinds.into_iter().map(|(kind, tally)| tally.record(kind)).collect()
 }
 
+/// The counts and latencies of one kind of operation.
 #[derive(Default)]
 struct Tally {
     ok: u64,
@@ -45,6 +32,24 @@ struct Tally {
 }
 
 impl Tally {
+    fn add(&mut self, operation: &Operation) {
+        if let Some(latency) = latency(operation) {
+            self.latencies.add(latency);
+        }
+
+        match &operation.outcome {
+            Outcome::Ok(_) => self.ok += 1,
+            Outcome::Fail(reason) => {
+                self.fail += 1;
+                *self.reasons.entry(reason.clone()).or_default() += 1;
+            }
+            Outcome::Info(reason) => {
+                self.info += 1;
+                *self.reasons.entry(reason.word()).or_default() += 1;
+            }
+        }
+    }
+
     fn record(self, kind: OpKind) -> OperationStats {
         let LatencyRecord { p50, p99, max } = self.latencies.record();
         OperationStats {

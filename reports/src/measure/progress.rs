@@ -23,10 +23,11 @@
 use std::collections::BTreeSet;
 
 use splitbrain_workloads::history::{History, Micros, Operation};
-use splitbrain_workloads::operation::{NodeId, Outcome};
+use splitbrain_workloads::operation::NodeId;
 
 use super::Window;
 use super::groups::Groups;
+use super::recovery::{ended_at, succeeded_at};
 use crate::record::{Event, EventRecord, FaultRecord, GroupId, Link, OnLinks, ProcessChange};
 
 /// A wait ends when no write is pending for this long. The slowest load that a suite can set sends
@@ -91,56 +92,79 @@ pub fn demanded_of_groups(
     faults: &[FaultRecord],
 ) -> Vec<MajorityWindow> {
     let spans_groups = history.operations.iter().any(|op| groups.of_operation(op).len() > 1);
+    let nodes = history.header.nodes;
+
     let mut all = Vec::new();
-    for cluster in demanded(history.header.nodes, load, events, faults) {
+    for cluster in demanded(nodes, load, events, faults) {
         let members = groups.members(cluster.window.from);
-        let serving = members.iter().filter_map(|(group, members)| {
-            let connected = members.iter().copied().filter(|node| cluster.nodes.contains(node));
-            let nodes: Vec<NodeId> = connected.collect();
-            // A client may have to reach the leader itself.
-            let is_reachable = nodes.iter().all(|node| cluster.reachable.contains(node));
-            (nodes.len() * 2 > members.len() && is_reachable).then(|| MajorityWindow {
-                group: *group,
-                nodes,
-                ..cluster.clone()
-            })
-        });
-        let serving: Vec<MajorityWindow> = serving.collect();
+        let serving: Vec<MajorityWindow> = members
+            .iter()
+            .filter_map(|(group, replicas)| majority_of_group(*group, replicas, &cluster))
+            .collect();
+
+        // A group may depend on other groups, and on nodes without data.
         let needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
-        let is_replica = |node: &NodeId| members.values().any(|members| members.contains(node));
-        let mut others = NodeId::first(history.header.nodes).filter(|node| !is_replica(node));
-        if serving.len() >= needed && others.all(|node| cluster.nodes.contains(&node)) {
+        let is_replica = |node: &NodeId| members.values().any(|replicas| replicas.contains(node));
+        let mut without_data = NodeId::first(nodes).filter(|node| !is_replica(node));
+        if serving.len() >= needed && without_data.all(|node| cluster.nodes.contains(&node)) {
             all.extend(serving);
         }
     }
     all
 }
 
+/// Narrows a window of the whole cluster to one group. Returns `None` unless most of its `replicas` are
+/// in the majority of the cluster, and clients can reach all of those.
+fn majority_of_group(
+    group: GroupId,
+    replicas: &[NodeId],
+    cluster: &MajorityWindow,
+) -> Option<MajorityWindow> {
+    let nodes: Vec<NodeId> =
+        replicas.iter().copied().filter(|node| cluster.nodes.contains(node)).collect();
+    let is_majority = nodes.len() * 2 > replicas.len();
+    // A client may have to reach the leader itself.
+    let is_reachable = nodes.iter().all(|node| cluster.reachable.contains(node));
+
+    (is_majority && is_reachable).then(|| MajorityWindow { group, nodes, ..cluster.clone() })
+}
+
 /// Returns the intervals of the load in which a node of a multi-leader store had to accept writes.
-pub fn demanded_of_each(
+pub fn demanded_of_each_node(
     nodes: u16,
     load: Window,
     events: &[EventRecord],
     faults: &[FaultRecord],
 ) -> Vec<MajorityWindow> {
-    let of_node = |node: NodeId| {
-        let disturbs = |fault: &FaultRecord| {
-            let to_clients = [Link::to_node(node), Link::to_clients(node)];
-            match fault.links.is_empty() {
-                // The victim may be a sidecar or a service, which any node may need.
-                true => fault.victims.iter().any(|victim| *victim == node || victim.0 > nodes),
-                false => to_clients.iter().any(|link| fault.links.contains(link)),
-            }
-        };
-        windows(load, events, faults, move |at| {
-            let is_free =
-                running(nodes, at, events).contains(&node) && !active(faults, at).any(disturbs);
-            is_free.then(|| (vec![node], vec![node]))
-        })
-    };
-    NodeId::first(nodes).flat_map(of_node).collect()
+    let mut all = Vec::new();
+    for node in NodeId::first(nodes) {
+        all.extend(windows(load, events, faults, |at| {
+            let must_serve = running(nodes, at, events).contains(&node)
+                && !active(faults, at).any(|fault| disturbs(fault, node, nodes));
+            must_serve.then(|| Servers { nodes: vec![node], reachable: vec![node] })
+        }));
+    }
+    all
 }
 
+/// Returns whether a fault may keep a node of a multi-leader store with `nodes` nodes from serving.
+fn disturbs(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
+    if fault.links.is_empty() {
+        // The victim may be a sidecar or a service, which any node may need.
+        return fault.victims.iter().any(|victim| *victim == node || victim.0 > nodes);
+    }
+    fault.links.contains(&Link::to_node(node)) || fault.links.contains(&Link::to_clients(node))
+}
+
+/// The nodes that must accept writes at one moment.
+struct Servers {
+    /// The connected majority.
+    nodes: Vec<NodeId>,
+    /// The nodes of the majority that clients can reach.
+    reachable: Vec<NodeId>,
+}
+
+/// Returns the faults that were requested by `at` and had not yet ended.
 fn active(faults: &[FaultRecord], at: Micros) -> impl Iterator<Item = &FaultRecord> {
     faults.iter().filter(move |fault| {
         fault.requested.is_some_and(|from| from <= at) && fault.ended().is_none_or(|to| at < to)
@@ -152,8 +176,9 @@ fn windows(
     load: Window,
     events: &[EventRecord],
     faults: &[FaultRecord],
-    servers: impl Fn(Micros) -> Option<(Vec<NodeId>, Vec<NodeId>)>,
+    servers: impl Fn(Micros) -> Option<Servers>,
 ) -> Vec<MajorityWindow> {
+    // The servers can change only at these moments.
     let mut moments = BTreeSet::from([load.from, load.to]);
     moments.extend(events.iter().filter(|record| is_process(record)).map(|record| record.us));
     for fault in faults {
@@ -162,10 +187,11 @@ fn windows(
     }
     let within: Vec<Micros> =
         moments.into_iter().filter(|at| load.from <= *at && *at <= load.to).collect();
+
     let mut windows: Vec<MajorityWindow> = Vec::new();
     for pair in within.windows(2) {
         let &[from, to] = pair else { continue };
-        let Some((nodes, reachable)) = servers(from) else { continue };
+        let Some(Servers { nodes, reachable }) = servers(from) else { continue };
         match windows.last_mut() {
             Some(last)
                 if last.window.to == from && last.nodes == nodes && last.reachable == reachable =>
@@ -190,13 +216,15 @@ pub fn progress(
     demanded: &[MajorityWindow],
     bound: Micros,
 ) -> Progress {
-    let mut progress = Progress::default();
     let mut operations = groups.operations(history);
     operations.insert(GroupId::DEFAULT, history.operations.iter().collect());
+
+    let mut progress = Progress::default();
     for demand in demanded {
         let Some(operations) = operations.get(&demand.group) else { continue };
         progress.windows += u64::from(demand.window.length() > bound);
         progress.demanded.0 += demand.window.length().0;
+
         for wait in waits(operations, demand) {
             progress.groups.insert(demand.group);
             progress.longest = progress.longest.max(Some(wait.length()));
@@ -212,58 +240,63 @@ pub fn progress(
     progress
 }
 
+/// Returns the waits of the writes in one window.
 fn waits(operations: &[&Operation], demand: &MajorityWindow) -> Vec<Window> {
-    let Window { from, to } = demand.window;
-    let is_relevant = |write: &&Operation| {
-        !write.is_final
-            && !write.op.is_read()
-            && !write.outcome.is_unmet_condition()
-            && write.first_node().is_some_and(|node| demand.reachable.contains(&node))
-    };
-    let writes: Vec<&Operation> = operations.iter().copied().filter(is_relevant).collect();
-    let ended = |write: &Operation| write.completed.map_or(Micros(u64::MAX), |stamp| stamp.at);
-    let mut asked: Vec<(Micros, Micros)> =
-        writes.iter().map(|write| (write.invoked.at, ended(write))).collect();
-    asked.sort_unstable();
-    let acknowledged = |write: &&Operation| match write.outcome {
-        Outcome::Ok(_) => write.completed.map(|stamp| stamp.at),
-        Outcome::Fail(_) | Outcome::Info(_) => None,
-    };
-    let mut served: Vec<Micros> = writes.iter().filter_map(acknowledged).collect();
-    served.retain(|at| from <= *at && *at < to);
-    served.sort_unstable();
-    served.push(to);
+    let writes: Vec<&Operation> =
+        operations.iter().copied().filter(|op| is_relevant_write(op, demand)).collect();
 
-    let mut since = from;
+    let mut pending: Vec<Window> =
+        writes.iter().map(|write| Window { from: write.invoked.at, to: ended_at(write) }).collect();
+    pending.sort_unstable_by_key(|write| (write.from, write.to));
+
+    // Each acknowledgement ends a wait, and so does the end of the window.
+    let mut ends: Vec<Micros> = writes.iter().copied().filter_map(succeeded_at).collect();
+    ends.retain(|at| demand.window.contains(*at));
+    ends.sort_unstable();
+    ends.push(demand.window.to);
+
     let mut waits = Vec::new();
-    for until in served {
-        let (first, last) = (
-            asked.partition_point(|(at, _)| *at < since),
-            asked.partition_point(|(at, _)| *at < until),
-        );
-        waits.extend(
-            asked.get(first..last).into_iter().flat_map(|asked| without_idle(asked, until)),
-        );
+    let mut since = demand.window.from;
+    for until in ends {
+        let first = pending.partition_point(|write| write.from < since);
+        let end = pending.partition_point(|write| write.from < until);
+        if let Some(sent) = pending.get(first..end) {
+            waits.extend(without_idle(sent, until));
+        }
         since = until;
     }
     waits
 }
 
-/// Returns the waits up to `until`. `asked` holds the start and end of each write, ordered by
+/// Returns whether an operation is a write of the load that shows whether the majority makes progress.
+fn is_relevant_write(operation: &Operation, demand: &MajorityWindow) -> bool {
+    !operation.is_final
+        && !operation.op.is_read()
+        && !operation.outcome.is_unmet_condition()
+        && operation.first_node().is_some_and(|node| demand.reachable.contains(&node))
+}
+
+/// Returns the waits up to `until`. `pending` holds the start and end of each write, ordered by
 /// start.
-fn without_idle(asked: &[(Micros, Micros)], until: Micros) -> Vec<Window> {
-    let mut stretches: Vec<Window> = Vec::new();
-    for (from, to) in asked {
-        let to = (*to).min(until);
-        match stretches.last_mut() {
-            Some(last) if from.0 <= last.to.0.saturating_add(IDLE.0) => last.to = last.to.max(to),
-            _ => stretches.push(Window { from: *from, to }),
+fn without_idle(pending: &[Window], until: Micros) -> Vec<Window> {
+    let mut waits: Vec<Window> = Vec::new();
+    for write in pending {
+        let to = write.to.min(until);
+        match waits.last_mut() {
+            Some(last) if write.from.0 <= last.to.0.saturating_add(IDLE.0) => {
+                last.to = last.to.max(to)
+            }
+            _ => waits.push(Window { from: write.from, to }),
         }
     }
-    if let Some(last) = stretches.last_mut().filter(|last| until.0 - last.to.0 <= IDLE.0) {
+
+    // The last wait lasts to the end, unless the clients were idle before that.
+    if let Some(last) = waits.last_mut()
+        && until.0 - last.to.0 <= IDLE.0
+    {
         last.to = until;
     }
-    stretches
+    waits
 }
 
 fn is_process(record: &EventRecord) -> bool {
@@ -277,43 +310,63 @@ fn servers(
     at: Micros,
     events: &[EventRecord],
     faults: &[FaultRecord],
-) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
+) -> Option<Servers> {
     let up = running(nodes, at, events);
-    let mut cut: BTreeSet<Link> = BTreeSet::new();
-    for fault in active(faults, at) {
-        // Any node may need a service or a sidecar. They are numbered after the nodes.
-        if fault.victims.iter().any(|victim| victim.0 > nodes) {
-            return None;
-        }
-        match (fault.links.is_empty(), fault.on_links) {
-            (true, _) if fault.victims.iter().any(|node| up.contains(node)) => return None,
-            (true, _) => {}
-            (false, OnLinks::Cut) => cut.extend(&fault.links),
-            (false, _) => return None,
-        }
-    }
-    let is_open = |from: NodeId, to: NodeId| !cut.contains(&Link::peers(from, to));
-    // Require symmetric links here, and below that the majority is fully connected.
-    for (index, one) in up.iter().enumerate() {
-        for other in &up[index + 1..] {
-            if is_open(*one, *other) != is_open(*other, *one) {
-                return None;
-            }
-        }
-    }
-    let group = |of: NodeId| -> Vec<NodeId> {
-        up.iter().copied().filter(|node| *node == of || is_open(of, *node)).collect()
-    };
-    let majority =
-        up.iter().map(|node| group(*node)).find(|group| group.len() * 2 > nodes.into())?;
-    if majority.iter().any(|node| group(*node) != majority) {
-        return None;
-    }
+    let cut = cut_links(nodes, &up, active(faults, at))?;
+    let majority = connected_majority(nodes, &up, &cut)?;
+
     let is_reachable = |node: &NodeId| {
         !cut.contains(&Link::to_node(*node)) && !cut.contains(&Link::to_clients(*node))
     };
     let reachable: Vec<NodeId> = majority.iter().copied().filter(is_reachable).collect();
-    (!reachable.is_empty()).then_some((majority, reachable))
+    (!reachable.is_empty()).then_some(Servers { nodes: majority, reachable })
+}
+
+/// Returns the links that `faults` cut. Returns `None` if one of them makes it doubtful whether the
+/// nodes that are `up` can serve.
+fn cut_links<'f>(
+    nodes: u16,
+    up: &[NodeId],
+    faults: impl Iterator<Item = &'f FaultRecord>,
+) -> Option<BTreeSet<Link>> {
+    let mut cut: BTreeSet<Link> = BTreeSet::new();
+    for fault in faults {
+        // Any node may need a service or a sidecar. They are numbered after the nodes.
+        let hits_service = fault.victims.iter().any(|victim| victim.0 > nodes);
+        let is_doubtful = if fault.links.is_empty() {
+            fault.victims.iter().any(|victim| up.contains(victim))
+        } else {
+            fault.on_links != OnLinks::Cut
+        };
+        if hits_service || is_doubtful {
+            return None;
+        }
+        cut.extend(&fault.links);
+    }
+    Some(cut)
+}
+
+/// Returns a majority of `nodes` whose members all reach each other and no other running node. Returns
+/// `None` if there is none, or if a link between running nodes is cut in only one direction.
+fn connected_majority(nodes: u16, up: &[NodeId], cut: &BTreeSet<Link>) -> Option<Vec<NodeId>> {
+    let is_open = |from: NodeId, to: NodeId| !cut.contains(&Link::peers(from, to));
+    for (index, node) in up.iter().enumerate() {
+        for peer in &up[index + 1..] {
+            if is_open(*node, *peer) != is_open(*peer, *node) {
+                return None;
+            }
+        }
+    }
+
+    let reached_from = |from: NodeId| -> Vec<NodeId> {
+        up.iter().copied().filter(|to| *to == from || is_open(from, *to)).collect()
+    };
+    let majority = up
+        .iter()
+        .map(|node| reached_from(*node))
+        .find(|reached| reached.len() * 2 > usize::from(nodes))?;
+    let is_fully_connected = majority.iter().all(|node| reached_from(*node) == majority);
+    is_fully_connected.then_some(majority)
 }
 
 /// The nodes whose processes run at a moment, in order.

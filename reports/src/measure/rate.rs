@@ -32,48 +32,50 @@ impl Symptom {
 
     /// Whether a run shows it; `None` when the run did not decide.
     pub fn shows(&self, run: &RunRecord) -> Option<bool> {
-        match self.was_observed(run)? {
-            false if run.result == RunResult::Undecided => None,
-            seen => Some(seen),
+        let was_observed = self.was_observed(run)?;
+        if !was_observed && run.result == RunResult::Undecided {
+            return None;
         }
+        Some(was_observed)
     }
 
     /// Whether the checkers or the gate saw it, however little the run tested; `None` if they have no
     /// result.
     pub fn was_observed(&self, run: &RunRecord) -> Option<bool> {
-        let answers = Vec::from_iter(run.workloads().map(|one| self.was_observed_by_workload(one)));
+        let answers =
+            Vec::from_iter(run.workloads().map(|record| self.was_observed_by_workload(record)));
         if answers.contains(&Some(true)) {
             return Some(true);
         }
         answers.contains(&Some(false)).then_some(false)
     }
 
+    /// Like [`Symptom::was_observed`], for the record of one workload.
     fn was_observed_by_workload(&self, run: &RunRecord) -> Option<bool> {
-        let seen = match self {
-            Symptom::Anomaly(kind) => found(&run.judgements, *kind),
+        if self.is_in(run) {
+            return Some(true);
+        }
+
+        let ended_by_others = matches!(run.result, RunResult::Environment | RunResult::HarnessBug);
+        let is_undecided = match self {
             Symptom::Gate(name) => {
-                let gate = run.gates.iter().find(|gate| gate.name == *name);
-                gate.is_some_and(|gate| gate.outcome == GateOutcome::Broken)
+                gate_outcome(run, name).is_none_or(|outcome| outcome == GateOutcome::NotMeasured)
             }
+            // Another kind of anomaly decides, too: the checkers have seen all of the history.
+            Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,
+        };
+        if ended_by_others || is_undecided { None } else { Some(false) }
+    }
+
+    /// Whether the record of one workload has this anomaly or broken gate.
+    fn is_in(&self, run: &RunRecord) -> bool {
+        match self {
+            Symptom::Anomaly(kind) => found(&run.judgements, *kind),
+            Symptom::Gate(name) => gate_outcome(run, name) == Some(GateOutcome::Broken),
             Symptom::Anything => {
                 run.verdict == Verdict::Fail
                     || run.gates.iter().any(|gate| gate.outcome == GateOutcome::Broken)
             }
-        };
-        let ended_by_others = matches!(run.result, RunResult::Environment | RunResult::HarnessBug);
-        let undecided = match self {
-            Symptom::Gate(name) => run
-                .gates
-                .iter()
-                .find(|gate| gate.name == *name)
-                .is_none_or(|gate| gate.outcome == GateOutcome::NotMeasured),
-            // Another kind of anomaly decides, too: the checkers have seen all of the history.
-            Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,
-        };
-        match (seen, ended_by_others || undecided) {
-            (true, _) => Some(true),
-            (false, true) => None,
-            (false, false) => Some(false),
         }
     }
 }
@@ -86,6 +88,10 @@ impl fmt::Display for Symptom {
             Symptom::Anything => f.write_str("any violation"),
         }
     }
+}
+
+fn gate_outcome(run: &RunRecord, name: &str) -> Option<GateOutcome> {
+    run.gates.iter().find(|gate| gate.name == name).map(|gate| gate.outcome)
 }
 
 fn found(judgements: &[Judgement], kind: AnomalyKind) -> bool {
@@ -152,9 +158,13 @@ impl fmt::Display for HitRate {
     /// Such as `7 of 50 (14 %, 95 % interval 7-26 %)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(share) = self.fraction() else { return f.write_str("0 of 0") };
-        let (low, high) = self.interval();
-        let (low, high) = ((low * 100.0).round(), (high * 100.0).round());
-        let (hits, of, percent) = (self.hits, self.of, (share * 100.0).round());
+        let HitRate { hits, of } = self;
+        let (lower_share, upper_share) = self.interval();
+
+        let to_percent = |share: f64| (share * 100.0).round();
+        let percent = to_percent(share);
+        let low = to_percent(lower_share);
+        let high = to_percent(upper_share);
         write!(f, "{hits} of {of} ({percent} %, 95 % interval {low}-{high} %)")
     }
 }

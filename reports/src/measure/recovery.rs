@@ -76,6 +76,7 @@ pub enum Service {
 }
 
 impl Service {
+    /// Returns the length of the outage, as far as it is known.
     pub(super) fn outage(self) -> LongestDuration {
         match self {
             Service::Lost { from, until } => LongestDuration::Exactly(Micros(until.0 - from.0)),
@@ -94,6 +95,22 @@ impl Service {
                 LongestDuration::AtLeast(at_least, "a group got too few writes".to_string())
             }
             Service::NoFault | Service::NotObserved { .. } => LongestDuration::Unknown,
+        }
+    }
+
+    /// Like [`Service::outage`], but with the upper bound of an outage of which only bounds are known.
+    fn possible_outage(self) -> LongestDuration {
+        match self {
+            Service::Sparse { at_most, .. } => LongestDuration::Exactly(at_most),
+            other => other.outage(),
+        }
+    }
+
+    /// Like [`Service::lost_for`], but with the lower bound of an outage of which only bounds are known.
+    fn certain_outage(self) -> Option<Micros> {
+        match self {
+            Service::Sparse { at_least, .. } => Some(at_least),
+            other => other.lost_for(),
         }
     }
 
@@ -139,6 +156,7 @@ fn backoff_between(faults: &[FaultRecord], mut from: u64, to: u64) -> u64 {
     let mut sum = 0;
     for (healed, ended) in periods {
         sum += ended.0.min(to).saturating_sub(healed.0.max(from));
+        // Periods may overlap, and their common time counts once.
         from = from.max(ended.0);
     }
     sum
@@ -180,7 +198,9 @@ pub enum LongestDuration {
 
 impl LongestDuration {
     /// Returns the maximum. If one duration is only a lower bound, so is the result.
-    pub(super) fn of(durations: impl Iterator<Item = LongestDuration> + Clone) -> LongestDuration {
+    pub(super) fn combine(
+        durations: impl Iterator<Item = LongestDuration> + Clone,
+    ) -> LongestDuration {
         let exact = durations.clone().filter_map(|duration| duration.exact()).max();
         match durations.max().unwrap_or(LongestDuration::Unknown) {
             LongestDuration::AtLeast(time, why) => {
@@ -230,24 +250,21 @@ pub fn worst_service(
     groups: &Groups,
     fault: &FaultRecord,
 ) -> (Service, GroupId) {
-    let services = groups.operations(history).into_iter().map(|(group, operations)| {
-        (bounded(service_of(&operations, fault), &operations, last_write(history)), group)
-    });
-    let services: Vec<(Service, GroupId)> = services.collect();
-    let possible = |service: Service| match service {
-        Service::Sparse { at_most, .. } => LongestDuration::Exactly(at_most),
-        other => other.outage(),
-    };
-    let certain = |service: Service| match service {
-        Service::Sparse { at_least, .. } => Some(at_least),
-        other => other.lost_for(),
-    };
-    match services.iter().copied().max_by_key(|(service, _)| possible(*service)) {
+    let mut services: Vec<(Service, GroupId)> = Vec::new();
+    for (group, operations) in groups.operations(history) {
+        let service = service_of(&operations, fault);
+        services.push((bounded(service, &operations, last_write(history)), group));
+    }
+
+    match services.iter().copied().max_by_key(|(service, _)| service.possible_outage()) {
+        // Without known groups, all operations count as one group.
         None => (service_of(&Vec::from_iter(&history.operations), fault), GroupId::DEFAULT),
+        // The group with the highest upper bound need not have the highest lower bound.
         Some((Service::Sparse { at_least, at_most }, group)) => {
-            let known =
-                services.iter().filter_map(|(service, group)| Some((certain(*service)?, *group)));
-            let (at_least, group) = known.max().unwrap_or((at_least, group));
+            let lower_bounds = services
+                .iter()
+                .filter_map(|(service, group)| Some((service.certain_outage()?, *group)));
+            let (at_least, group) = lower_bounds.max().unwrap_or((at_least, group));
             (Service::Sparse { at_least, at_most }, group)
         }
         Some(worst) => worst,
@@ -267,60 +284,73 @@ fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> S
         Service::NotRestored { from, .. } => (from, last_write),
         other => return other,
     };
-    let writes = operations.iter().filter(|op| !op.op.is_read() && ended_at(op) > from);
-    let pending = writes.map(|write| (write.invoked.at, ended_at(write).min(until)));
-    let (mut since, mut last, mut at_least) = (from, from, Micros(0));
-    for (invoked, ended) in pending.filter(|(invoked, _)| *invoked < until).chain([(until, until)])
-    {
-        if invoked.0 > last.0 + PAUSE_MAX.0 {
-            since = invoked;
+
+    let pending = operations
+        .iter()
+        .filter(|op| !op.op.is_read() && ended_at(op) > from && op.invoked.at < until)
+        .map(|write| Window { from: write.invoked.at, to: ended_at(write).min(until) });
+    // An empty interval at the end reveals a pause after the last write.
+    let end = Window { from: until, to: until };
+
+    // Find the longest stretch in which writes were pending without a pause.
+    let mut stretch = Window { from, to: from };
+    let mut at_least = Micros(0);
+    for write in pending.chain([end]) {
+        if write.from.0 > stretch.to.0 + PAUSE_MAX.0 {
+            stretch.from = write.from;
         }
-        last = last.max(ended);
-        at_least = at_least.max(Window { from: since, to: last }.length());
+        stretch.to = stretch.to.max(write.to);
+        at_least = at_least.max(stretch.length());
     }
-    match since == from {
-        true => service,
-        false => Service::Sparse { at_least, at_most: Window { from, to: until }.length() },
+
+    let has_paused = stretch.from != from;
+    if has_paused {
+        Service::Sparse { at_least, at_most: Window { from, to: until }.length() }
+    } else {
+        service
     }
 }
 
+/// Measures the outage that a fault caused among some operations.
 fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     let Some(in_force) = fault.in_force else { return Service::NoFault };
     let healed = fault.ended().unwrap_or(Micros(u64::MAX));
+
     let writes: Vec<&Operation> =
         operations.iter().copied().filter(|op| !op.is_final && !op.op.is_read()).collect();
     let mut served: Vec<Micros> = writes.iter().filter_map(|write| succeeded_at(write)).collect();
     served.sort_unstable();
 
+    // Examine each gap between successful writes, until one ends well after the heal.
     let mut from = in_force;
-    let mut longest: Option<(Micros, Micros)> = None;
+    let mut longest: Option<Window> = None;
     for until in served.into_iter().filter(|at| *at >= in_force) {
-        let length = Micros(until.0 - from.0);
-        let is_longest = longest.is_none_or(|(from, until)| until.0 - from.0 < length.0);
-        if length >= STRETCH_MIN && is_longest && has_unserved_write(&writes, from, until) {
-            longest = Some((from, until));
+        let gap = Window { from, to: until };
+        let is_longest = longest.is_none_or(|longest| longest.length() < gap.length());
+        if gap.length() >= STRETCH_MIN && is_longest && has_unserved_write(&writes, gap) {
+            longest = Some(gap);
         }
         if until.0 > healed.0.saturating_add(HEALING.0) {
             return outage(longest);
         }
         from = until;
     }
+
     // No write succeeded after `from`. That is an outage only if clients were still sending writes.
     let last_sent = writes.iter().map(|write| write.invoked.at).max();
-    let in_vain = last_sent.filter(|last| last.0 >= from.0 + STRETCH_MIN.0);
-    match in_vain {
-        Some(last) if last >= healed => {
-            Service::NotRestored { from, at_least: Micros(last.0 - from.0) }
+    if let Some(last) = last_sent
+        && last.0 >= from.0 + STRETCH_MIN.0
+    {
+        let at_least = Window { from, to: last }.length();
+        if last >= healed {
+            return Service::NotRestored { from, at_least };
         }
-        Some(last) => {
-            let at_least = Some(Micros(last.0 - from.0));
-            Service::NotObserved { last_sent, at_least }
-        }
-        None if writes.iter().all(|write| ended_at(write) < in_force) => {
-            Service::NotObserved { last_sent, at_least: None }
-        }
-        None => outage(longest),
+        return Service::NotObserved { last_sent, at_least: Some(at_least) };
     }
+    if writes.iter().all(|write| ended_at(write) < in_force) {
+        return Service::NotObserved { last_sent, at_least: None };
+    }
+    outage(longest)
 }
 
 /// Measures the recovery of all nodes after `fault`, which is one of `faults`.
@@ -330,75 +360,128 @@ pub fn recovery(
     faults: &[FaultRecord],
     fault: &FaultRecord,
 ) -> Recovery {
-    let (Some(_), Some(healed)) = (fault.in_force, fault.healed) else {
-        return Recovery::NotObserved;
-    };
-    let caught_up: BTreeMap<NodeId, Micros> = events
-        .iter()
-        .filter_map(|record| match record.event {
-            Event::CaughtUp { fault: of, node } if of == fault.id => Some((node, record.us)),
-            _ => None,
-        })
-        .collect();
-    let load = until_end_of_load(history, events);
+    let Some(healed) = fault.in_force.and(fault.healed) else { return Recovery::NotObserved };
     let nodes = history.header.nodes;
+    let load = until_end_of_load(history, events);
+    let caught_up = catch_up_times(events, fault);
     let end = events.iter().map(|record| record.us).max().unwrap_or(healed);
+    let others: Vec<&FaultRecord> = faults.iter().filter(|other| other.id != fault.id).collect();
+
     // TCP may still be backing off from this fault or from an earlier one.
     let earlier = faults.iter().filter(|other| other.healed <= fault.healed).chain([fault]);
     let ended = earlier.filter_map(FaultRecord::ended).fold(healed, Micros::max);
-    let since_heal = |at: Micros| Micros(at.0.saturating_sub(ended.0));
-    let (mut slowest, mut missing, mut at_least) = (Micros(0), Vec::new(), Micros(0));
+    let mut tally = RecoveryTally::new(ended);
+
     for node in NodeId::first(nodes) {
-        let caught_up = match caught_up.get(&node) {
+        let catch_up = match caught_up.get(&node) {
             Some(at) => CatchUp::At(*at),
             None if caught_up.is_empty() => CatchUp::NotReported,
             None => CatchUp::NotUntil(end),
         };
-        let Some(seen) = node_recovery(load, node, healed, caught_up) else {
+        let Some(seen) = node_recovery(load, node, healed, catch_up) else {
             return Recovery::NotObserved;
         };
-        let (NodeRecovery::Recovered(until) | NodeRecovery::Missing(until)) = seen;
-        let others = faults.iter().filter(|other| other.id != fault.id);
-        let kept_away = others.filter(|other| can_block(other, node, nodes)).filter_map(|other| {
-            let (from, to) = (other.requested?, other.heal_requested.unwrap_or(Micros(u64::MAX)));
-            // A node that came back during the other fault was not kept away by it.
-            let was_away = until >= to || matches!(seen, NodeRecovery::Missing(_));
-            (other.in_force.is_some() && to > healed && from < until && was_away).then_some(from)
-        });
-        match (kept_away.min(), seen) {
-            (Some(at), _) | (None, NodeRecovery::Recovered(at)) => {
-                slowest = slowest.max(since_heal(at))
-            }
-            (None, NodeRecovery::Missing(until)) => {
-                missing.push(node);
-                at_least = at_least.max(since_heal(until));
-            }
+
+        // A node that another fault keeps away is counted only until that fault began.
+        let blocking = others.iter().filter(|other| can_block(other, node, nodes));
+        let kept_away = blocking.filter_map(|other| kept_away_since(other, healed, seen)).min();
+        match kept_away.map_or(seen, NodeRecovery::Recovered) {
+            NodeRecovery::Recovered(at) => tally.add_recovered(at),
+            NodeRecovery::Missing(until) => tally.add_missing(&[node], until),
         }
     }
+
     // What a group does during a later fault belongs to that one.
-    let others = faults
-        .iter()
-        .filter(|other| other.id != fault.id && other.healed.is_none_or(|to| to > healed));
-    let next = others.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
-    let groups = Groups::of(events);
-    for (group, operations) in groups.operations(history) {
-        match group_recovery(&operations, Window { from: healed, to: next }, last_write(history)) {
-            Some(NodeRecovery::Recovered(at)) => slowest = slowest.max(since_heal(at)),
-            Some(NodeRecovery::Missing(until)) => {
-                missing.extend(groups.members(until).remove(&group).unwrap_or_default());
-                at_least = at_least.max(since_heal(until));
+    let later = others.iter().filter(|other| other.healed.is_none_or(|to| to > healed));
+    let next = later.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
+    tally.add_groups(history, &Groups::of(events), Window { from: healed, to: next });
+
+    // A single node has nothing to catch up with.
+    let is_catch_up_known = !caught_up.is_empty() || nodes <= 1;
+    tally.finish(is_catch_up_known)
+}
+
+/// Combines the recoveries of the nodes and groups after one heal.
+struct RecoveryTally {
+    /// The time from which durations count: the heal, plus the backoff of TCP.
+    since: Micros,
+    /// The longest time that a node or group took to recover.
+    slowest: Micros,
+    /// The nodes that did not recover, and the members of such groups.
+    missing: Vec<NodeId>,
+    /// The longest time for which one of them was seen unrecovered.
+    missing_for: Micros,
+}
+
+impl RecoveryTally {
+    fn new(since: Micros) -> RecoveryTally {
+        RecoveryTally { since, slowest: Micros(0), missing: Vec::new(), missing_for: Micros(0) }
+    }
+
+    /// Adds a node or group that had recovered at `at`.
+    fn add_recovered(&mut self, at: Micros) {
+        self.slowest = self.slowest.max(Window { from: self.since, to: at }.length());
+    }
+
+    /// Adds nodes that were still missing at `until`.
+    fn add_missing(&mut self, nodes: &[NodeId], until: Micros) {
+        self.missing.extend_from_slice(nodes);
+        self.missing_for = self.missing_for.max(Window { from: self.since, to: until }.length());
+    }
+
+    /// Adds each group of a sharded store that failed a write in `window`.
+    fn add_groups(&mut self, history: &History, groups: &Groups, window: Window) {
+        for (group, operations) in groups.operations(history) {
+            match group_recovery(&operations, window, last_write(history)) {
+                Some(NodeRecovery::Recovered(at)) => self.add_recovered(at),
+                Some(NodeRecovery::Missing(until)) => {
+                    let members = groups.members(until).remove(&group).unwrap_or_default();
+                    self.add_missing(&members, until);
+                }
+                None => {}
             }
-            None => {}
         }
     }
-    missing.sort();
-    missing.dedup();
-    match () {
-        () if !missing.is_empty() => Recovery::Never { missing, at_least },
-        // A single node has nothing to catch up with.
-        () if caught_up.is_empty() && nodes > 1 => Recovery::Served(slowest),
-        () => Recovery::After(slowest),
+
+    /// Returns the recovery of all. Unless `is_catch_up_known`, the nodes are only known to have served.
+    fn finish(mut self, is_catch_up_known: bool) -> Recovery {
+        self.missing.sort();
+        self.missing.dedup();
+
+        if !self.missing.is_empty() {
+            Recovery::Never { missing: self.missing, at_least: self.missing_for }
+        } else if is_catch_up_known {
+            Recovery::After(self.slowest)
+        } else {
+            Recovery::Served(self.slowest)
+        }
     }
+}
+
+/// Returns when each node had applied everything that was committed at the heal of `fault`.
+fn catch_up_times(events: &[EventRecord], fault: &FaultRecord) -> BTreeMap<NodeId, Micros> {
+    let times = events.iter().filter_map(|record| match record.event {
+        Event::CaughtUp { fault: id, node } if id == fault.id => Some((node, record.us)),
+        _ => None,
+    });
+    times.collect()
+}
+
+/// Returns the start of the fault `other` if it kept a node from recovering after the heal at `healed`.
+/// `seen` is what was observed of that node.
+fn kept_away_since(other: &FaultRecord, healed: Micros, seen: NodeRecovery) -> Option<Micros> {
+    let from = other.requested?;
+    let to = other.heal_requested.unwrap_or(Micros(u64::MAX));
+    if other.in_force.is_none() || to <= healed {
+        return None;
+    }
+
+    let was_kept_away = match seen {
+        // A node that came back during the other fault was not kept away by it.
+        NodeRecovery::Recovered(at) => from < at && at >= to,
+        NodeRecovery::Missing(until) => from < until,
+    };
+    was_kept_away.then_some(from)
 }
 
 /// Leaves out the load that the final audit resumes. No node was asked in the time before that.
@@ -427,18 +510,20 @@ enum NodeRecovery {
     Missing(Micros),
 }
 
-/// `None` if the node was not observed after the heal.
+/// Determines when a node had both answered a client and caught up. Returns `None` if the node was not
+/// observed after the heal.
 fn node_recovery(
     load: &[Operation],
     node: NodeId,
     healed: Micros,
-    data: CatchUp,
+    catch_up: CatchUp,
 ) -> Option<NodeRecovery> {
     let asked =
         load.iter().filter(|op| op.first_node() == Some(node) && !op.is_final && !op.op.is_local());
     let served = asked.clone().filter_map(succeeded_at).filter(|at| *at >= healed).min();
     let last_sent = asked.clone().map(|op| op.invoked.at).max().filter(|at| *at >= healed);
-    match data {
+
+    match catch_up {
         CatchUp::NotReported => {
             served.map(NodeRecovery::Recovered).or(last_sent.map(NodeRecovery::Missing))
         }
@@ -466,15 +551,21 @@ fn group_recovery(
     let writes = operations.iter().filter(|op| !op.op.is_read() && op.invoked.at >= window.from);
     let served = writes.clone().filter_map(|write| succeeded_at(write)).min();
     let until = served.map_or(window.to, |at| at.min(window.to));
+
     let failed = writes.filter(|write| write.invoked.at < until && succeeded_at(write).is_none());
     let last_failed = *failed.max_by_key(|write| write.invoked.at)?;
+
     // A group that got no more writes is not known to have failed any longer.
-    let is_idle = until.min(last_write).0.saturating_sub(ended_at(last_failed).0) > PAUSE_MAX.0;
-    Some(match until {
-        _ if is_idle => NodeRecovery::Recovered(ended_at(last_failed)),
-        Micros(u64::MAX) => NodeRecovery::Missing(last_failed.invoked.at),
-        until => NodeRecovery::Recovered(until),
-    })
+    let idle = Window { from: ended_at(last_failed), to: until.min(last_write) };
+    if idle.length() > PAUSE_MAX {
+        return Some(NodeRecovery::Recovered(idle.from));
+    }
+
+    // No write succeeded, and no later fault ends the window.
+    if until == Micros(u64::MAX) {
+        return Some(NodeRecovery::Missing(last_failed.invoked.at));
+    }
+    Some(NodeRecovery::Recovered(until))
 }
 
 /// Whether a fault can keep a node from serving: it hits that node, the leader, or half of all nodes.
@@ -484,16 +575,17 @@ fn can_block(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
         || fault.victims.len() * 2 >= usize::from(nodes)
 }
 
-fn outage(longest: Option<(Micros, Micros)>) -> Service {
-    longest.map_or(Service::Uninterrupted, |(from, until)| Service::Lost { from, until })
+fn outage(longest: Option<Window>) -> Service {
+    longest.map_or(Service::Uninterrupted, |gap| Service::Lost { from: gap.from, until: gap.to })
 }
 
 /// Returns the completion time, or the maximum time for a pending operation.
-fn ended_at(operation: &Operation) -> Micros {
+pub(super) fn ended_at(operation: &Operation) -> Micros {
     operation.completed.map_or(Micros(u64::MAX), |stamp| stamp.at)
 }
 
-fn succeeded_at(operation: &Operation) -> Option<Micros> {
+/// Returns the completion time of a successful operation.
+pub(super) fn succeeded_at(operation: &Operation) -> Option<Micros> {
     match operation.outcome {
         Outcome::Ok(_) => operation.completed.map(|stamp| stamp.at),
         Outcome::Fail(_) | Outcome::Info(_) => None,
@@ -502,13 +594,13 @@ fn succeeded_at(operation: &Operation) -> Option<Micros> {
 
 /// Whether a write that was pending in this interval failed or was slow. If not, the clients were
 /// idle.
-fn has_unserved_write(writes: &[&Operation], from: Micros, until: Micros) -> bool {
+fn has_unserved_write(writes: &[&Operation], gap: Window) -> bool {
     writes.iter().any(|write| {
         let began = write.invoked.at;
         let ended = ended_at(write);
         let unserved =
             succeeded_at(write).is_none() || ended.0.saturating_sub(began.0) >= STRETCH_MIN.0;
-        began < until && ended > from && unserved
+        began < gap.to && ended > gap.from && unserved
     })
 }
 

@@ -29,15 +29,14 @@ pub fn writes<'r>(
 ) -> BTreeMap<(&'r str, &'r str), Writes> {
     let mut all: BTreeMap<(&str, &str), Writes> = BTreeMap::new();
     for operation in history.operations.iter().filter(|op| !op.op.is_read()) {
-        let (Some(latency), Some(completed)) = (latency(operation), &operation.completed) else {
-            continue;
-        };
-        let [leader] = cluster.of_group(cluster.group_of(operation)).leaders(completed.at)[..]
-        else {
-            continue;
-        };
+        let Some(latency) = latency(operation) else { continue };
+        let Some(completed) = operation.completed else { continue };
+
+        let leaders = cluster.of_group(cluster.group_of(operation)).leaders(completed.at);
+        let [leader] = leaders[..] else { continue };
         let asked = operation.first_node().and_then(|node| region_of(regions, node));
         let Some(between) = region_of(regions, leader).zip(asked) else { continue };
+
         let writes = all.entry(between).or_default();
         writes.count += 1;
         writes.latencies.add(latency);
@@ -52,8 +51,8 @@ fn region_of(regions: &RegionsRecord, node: NodeId) -> Option<&str> {
 
 /// Returns the configured round-trip time between two regions.
 fn round_trip(regions: &RegionsRecord, from: &str, to: &str) -> Micros {
-    let is_between = |(one, other): &(String, String)| {
-        (one == from && other == to) || (one == to && other == from)
+    let is_between = |(first, second): &(String, String)| {
+        (first == from && second == to) || (first == to && second == from)
     };
     let distance = regions.distances.iter().find(|distance| is_between(&distance.between));
     distance.map_or(Micros(0), |distance| distance.planned)
@@ -67,6 +66,7 @@ pub fn at_least(regions: &RegionsRecord, (leader, asked): (&str, &str), nodes: u
         homes.map(|region| round_trip(regions, leader, region)).collect();
     distances.sort_unstable();
     let majority = distances.get(usize::from(nodes / 2)).copied().unwrap_or_default();
+
     let clients = regions.clients.as_deref().unwrap_or(asked);
     let round_trips =
         [round_trip(regions, clients, asked), round_trip(regions, asked, leader), majority];

@@ -61,11 +61,13 @@ const DETECTABLE_MAX: f64 = 100.0;
 #[derive(Clone, Copy)]
 struct Measure {
     name: &'static str,
-    of: fn(&RunRecord) -> Option<f64>,
+    /// Reads the value of one run.
+    read: fn(&RunRecord) -> Option<f64>,
     /// Added before the logarithm is taken, so that changes far below it are ignored.
     noise_floor: f64,
     /// Whether other processes on the machine hardly affect the measure.
     is_load_independent: bool,
+    /// Formats a value.
     show: fn(f64) -> String,
 }
 
@@ -73,25 +75,37 @@ struct Measure {
 const MEASURES: [Measure; 5] = [
     Measure {
         name: "recovery",
-        of: recovery,
+        read: recovery,
         noise_floor: 500_000.0,
         is_load_independent: true,
         show: time,
     },
     Measure {
         name: "unavailability",
-        of: unavailability,
+        read: unavailability,
         noise_floor: 300_000.0,
         is_load_independent: true,
         show: time,
     },
     // On a busy machine, scheduling delays alone are many times the median of a fast store.
-    Measure { name: "p50", of: p50, noise_floor: 30_000.0, is_load_independent: false, show: time },
-    Measure { name: "p99", of: p99, noise_floor: 10_000.0, is_load_independent: false, show: time },
+    Measure {
+        name: "p50",
+        read: p50,
+        noise_floor: 30_000.0,
+        is_load_independent: false,
+        show: time,
+    },
+    Measure {
+        name: "p99",
+        read: p99,
+        noise_floor: 10_000.0,
+        is_load_independent: false,
+        show: time,
+    },
     // When a node is down, a slightly slower store is enough to keep all clients busy.
     Measure {
         name: "unserved",
-        of: unserved,
+        read: unserved,
         noise_floor: 0.25,
         is_load_independent: false,
         show: share,
@@ -157,46 +171,73 @@ impl Comparison {
 
 /// Compares a suite with a baseline. An increase below `least` (0.2 is 20 %) never counts as worse.
 pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Comparison {
-    let now = tests([now]);
-    let before = tests(baseline);
-    let mut comparison = Comparison::default();
-    let mut pairs = Vec::new();
-    for (name, before) in &before {
-        let Some(now) = now.get(name) else {
-            comparison.uncompared.push((name.clone(), "the new suite has no such run".to_string()));
+    let tests_now = tests([now]);
+    let tests_before = tests(baseline);
+
+    let mut comparable = Vec::new();
+    let mut uncompared = Vec::new();
+    for (name, before) in &tests_before {
+        let Some(now) = tests_now.get(name) else {
+            uncompared.push((name.clone(), "the new suite has no such run".to_string()));
             continue;
         };
-        let differs = before.iter().chain(now).find_map(|run| differs(now[0], run));
-        match differs {
-            Some(what) => comparison.uncompared.push((name.clone(), what)),
-            None => pairs.push((name, before, now)),
+        match before.iter().chain(now).find_map(|run| differs(now[0], run)) {
+            Some(what) => uncompared.push((name.clone(), what)),
+            None => comparable.push(TestRuns { name, before, now }),
         }
     }
-    let taken =
+    let new = tests_now.keys().filter(|name| !tests_before.contains_key(*name)).cloned().collect();
+
+    let busier = find_busier(&comparable);
+    let measures =
+        MEASURES.into_iter().filter(|measure| measure.is_load_independent || busier.is_none());
+    Comparison { compared: compare_measures(measures, &comparable, least), uncompared, new, busier }
+}
+
+/// The runs of a test that is in both the baseline and the new suite, with the same parameters.
+struct TestRuns<'a> {
+    /// The name of the test.
+    name: &'a str,
+    /// Its runs in the baseline.
+    before: &'a [&'a RunRecord],
+    /// Its runs in the new suite.
+    now: &'a [&'a RunRecord],
+}
+
+/// Returns the CPU share of other processes, now and in the baseline, if it rose beyond the tolerance in
+/// some test; of several such tests, those of the busiest.
+fn find_busier(tests: &[TestRuns<'_>]) -> Option<(f64, f64)> {
+    let highest =
         |runs: &[&RunRecord]| runs.iter().filter_map(|run| run.background_cpu).reduce(f64::max);
-    let busier = pairs.iter().filter_map(|(_, before, now)| Some((taken(now)?, taken(before)?)));
-    comparison.busier = busier
+
+    let shares = tests.iter().filter_map(|test| Some((highest(test.now)?, highest(test.before)?)));
+    shares
         .filter(|(now, before)| *now > before + BACKGROUND_TOLERANCE)
-        .max_by(|(one, _), (other, _)| one.total_cmp(other));
-    comparison.new = now.keys().filter(|name| !before.contains_key(*name)).cloned().collect();
-    let mut of_tests = Vec::new();
-    let is_compared =
-        |measure: &Measure| measure.is_load_independent || comparison.busier.is_none();
-    for measure in MEASURES.into_iter().filter(is_compared) {
-        let samples = pairs.iter().filter_map(|(name, before, now)| {
-            let of = |runs: &[&RunRecord]| -> Vec<f64> {
-                runs.iter().filter_map(|run| (measure.of)(run)).collect()
-            };
-            let (before, now) = (of(before), of(now));
-            (!before.is_empty() && !now.is_empty()).then_some(((*name).clone(), before, now))
-        });
-        let samples: Vec<(String, Vec<f64>, Vec<f64>)> = samples.collect();
-        let mut compared = judge(measure, &samples, least);
-        of_tests.extend(compared.split_off(compared.len().min(1)));
-        comparison.compared.extend(compared);
+        .max_by(|(left, _), (right, _)| left.total_cmp(right))
+}
+
+/// Returns the change of each measure for all tests together, followed by its change in each test.
+fn compare_measures(
+    measures: impl Iterator<Item = Measure>,
+    tests: &[TestRuns<'_>],
+    least: f64,
+) -> Vec<MeasureChange> {
+    let mut together = Vec::new();
+    let mut by_test = Vec::new();
+    for measure in measures {
+        let samples: Vec<TestSamples<'_>> =
+            tests.iter().filter_map(|test| TestSamples::collect(test, measure)).collect();
+        if samples.is_empty() {
+            continue;
+        }
+
+        let t_test = TTest::new(measure, &samples, least);
+        together.push(t_test.compare_together(&samples));
+        by_test.extend(samples.iter().map(|test| t_test.compare_test(test)));
     }
-    comparison.compared.extend(of_tests);
-    comparison
+
+    together.extend(by_test);
+    together
 }
 
 /// The tests of suites by name. One that `run --repeat` carried out several times is one test.
@@ -207,8 +248,10 @@ fn tests<'s>(
     for suite in suites {
         let is_repeated = suite.repeat.is_some();
         for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Test) {
-            let base = run.name.rsplit_once('-').filter(|_| is_repeated).map(|(base, _)| base);
-            let name = base.unwrap_or(&run.name);
+            let name = match run.name.rsplit_once('-') {
+                Some((without_number, _)) if is_repeated => without_number,
+                _ => run.name.as_str(),
+            };
             tests.entry(name.to_string()).or_default().push(run);
         }
     }
@@ -217,112 +260,218 @@ fn tests<'s>(
 
 /// Returns the parameter in which two runs differ, if that makes them incomparable.
 fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
-    let settings = [now, then].map(|run| &run.target.settings);
-    let names = settings.iter().flat_map(|settings| settings.keys());
-    let set =
-        |of: &BTreeMap<String, String>, name| of.get(name).cloned().unwrap_or("not set".into());
-    let mut changed = names.filter(|name| settings[0].get(*name) != settings[1].get(*name));
-    let difference = now.load.0.abs_diff(then.load.0);
-    if (&now.target.name, now.target.nodes) != (&then.target.name, then.target.nodes) {
-        Some("it has another target or another number of nodes".to_string())
-    } else if let Some(name) = changed.next() {
-        let [now, then] = settings.map(|settings| set(settings, name));
-        Some(format!("its setting {name} is {now}, was {then}"))
-    } else if now.workload != then.workload {
-        Some(format!("its workload is {}, was {}", now.workload, then.workload))
-    } else if (now.clients, now.rate, now.timeout) != (then.clients, then.rate, then.timeout) {
-        Some("it has other clients, another rate or another timeout".to_string())
-    } else if difference > then.load.0 * LOAD_TOLERANCE / 100 + now.timeout.0 {
-        let (now, then) = (units::duration(now.load), units::duration(then.load));
-        Some(format!("its duration is {now}, was {then}"))
-    } else {
-        None
+    if now.target.name != then.target.name || now.target.nodes != then.target.nodes {
+        return Some("it has another target or another number of nodes".to_string());
+    }
+    if let Some(change) = changed_setting(&now.target.settings, &then.target.settings) {
+        return Some(change);
+    }
+
+    if now.workload != then.workload {
+        return Some(format!("its workload is {}, was {}", now.workload, then.workload));
+    }
+    if now.clients != then.clients || now.rate != then.rate || now.timeout != then.timeout {
+        return Some("it has other clients, another rate or another timeout".to_string());
+    }
+
+    let tolerance = then.load.0 * LOAD_TOLERANCE / 100 + now.timeout.0;
+    if now.load.0.abs_diff(then.load.0) > tolerance {
+        let now = units::duration(now.load);
+        let then = units::duration(then.load);
+        return Some(format!("its duration is {now}, was {then}"));
+    }
+    None
+}
+
+/// Describes the first setting that differs between two targets.
+fn changed_setting(
+    now: &BTreeMap<String, String>,
+    then: &BTreeMap<String, String>,
+) -> Option<String> {
+    let name = now.keys().chain(then.keys()).find(|name| now.get(*name) != then.get(*name))?;
+    let now = now.get(name).map_or("not set", String::as_str);
+    let then = then.get(name).map_or("not set", String::as_str);
+    Some(format!("its setting {name} is {now}, was {then}"))
+}
+
+/// The logarithms of one measure in some runs of a test.
+struct LogSample {
+    /// The number of runs that have a value; never zero.
+    runs: usize,
+    /// The mean of the logarithms.
+    mean: f64,
+    /// The sum of their squared deviations from the mean.
+    squares: f64,
+}
+
+impl LogSample {
+    /// Returns `None` if no run has a value for the measure.
+    fn collect(runs: &[&RunRecord], measure: Measure) -> Option<LogSample> {
+        let values = runs.iter().copied().filter_map(measure.read);
+        let logs: Vec<f64> = values.map(|value| (value + measure.noise_floor).ln()).collect();
+        if logs.is_empty() {
+            return None;
+        }
+
+        let mean = logs.iter().sum::<f64>() / logs.len() as f64;
+        let squares = logs.iter().map(|log| (log - mean).powi(2)).sum();
+        Some(LogSample { runs: logs.len(), mean, squares })
+    }
+
+    /// Formats the value that corresponds to the mean.
+    fn show_typical(&self, measure: Measure) -> String {
+        (measure.show)((self.mean.exp() - measure.noise_floor).max(0.0))
     }
 }
 
-/// Compares one measure: first for all tests together, then for each.
-fn judge(
-    measure: Measure,
-    tests: &[(String, Vec<f64>, Vec<f64>)],
-    least: f64,
-) -> Vec<MeasureChange> {
-    let log = |value: &f64| (value + measure.noise_floor).ln();
-    let mean = |values: &[f64]| values.iter().map(log).sum::<f64>() / values.len() as f64;
-    let squares = |values: &[f64]| {
-        let mean = mean(values);
-        values.iter().map(|value| (log(value) - mean).powi(2)).sum::<f64>()
-    };
-    // Pool the variance of all tests, but use a test's own variance if that is larger.
-    let freedom = |before: &[f64], now: &[f64]| before.len() + now.len() - 2;
-    let free: usize = tests.iter().map(|(_, before, now)| freedom(before, now)).sum();
-    let sum: f64 = tests.iter().map(|(_, before, now)| squares(before) + squares(now)).sum();
-    let critical =
-        CRITICAL_VALUES.iter().rfind(|(degrees, _)| *degrees <= free).map(|(_, value)| *value);
-    let of_mean = |before: &[f64], now: &[f64]| 1.0 / before.len() as f64 + 1.0 / now.len() as f64;
-    let variance = |before: &[f64], now: &[f64]| {
-        let own = (squares(before) + squares(now)) / freedom(before, now).max(1) as f64;
-        own.max(sum / free.max(1) as f64) * of_mean(before, now)
-    };
-    // `runs` is the variance of the difference if one run has variance 1. `count` is the number of
-    // current runs.
-    let significance = |difference: f64, variance: f64, runs: f64, count: usize| match critical {
-        None => (f64::INFINITY, Significance::NotMeasured),
-        Some(critical) => {
-            let measured = critical * variance.sqrt();
-            let assumed =
-                CRITICAL_VALUES[CRITICAL_VALUES.len() - 1].1 * DEVIATION_MIN * runs.sqrt();
-            let least = if count == 1 { SINGLE_RUN_FACTOR } else { 1.0 + least };
-            let seen_from = measured.max(assumed).max(least.ln());
-            match difference > seen_from {
-                _ if seen_from > DETECTABLE_MAX.ln() => (f64::INFINITY, Significance::NotMeasured),
-                true => (seen_from.exp(), Significance::Worse),
-                false => (seen_from.exp(), Significance::Held),
-            }
+/// One measure of one test, in the baseline and now.
+struct TestSamples<'a> {
+    /// The name of the test.
+    name: &'a str,
+    /// The sample of the baseline.
+    before: LogSample,
+    /// The sample of the new suite.
+    now: LogSample,
+}
+
+impl<'a> TestSamples<'a> {
+    /// Returns `None` unless both sides have a value for the measure.
+    fn collect(test: &TestRuns<'a>, measure: Measure) -> Option<TestSamples<'a>> {
+        let before = LogSample::collect(test.before, measure)?;
+        let now = LogSample::collect(test.now, measure)?;
+        Some(TestSamples { name: test.name, before, now })
+    }
+
+    fn degrees_of_freedom(&self) -> usize {
+        self.before.runs + self.now.runs - 2
+    }
+
+    /// Returns the squared deviations of both samples, each from its own mean.
+    fn squares(&self) -> f64 {
+        self.before.squares + self.now.squares
+    }
+}
+
+/// The estimated difference between the mean logarithm now and that in the baseline.
+struct Estimate {
+    /// The difference; positive if the measure got worse.
+    difference: f64,
+    /// Its variance.
+    variance: f64,
+    /// The variance that it would have if one run had variance 1.
+    unit_variance: f64,
+    /// The number of current runs.
+    runs_now: usize,
+}
+
+impl Estimate {
+    /// Returns the ratio of the current value to the baseline.
+    fn ratio(&self) -> f64 {
+        self.difference.exp()
+    }
+
+    /// Returns the mean of independent estimates.
+    fn average(estimates: &[Estimate]) -> Estimate {
+        let count = estimates.len() as f64;
+        let difference: f64 = estimates.iter().map(|estimate| estimate.ratio().ln()).sum();
+        let variance: f64 = estimates.iter().map(|estimate| estimate.variance).sum();
+        let unit_variance: f64 = estimates.iter().map(|estimate| estimate.unit_variance).sum();
+
+        Estimate {
+            difference: difference / count,
+            variance: variance / count.powi(2),
+            unit_variance: unit_variance / count.powi(2),
+            runs_now: estimates.iter().map(|estimate| estimate.runs_now).sum(),
         }
-    };
-    let each = tests.iter().map(|(name, before, now)| {
-        let difference = mean(now) - mean(before);
-        let (seen_from, significance) =
-            significance(difference, variance(before, now), of_mean(before, now), now.len());
-        let typical =
-            |values: &[f64]| (measure.show)((mean(values).exp() - measure.noise_floor).max(0.0));
+    }
+}
+
+/// Student's t-test for one measure, with the noise estimated from all tests.
+struct TTest {
+    /// The measure.
+    measure: Measure,
+    /// The variance of one run, pooled over all tests.
+    pooled_variance: f64,
+    /// The critical value of the t-distribution; `None` without any degree of freedom.
+    critical: Option<f64>,
+    /// The smallest increase that counts as worse; 0.2 is 20 %.
+    least: f64,
+}
+
+impl TTest {
+    fn new(measure: Measure, tests: &[TestSamples<'_>], least: f64) -> TTest {
+        let freedom: usize = tests.iter().map(TestSamples::degrees_of_freedom).sum();
+        let squares: f64 = tests.iter().map(TestSamples::squares).sum();
+        let pooled_variance = squares / freedom.max(1) as f64;
+
+        let row = CRITICAL_VALUES.iter().rfind(|(degrees, _)| *degrees <= freedom);
+        TTest { measure, pooled_variance, critical: row.map(|(_, value)| *value), least }
+    }
+
+    /// Compares the measure in one test.
+    fn compare_test(&self, test: &TestSamples<'_>) -> MeasureChange {
         MeasureChange {
-            test: Some(name.clone()),
-            measure: measure.name,
-            before: typical(before),
-            now: typical(now),
-            change: difference.exp(),
+            test: Some(test.name.to_string()),
+            before: test.before.show_typical(self.measure),
+            now: test.now.show_typical(self.measure),
+            ..self.judge(&self.estimate(test))
+        }
+    }
+
+    /// Compares the measure in all tests together. There must be at least one.
+    fn compare_together(&self, tests: &[TestSamples<'_>]) -> MeasureChange {
+        let mut estimates: Vec<Estimate> = tests.iter().map(|test| self.estimate(test)).collect();
+        // Drop the worst test, because one failed election can explain it.
+        if tests.len() > 1 && tests.iter().all(|test| test.now.runs == 1) {
+            estimates.sort_by(|left, right| left.ratio().total_cmp(&right.ratio()));
+            estimates.pop();
+        }
+        self.judge(&Estimate::average(&estimates))
+    }
+
+    /// Estimates the difference in one test, with its own variance if that is larger than the pooled one.
+    fn estimate(&self, test: &TestSamples<'_>) -> Estimate {
+        let own_variance = test.squares() / test.degrees_of_freedom().max(1) as f64;
+        let unit_variance = 1.0 / test.before.runs as f64 + 1.0 / test.now.runs as f64;
+        Estimate {
+            difference: test.now.mean - test.before.mean,
+            variance: own_variance.max(self.pooled_variance) * unit_variance,
+            unit_variance,
+            runs_now: test.now.runs,
+        }
+    }
+
+    /// Decides whether a difference is significant. The result names no test and no values.
+    fn judge(&self, estimate: &Estimate) -> MeasureChange {
+        let (seen_from, significance) = match self.threshold(estimate) {
+            None => (f64::INFINITY, Significance::NotMeasured),
+            Some(threshold) if estimate.difference > threshold => {
+                (threshold.exp(), Significance::Worse)
+            }
+            Some(threshold) => (threshold.exp(), Significance::Held),
+        };
+        MeasureChange {
+            test: None,
+            measure: self.measure.name,
+            before: String::new(),
+            now: String::new(),
+            change: estimate.ratio(),
             seen_from,
             significance,
         }
-    });
-    let each: Vec<MeasureChange> = each.collect();
-    if each.is_empty() {
-        return each;
     }
-    let mut together: Vec<_> = each.iter().zip(tests).collect();
-    // Drop the worst test, because one failed election can explain it.
-    if tests.len() > 1 && tests.iter().all(|(_, _, now)| now.len() == 1) {
-        together.sort_by(|(one, _), (other, _)| one.change.total_cmp(&other.change));
-        together.pop();
+
+    /// Returns the difference above which the measure counts as worse. Returns `None` if the noise is
+    /// unknown, or so large that only a factor above [`DETECTABLE_MAX`] would be detected.
+    fn threshold(&self, estimate: &Estimate) -> Option<f64> {
+        let measured_noise = self.critical? * estimate.variance.sqrt();
+        let (_, lowest_critical) = CRITICAL_VALUES[CRITICAL_VALUES.len() - 1];
+        let assumed_noise = lowest_critical * DEVIATION_MIN * estimate.unit_variance.sqrt();
+        let least_ratio = if estimate.runs_now == 1 { SINGLE_RUN_FACTOR } else { 1.0 + self.least };
+
+        let threshold = measured_noise.max(assumed_noise).max(least_ratio.ln());
+        if threshold > DETECTABLE_MAX.ln() { None } else { Some(threshold) }
     }
-    let count = together.len() as f64;
-    let difference = together.iter().map(|(one, _)| one.change.ln()).sum::<f64>() / count;
-    let all: f64 = together.iter().map(|(_, (_, before, now))| variance(before, now)).sum();
-    let runs: f64 = together.iter().map(|(_, (_, before, now))| of_mean(before, now)).sum();
-    let now: usize = together.iter().map(|(_, (_, _, now))| now.len()).sum();
-    let (seen_from, significance) =
-        significance(difference, all / count.powi(2), runs / count.powi(2), now);
-    let all = MeasureChange {
-        test: None,
-        measure: measure.name,
-        before: String::new(),
-        now: String::new(),
-        change: difference.exp(),
-        seen_from,
-        significance,
-    };
-    [all].into_iter().chain(each).collect()
 }
 
 fn time(micros: f64) -> String {
@@ -335,8 +484,8 @@ fn share(share: f64) -> String {
 
 fn unserved(run: &RunRecord) -> Option<f64> {
     let ok: u64 = run.operations.iter().map(|kind| kind.ok).sum();
-    let all: u64 = run.operations.iter().map(|kind| kind.ok + kind.fail + kind.info).sum();
-    let all = all + run.shed;
+    let sent: u64 = run.operations.iter().map(|kind| kind.ok + kind.fail + kind.info).sum();
+    let all = sent + run.shed;
     (all > 0).then(|| (all - ok) as f64 / all as f64)
 }
 

@@ -35,43 +35,67 @@ pub fn restored(
     load: Window,
     faults: &[FaultRecord],
 ) -> Result<Vec<ServiceLevel>, &'static str> {
-    let windows: Vec<Window> = faults.iter().filter_map(Window::of_fault).collect();
+    let windows: Vec<Window> = faults.iter().filter_map(Window::from_fault).collect();
     let first = windows.iter().map(|window| window.from).min().ok_or("no fault was active")?;
-    let healed = windows.iter().map(|window| window.to).max().unwrap_or(first);
-    let healed = faults.iter().filter_map(FaultRecord::ended).fold(healed, Micros::max);
-    let answered =
-        history.operations.iter().filter_map(|op| Some((op.completed?.at, latency(op)?)));
-    let mut answered: Vec<(Micros, Micros)> = answered.collect();
-    answered.sort_unstable();
-    let answered_in = |window: Window| {
-        let index = |at: Micros| answered.partition_point(|(end, _)| *end < at);
-        &answered[index(window.from)..index(window.to).max(index(window.from))]
-    };
-    let before = answered_in(Window { from: load.from, to: first });
-    let length = first.0.saturating_sub(load.from.0);
-    if length < SECOND || before.len() < OPERATIONS_MIN {
+    let last_heal = windows.iter().map(|window| window.to).max().unwrap_or(first);
+    // The store can recover only when TCP has stopped backing off.
+    let healed = faults.iter().filter_map(FaultRecord::ended).fold(last_heal, Micros::max);
+
+    let successes = collect_successes(history);
+    let baseline = Window { from: load.from, to: first };
+    let before = completed_in(&successes, baseline);
+    if baseline.length().0 < SECOND || before.len() < OPERATIONS_MIN {
         return Err("the first fault began before the service could be measured");
     }
-    let rate = before.len() as f64 / length as f64;
-    let typical = median(before);
-    let begins = (0..).map(|step| Micros(healed.0.saturating_add(step * STEP)));
-    let seconds =
-        begins.take_while(|from| from.0.saturating_add(SECOND) <= load.to.0).map(|from| {
-            let now = answered_in(Window { from, to: Micros(from.0 + SECOND) });
-            let throughput = now.len() as f64 / SECOND as f64 / rate;
-            let speed = if now.is_empty() { 0.0 } else { typical / median(now).max(1.0) };
-            ServiceLevel { after: Micros(from.0 - healed.0), share: throughput.min(speed) }
-        });
-    let seconds: Vec<ServiceLevel> = seconds.collect();
-    if seconds.is_empty() {
-        Err("the load ended with the last fault, or with the backoff of TCP after it")
-    } else {
-        Ok(seconds)
+    let rate_before = before.len() as f64 / baseline.length().0 as f64;
+    let latency_before = median_latency(before);
+
+    let starts = (0..).map(|step| Micros(healed.0.saturating_add(step * STEP)));
+    let mut seconds = Vec::new();
+    for from in starts.take_while(|from| from.0.saturating_add(SECOND) <= load.to.0) {
+        let now = completed_in(&successes, Window { from, to: Micros(from.0 + SECOND) });
+        let throughput = now.len() as f64 / SECOND as f64 / rate_before;
+        let speed =
+            if now.is_empty() { 0.0 } else { latency_before / median_latency(now).max(1.0) };
+        seconds
+            .push(ServiceLevel { after: Micros(from.0 - healed.0), share: throughput.min(speed) });
     }
+
+    if seconds.is_empty() {
+        return Err("the load ended with the last fault, or with the backoff of TCP after it");
+    }
+    Ok(seconds)
 }
 
-fn median(answered: &[(Micros, Micros)]) -> f64 {
-    let mut latencies: Vec<Micros> = answered.iter().map(|(_, latency)| *latency).collect();
+/// A successful operation of the load.
+struct Success {
+    /// The time of its completion.
+    completed: Micros,
+    /// Its latency.
+    latency: Micros,
+}
+
+/// Returns the successful operations of the load, ordered by completion.
+fn collect_successes(history: &History) -> Vec<Success> {
+    let mut successes: Vec<Success> = history
+        .operations
+        .iter()
+        .filter_map(|op| Some(Success { completed: op.completed?.at, latency: latency(op)? }))
+        .collect();
+    successes.sort_unstable_by_key(|success| success.completed);
+    successes
+}
+
+/// Returns the part of the ordered `successes` that completed in `window`.
+fn completed_in(successes: &[Success], window: Window) -> &[Success] {
+    let first = successes.partition_point(|success| success.completed < window.from);
+    let end = successes.partition_point(|success| success.completed < window.to);
+    &successes[first..end.max(first)]
+}
+
+/// Returns the upper median in microseconds. `successes` must not be empty.
+fn median_latency(successes: &[Success]) -> f64 {
+    let mut latencies: Vec<Micros> = successes.iter().map(|success| success.latency).collect();
     latencies.sort_unstable();
     latencies[latencies.len() / 2].0 as f64
 }

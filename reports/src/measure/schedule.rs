@@ -41,6 +41,7 @@ pub fn accuracy(load_began: Micros, faults: &[FaultRecord]) -> Option<ScheduleAc
     let missed = |fault: &FaultRecord| Some((miss(load_began, fault)?, fault.id));
     let mut misses: Vec<(Micros, FaultId)> = faults.iter().filter_map(missed).collect();
     misses.sort();
+
     let (most, _) = *misses.last()?;
     Some(ScheduleAccuracy {
         timed: misses.len() as u64,
@@ -75,6 +76,7 @@ impl FaultTiming {
 pub fn fault_timings(events: &[EventRecord]) -> BTreeMap<FaultId, FaultTiming> {
     let load = events.iter().find(|record| record.event == Event::Phase(Phase::Load));
     let Some(load) = load else { return BTreeMap::new() };
+
     let mut faults: BTreeMap<FaultId, FaultTiming> = BTreeMap::new();
     for record in events {
         let Event::Fault { fault, step } = &record.event else { continue };

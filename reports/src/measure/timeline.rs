@@ -103,34 +103,25 @@ impl Timeline {
         columns_max: usize,
     ) -> Timeline {
         assert!(columns_max > 0, "a timeline needs a column");
-        let length = window.length().0;
-        let fits = |column: &&u64| length.div_ceil(**column) <= columns_max as u64;
-        // Beyond the longest round length the columns are as long as they have to be.
-        let column = LENGTHS.iter().find(fits).copied();
-        let column = Micros(column.unwrap_or(length.div_ceil(columns_max as u64)));
-        let cluster = ClusterHistory::of(history.header.nodes, events, faults);
+        let column = column_length(window, columns_max);
+        let column_count = window.length().0.div_ceil(column.0) as usize;
         let mut timeline = Timeline {
             window,
             column,
-            columns: vec![Column::default(); length.div_ceil(column.0) as usize],
+            columns: vec![Column::default(); column_count],
             nodes: Vec::new(),
             groups: Vec::new(),
             moves: Vec::new(),
             differences: Vec::new(),
             faults: Vec::new(),
         };
+
         timeline.fill_columns(&history.operations);
         timeline.fill_differences(events);
-        timeline.nodes = cluster
-            .nodes()
-            .map(|node| {
-                let columns = 0..timeline.columns.len();
-                let mostly = columns.map(|at| cluster.mostly(node, timeline.window_of(at)));
-                let mut states: Vec<NodeState> = mostly.collect();
-                timeline.show_leading(&cluster, node, &mut states);
-                (node, states)
-            })
-            .collect();
+
+        let cluster = ClusterHistory::of(history.header.nodes, events, faults);
+        timeline.nodes =
+            cluster.nodes().map(|node| (node, timeline.node_states(&cluster, node))).collect();
         timeline.groups = group_timeline::rows(&timeline, history, &cluster);
         timeline.moves =
             cluster.groups.moves().filter_map(|moved| timeline.column_of(moved.seen)).collect();
@@ -150,6 +141,15 @@ impl Timeline {
         Window { from: Micros(from), to: Micros(from + self.column.0) }
     }
 
+    /// Returns the state to show for a node in each column.
+    fn node_states(&self, cluster: &ClusterHistory, node: NodeId) -> Vec<NodeState> {
+        let columns = 0..self.columns.len();
+        let mut states: Vec<NodeState> =
+            columns.map(|column| cluster.mostly(node, self.window_of(column))).collect();
+        self.show_leading(cluster, node, &mut states);
+        states
+    }
+
     /// Shows a leadership that is too short to dominate any column, in the column that has most of
     /// it. Otherwise a leader that is killed right after its election would be invisible.
     fn show_leading(&self, cluster: &ClusterHistory, node: NodeId, states: &mut [NodeState]) {
@@ -159,64 +159,66 @@ impl Timeline {
             if states[first..=last].iter().any(|shown| shown.leads()) {
                 continue;
             }
-            let share = |column: &usize| {
+
+            let overlap = |column: &usize| {
                 let column = self.window_of(*column);
                 column.to.min(led.to).0.saturating_sub(column.from.max(led.from).0)
             };
-            if let Some(most) = (first..=last).max_by_key(share) {
+            if let Some(most) = (first..=last).max_by_key(overlap) {
                 states[most] = state;
             }
         }
     }
 
+    /// Computes the client statistics of each column.
     fn fill_columns(&mut self, operations: &[Operation]) {
         let mut latencies = vec![Latencies::new(); self.columns.len()];
         for operation in operations.iter().filter(|operation| !operation.is_final) {
             // An operation without a completion counts only in the column of its invocation.
             let from = operation.invoked.at;
             let to = operation.completed.map_or(from, |stamp| stamp.at);
-            let (Some(first), last) = (self.column_of(from), self.column_of(to)) else { continue };
+            let Some(first) = self.column_of(from) else { continue };
+            let last = self.column_of(to);
+
+            // A column in which an operation was pending has data, even if nothing succeeded in it.
             for column in &mut self.columns[first..=last.unwrap_or(first).max(first)] {
                 column.ok.get_or_insert(0);
             }
-            if let (Some(latency), Some(last)) = (latency(operation), last) {
+
+            if let Some(latency) = latency(operation)
+                && let Some(last) = last
+            {
                 *self.columns[last].ok.get_or_insert(0) += 1;
                 latencies[last].add(latency);
             }
         }
+
         for (column, latencies) in self.columns.iter_mut().zip(&latencies) {
-            (column.p50, column.p99) = (latencies.quantile(0.5), latencies.quantile(0.99));
+            column.p50 = latencies.quantile(0.5);
+            column.p99 = latencies.quantile(0.99);
         }
     }
 
     /// Gives each column the largest difference among its comparisons, or else that of the last one.
     fn fill_differences(&mut self, events: &[EventRecord]) {
-        let difference = |round: &ReplicaComparison| match round.differing {
-            0 if round.silent.is_empty() => Difference::None,
-            0 => Difference::Unknown,
-            differing => Difference::Share(differing as f64 / round.compared as f64),
-        };
         let rounds: Vec<&ReplicaComparison> = convergence::rounds(events).collect();
-        let of_column = |column| {
-            let Window { from, to } = self.window_of(column);
-            let [first, end] =
-                [from, to].map(|at| rounds.partition_point(|round| round.began < at));
-            let last =
-                rounds[..end].last().filter(|last| last.ended.0 + COMPARISON_LASTS.0 >= from.0);
-            let shown = rounds[first..end].iter().chain(last).map(|round| difference(round));
-            shown.fold(Difference::NotCompared, |most, next| if next > most { next } else { most })
-        };
-        if !rounds.is_empty() {
-            self.differences = (0..self.columns.len()).map(of_column).collect();
+        if rounds.is_empty() {
+            return;
         }
+
+        let columns = 0..self.columns.len();
+        self.differences =
+            columns.map(|column| difference_in(&rounds, self.window_of(column))).collect();
     }
 
+    /// Returns the columns of a fault; `None` if it was not active within the timeline.
     fn span(&self, fault: &FaultRecord) -> Option<Span> {
         let from = fault.in_force?;
         let last_column = self.columns.len().checked_sub(1)?;
         if from >= self.window.to {
             return None;
         }
+
         let first = self.column_of(from).unwrap_or(0);
         let last = match fault.healed {
             Some(healed) if healed < self.window.from => return None,
@@ -225,6 +227,36 @@ impl Timeline {
         };
         Some(Span { fault: fault.id, kind: fault.kind.clone(), first, last: last.max(first) })
     }
+}
+
+/// Returns the shortest round length with which `columns_max` columns cover `window`.
+fn column_length(window: Window, columns_max: usize) -> Micros {
+    let length = window.length().0;
+    let round = LENGTHS.into_iter().find(|column| length.div_ceil(*column) <= columns_max as u64);
+    // Beyond the longest round length the columns are as long as they have to be.
+    Micros(round.unwrap_or(length.div_ceil(columns_max as u64)))
+}
+
+/// Returns the largest difference among the `rounds` that began in `window`. If none did, the last one
+/// before it counts for [`COMPARISON_LASTS`].
+fn difference_in(rounds: &[&ReplicaComparison], window: Window) -> Difference {
+    let first = rounds.partition_point(|round| round.began < window.from);
+    let end = rounds.partition_point(|round| round.began < window.to);
+    let recent =
+        rounds[..end].last().filter(|last| last.ended.0 + COMPARISON_LASTS.0 >= window.from.0);
+
+    let mut largest = Difference::NotCompared;
+    for round in rounds[first..end].iter().chain(recent) {
+        let difference = match round.differing {
+            0 if round.silent.is_empty() => Difference::None,
+            0 => Difference::Unknown,
+            differing => Difference::Share(differing as f64 / round.compared as f64),
+        };
+        if difference > largest {
+            largest = difference;
+        }
+    }
+    largest
 }
 
 #[cfg(test)]

@@ -88,6 +88,7 @@ pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
         let help = "the histories beside the file can still be checked";
         ReadError::malformed(error.line(), &error, help)
     };
+
     // Check the version first, so that a newer file is not rejected for an unknown field.
     let json: serde_json::Value = serde_json::from_str(&text).map_err(malformed)?;
     match json.get("schema_version").and_then(serde_json::Value::as_u64) {
@@ -100,6 +101,7 @@ pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
             });
         }
     }
+
     serde_json::from_str(&text).map_err(malformed)
 }
 
@@ -132,12 +134,13 @@ pub fn read_events(mut from: impl BufRead) -> Result<Vec<EventRecord>, ReadError
         if read == 0 {
             break;
         }
-        let whole = bytes.last() == Some(&b'\n');
-        let too_long = !whole && read as u64 == EVENT_LINE_MAX;
+
+        // A line without a newline is either the end of the file, or longer than the limit.
+        let is_cut_off = bytes.last() != Some(&b'\n') && read as u64 != EVENT_LINE_MAX;
         let parsed = if line == 1 { read_header(&bytes) } else { read_event(&bytes, line) };
         match parsed {
             Ok(record) => events.extend(record),
-            Err(_) if !whole && !too_long => break,
+            Err(_) if is_cut_off => break,
             Err(error) => return Err(error),
         }
     }

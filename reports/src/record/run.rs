@@ -301,7 +301,11 @@ impl From<Option<bool>> for Sufficiency {
 
 impl From<Sufficiency> for Option<bool> {
     fn from(outcome: Sufficiency) -> Self {
-        (outcome != Sufficiency::NotMeasured).then_some(outcome == Sufficiency::Enough)
+        match outcome {
+            Sufficiency::Enough => Some(true),
+            Sufficiency::NotEnough => Some(false),
+            Sufficiency::NotMeasured => None,
+        }
     }
 }
 

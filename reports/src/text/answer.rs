@@ -54,44 +54,57 @@ pub(super) fn section(
     if !suite.has_answer || runs.iter().all(|run| run.result == RunResult::Environment) {
         return Vec::new();
     }
-    let common = common_target(&runs);
-    let mut rows: Vec<Vec<String>> = runs
-        .iter()
-        .map(|run| {
-            vec![
-                format!("{}{}", faults(run), own_settings(&run.target, &common)),
-                lost_writes(run),
-                stale_reads(run),
-                also_found(run),
-                writes_stopped(run, detail),
-                run.name.clone(),
-            ]
-        })
-        .collect();
-    for fault in COMMON_FAULTS.into_iter().filter_map(|kind| untested(kind, &runs)) {
+
+    let common = words::common_target(&runs[0].target, &runs);
+    let store = store_with_settings(&common, &suite.given_settings);
+    let mut lines = table::paragraph("ANSWER  ", &format!("what {store} lost under each fault"));
+    lines.extend(loss_table(&runs, &common, detail));
+
+    lines.extend(runs.iter().flat_map(|run| prevention(suite, run, detail)));
+    lines.extend(scenarios::left_out(&suite.scenarios, &runs[0].target));
+    lines
+}
+
+/// Renders a row for each run, and for each common fault that no run tested.
+fn loss_table(
+    runs: &[&RunRecord],
+    common: &TargetRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
+    let mut header =
+        vec!["fault", "lost writes", "stale reads", "also found", "writes stopped", "run"];
+    let mut rows: Vec<Vec<String>> = runs.iter().map(|run| row(run, common, detail)).collect();
+    for fault in COMMON_FAULTS.into_iter().filter_map(|kind| untested(kind, runs)) {
         let cells = [fault.as_str(), NOT_MEASURED, NOT_MEASURED, "-", NOT_MEASURED, "-"];
         rows.push(cells.map(str::to_string).into());
     }
-    let mut header =
-        vec!["fault", "lost writes", "stale reads", "also found", "writes stopped", "run"];
+
     if rows.iter().all(|row| row[ALSO_FOUND] == "-") {
-        header.remove(ALSO_FOUND);
-        for row in &mut rows {
-            row.remove(ALSO_FOUND);
-        }
+        table::remove_column(&mut header, &mut rows, ALSO_FOUND);
     }
-    let store = store_with_settings(&common, &suite.given_settings);
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped("ANSWER  ", &format!("what {store} lost under each fault")));
-    lines.extend(table::folded(&header, &rows));
+
+    let mut lines = table::folded(&header, &rows);
     if rows.iter().flatten().any(|cell| cell == NOT_MEASURED) {
         let why = "no run has this fault, its workload cannot show this, or it has too little \
                    evidence.";
         lines.extend(table::wrapped(&format!("  {NOT_MEASURED}: "), why));
     }
-    lines.extend(runs.iter().flat_map(|run| prevention(suite, run, detail)));
-    lines.extend(scenarios::left_out(&suite.scenarios, &runs[0].target));
     lines
+}
+
+fn row(
+    run: &RunRecord,
+    common: &TargetRecord,
+    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
+) -> Vec<String> {
+    vec![
+        format!("{}{}", faults(run), own_settings(&run.target, common)),
+        lost_writes(run),
+        stale_reads(run),
+        also_found(run),
+        writes_stopped(run, detail),
+        run.name.clone(),
+    ]
 }
 
 /// Names a kind of fault that no run injected, or none at the leader. A fault at a follower says
@@ -106,18 +119,6 @@ fn untested(kind: &str, runs: &[&RunRecord]) -> Option<String> {
     let has_leader = runs.iter().any(|run| run.leaders.is_one() && run.target.nodes > 1);
     let spared_leader = of_kind.iter().all(|fault| fault.leaders.is_empty());
     (has_leader && spared_leader).then(|| format!("{} of leader", fault_name(kind)))
-}
-
-/// Returns the first run's target with only the settings that all runs share.
-fn common_target(runs: &[&RunRecord]) -> TargetRecord {
-    let mut common = runs[0].target.clone();
-    for RunRecord { target, .. } in runs {
-        common.settings.retain(|name, value| target.settings.get(name) == Some(value));
-        if target.nodes != common.nodes {
-            common.nodes = TargetRecord::USUAL_NODES;
-        }
-    }
-    common
 }
 
 /// Names the store with its changed settings, and with the `given` ones even if they change nothing:
@@ -135,23 +136,34 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
             settings.push(format!("{name} {value} (the default)"));
         }
     }
+
     // The record has no settings whose value is empty.
     let empty =
         given.iter().filter(|name| *name != "nodes" && !target.settings.contains_key(*name));
     settings.extend(empty.map(|name| format!("no {name}")));
-    match words::target(target) {
-        store if !settings.is_empty() => format!("{store} with {}", words::row(&settings)),
-        store if store == target.name => format!("{store} with its default settings"),
-        store => store,
+
+    let store = words::target(target);
+    if !settings.is_empty() {
+        format!("{store} with {}", words::row(&settings))
+    } else if store == target.name {
+        format!("{store} with its default settings")
+    } else {
+        // The name includes a profile.
+        store
     }
 }
 
 /// Formats what the title does not say about a run's target: ` (with lwt true)`.
 fn own_settings(target: &TargetRecord, common: &TargetRecord) -> String {
-    let own = target.changed().filter(|(name, _)| !common.settings.contains_key(*name));
-    let mut own: Vec<String> = own.map(|(name, value)| format!("{name} {value}")).collect();
-    own.extend((target.nodes != common.nodes).then(|| units::counted(target.nodes.into(), "node")));
-    own.extend((target.name != common.name).then(|| target.name.clone()));
+    let unshared = target.changed().filter(|(name, _)| !common.settings.contains_key(*name));
+    let mut own: Vec<String> = unshared.map(|(name, value)| format!("{name} {value}")).collect();
+    if target.nodes != common.nodes {
+        own.push(units::counted(target.nodes.into(), "node"));
+    }
+    if target.name != common.name {
+        own.push(target.name.clone());
+    }
+
     if own.is_empty() { String::new() } else { format!(" (with {})", words::row(&own)) }
 }
 
@@ -163,20 +175,33 @@ fn fault_name(kind: &str) -> &str {
 /// Names the first fault of a run with its victims, and the kinds of the others: `kill of leader,
 /// promote`.
 pub(crate) fn faults(run: &RunRecord) -> String {
-    let named = |fault: &FaultRecord| {
-        let nodes = fault.victims.iter().filter(|node| !fault.sidecars.contains_key(node)).count();
-        match nodes > 1 && nodes == usize::from(run.target.nodes) {
-            true => format!("{} of all nodes", fault_name(&fault.kind)),
-            false => words::fault_in_short(fault).replacen(&fault.kind, fault_name(&fault.kind), 1),
+    let mut names = Vec::new();
+    let mut named_kinds = BTreeSet::new();
+    for (index, fault) in run.faults.iter().enumerate() {
+        let is_new_kind = named_kinds.insert(fault.kind.as_str());
+        if index == 0 {
+            names.push(fault_with_victims(fault, run.target.nodes));
+        } else if is_new_kind {
+            names.push(fault_name(&fault.kind).to_string());
         }
-    };
-    let mut names: Vec<String> = run.faults.first().map(named).into_iter().collect();
-    let mut kinds: BTreeSet<&str> = run.faults.iter().take(1).map(|fault| &*fault.kind).collect();
-    let others = run.faults.iter().filter(|fault| kinds.insert(&fault.kind));
-    names.extend(others.map(|fault| fault_name(&fault.kind).to_string()));
+    }
+
     // The stale reads of such a run can be those of the restored copy.
-    names.extend(run.evidence.iter().map(|one| one.name.clone()).find(|name| name == "backup"));
+    if let Some(backup) = run.evidence.iter().find(|evidence| evidence.name == "backup") {
+        names.push(backup.name.clone());
+    }
+
     if names.is_empty() { "no fault".to_string() } else { names.join(", ") }
+}
+
+/// Formats a fault with its victims: `kill of leader`, `power cut of all nodes`.
+fn fault_with_victims(fault: &FaultRecord, cluster_size: u16) -> String {
+    let name = fault_name(&fault.kind);
+    let nodes = fault.victims.iter().filter(|node| !fault.sidecars.contains_key(node)).count();
+    if nodes > 1 && nodes == usize::from(cluster_size) {
+        return format!("{name} of all nodes");
+    }
+    words::fault_in_short(fault).replacen(&fault.kind, name, 1)
 }
 
 /// Returns whether the run tested enough for the absence of an anomaly to mean something.
@@ -191,7 +216,9 @@ fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
 }
 
 fn has_passed(run: &RunRecord, is_checker: impl Fn(&str) -> bool) -> bool {
-    run.judgements.iter().any(|one| one.verdict == Verdict::Pass && is_checker(&one.checker))
+    run.judgements
+        .iter()
+        .any(|judgement| judgement.verdict == Verdict::Pass && is_checker(&judgement.checker))
 }
 
 fn is_strongest(checker: &str) -> bool {
@@ -201,23 +228,49 @@ fn is_strongest(checker: &str) -> bool {
 /// Formats the lost writes, out of those whose loss the checkers would have noticed.
 fn lost_writes(run: &RunRecord) -> String {
     let lost = count(run, AnomalyKind::LostWrite);
-    let own = run.judgements.iter().find(|one| one.checker == AnomalyKind::LostWrite.name());
-    let own = own.filter(|own| own.verdict != Verdict::Unknown);
-    let counted = |name| own.and_then(|own| own.counts.get(name)).copied().unwrap_or(0);
-    // Only a linearizable history proves that an overwritten write was not lost before.
-    let overwritten = if has_passed(run, is_strongest) { 0 } else { counted("superseded") };
-    let judged = counted("acknowledged").saturating_sub(overwritten + counted("unjudged"));
-    let cell = match (lost, judged) {
-        (0, _) if !is_conclusive(run) => NOT_MEASURED.to_string(),
-        (0, 0) if has_passed(run, |checker| FIND_LOSSES.contains(&checker)) => "0".to_string(),
-        (0, 0) => NOT_MEASURED.to_string(),
-        (0, _) => format!("0 of {}", units::count(judged)),
-        _ if lost > counted("acknowledged") => units::count(lost),
-        _ => format!("{} of {}", units::count(lost), units::count(counted("acknowledged"))),
+    let acknowledged = lost_write_counter(run, "acknowledged");
+    let cell = if lost == 0 {
+        none_lost(run, acknowledged)
+    } else if lost > acknowledged {
+        units::count(lost)
+    } else {
+        format!("{} of {}", units::count(lost), units::count(acknowledged))
     };
+
     match discarded_writes(run) {
         0 => cell,
         discarded => format!("{cell}, but {} lost a conflict", units::count(discarded)),
+    }
+}
+
+/// Formats the result of a run in which no lost write was found: a zero, if the run proves one.
+fn none_lost(run: &RunRecord, acknowledged: u64) -> String {
+    if !is_conclusive(run) {
+        return NOT_MEASURED.to_string();
+    }
+
+    // Only a linearizable history proves that an overwritten write was not lost before.
+    let overwritten =
+        if has_passed(run, is_strongest) { 0 } else { lost_write_counter(run, "superseded") };
+    let judged = acknowledged.saturating_sub(overwritten + lost_write_counter(run, "unjudged"));
+
+    if judged > 0 {
+        format!("0 of {}", units::count(judged))
+    } else if has_passed(run, |checker| FIND_LOSSES.contains(&checker)) {
+        "0".to_string()
+    } else {
+        NOT_MEASURED.to_string()
+    }
+}
+
+/// Returns a counter of the checker `lost-write`, or 0 if that checker did not decide.
+fn lost_write_counter(run: &RunRecord, name: &str) -> u64 {
+    let checker = AnomalyKind::LostWrite.name();
+    match run.judgements.iter().find(|judgement| judgement.checker == checker) {
+        Some(judgement) if judgement.verdict != Verdict::Unknown => {
+            judgement.counts.get(name).copied().unwrap_or(0)
+        }
+        _ => 0,
     }
 }
 
@@ -231,7 +284,9 @@ pub(crate) fn discarded_writes(run: &RunRecord) -> u64 {
 fn stale_reads(run: &RunRecord) -> String {
     use OpKind::{List, Read, ReadGuarded, ReadList};
     let is_read = |kind| matches!(kind, Read | List | ReadList | ReadGuarded);
-    let reads: u64 = run.operations.iter().filter(|of| is_read(of.kind)).map(|of| of.ok).sum();
+    let reads: u64 =
+        run.operations.iter().filter(|stats| is_read(stats.kind)).map(|stats| stats.ok).sum();
+
     let is_checked = has_passed(run, |checker| is_strongest(checker) || checker == "regular");
     match count(run, AnomalyKind::StaleRead) {
         0 if reads > 0 && is_checked && is_conclusive(run) => {
@@ -247,49 +302,61 @@ fn stale_reads(run: &RunRecord) -> String {
 fn also_found(run: &RunRecord) -> String {
     let mut found = words::found(&run.judgements);
     if found.is_empty() && run.result == RunResult::Fail {
-        let broken = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::Broken);
-        return match &broken.map(|gate| format!("gate {}", gate.name)).collect::<Vec<_>>()[..] {
-            [] => run.why.clone(),
-            gates => format!("{} broken", words::row(gates)),
-        };
+        let broken = words::gate_names(run, GateOutcome::Broken);
+        if broken.is_empty() {
+            return run.why.clone();
+        }
+        let gates: Vec<String> = broken.iter().map(|name| format!("gate {name}")).collect();
+        return format!("{} broken", words::row(&gates));
     }
+
     found.retain(|kind, _| !matches!(kind, AnomalyKind::LostWrite | AnomalyKind::StaleRead));
     if found.is_empty() { "-".to_string() } else { words::all(&found) }
 }
 
 /// Formats the longest time in which no node accepted a write.
 fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> String {
-    let never_resumed = |detail: RunDetail| {
-        let groups = Groups::of(&detail.events);
-        let service = |fault| recovery::worst_service(&detail.history, &groups, fault).0;
-        let services = run.faults.iter().map(service);
-        let times = services.filter_map(|service| match service {
-            Service::NotRestored { at_least, .. } | Service::Sparse { at_least, .. } => {
-                Some(at_least)
-            }
-            _ => None,
-        });
-        times.max().map(|time| format!("{} or more", units::duration(time)))
-    };
     match run.unavailability {
         Some(Micros(0)) if run.faults.iter().all(FaultRecord::took_effect) => "no".to_string(),
         Some(Micros(0)) => NOT_MEASURED.to_string(),
         Some(time) => units::duration(time),
         None if run.faults.is_empty() => "-".to_string(),
-        None => detail(run).and_then(never_resumed).unwrap_or_else(|| NOT_MEASURED.to_string()),
+        None => match detail(run).and_then(|detail| outage_lower_bound(run, &detail)) {
+            Some(time) => format!("{} or more", units::duration(time)),
+            None => NOT_MEASURED.to_string(),
+        },
     }
+}
+
+/// Returns the largest lower bound among the outages whose exact length is not known.
+fn outage_lower_bound(run: &RunRecord, detail: &RunDetail) -> Option<Micros> {
+    let groups = Groups::of(&detail.events);
+    let mut longest: Option<Micros> = None;
+    for fault in &run.faults {
+        let (service, _) = recovery::worst_service(&detail.history, &groups, fault);
+        if let Service::NotRestored { at_least, .. } | Service::Sparse { at_least, .. } = service {
+            longest = longest.max(Some(at_least));
+        }
+    }
+    longest
 }
 
 /// Returns the median latency of the most frequent kind of successful write; `None` unless the machine
 /// is known to have had processors to spare.
 pub(crate) fn write_latency(run: &RunRecord) -> Option<Micros> {
+    let was_idle = run.background_cpu.is_some_and(|share| share <= BACKGROUND_CPU_MAX);
+    if !was_idle {
+        return None;
+    }
+
+    let writes = run.operations.iter().filter(|stats| is_write(stats.kind));
+    writes.max_by_key(|stats| stats.ok)?.p50
+}
+
+fn is_write(kind: OpKind) -> bool {
     use OpKind::{Add, Append, Enqueue, Increment, Send, Transaction, Write};
-    run.background_cpu.filter(|share| *share <= BACKGROUND_CPU_MAX)?;
-    let writes = run.operations.iter().filter(|of| {
-        matches!(of.kind, Write | Add | Append | Increment | Enqueue | Send | Transaction)
-            || matches!(of.kind, OpKind::WriteSiblings | OpKind::WriteGuarded)
-    });
-    writes.max_by_key(|of| of.ok)?.p50
+    matches!(kind, Write | Add | Append | Increment | Enqueue | Send | Transaction)
+        || matches!(kind, OpKind::WriteSiblings | OpKind::WriteGuarded)
 }
 
 /// Returns the runs that repeated `run` with other settings.
@@ -313,33 +380,44 @@ fn prevention(
     if found.is_empty() {
         return Vec::new();
     }
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped(&format!("  {}: ", run.name), &words::all(&found)));
+    let mut lines = table::paragraph(&format!("  {}: ", run.name), &words::all(&found));
+
     let alternatives = alternatives(suite, run);
     for other in &alternatives {
-        let changes = words::differing(&run.target, &other.target).into_iter();
-        let changes = changes.map(|(name, value)| match value {
-            Some(value) => format!("with --set {name}={}", words::quoted(value)),
-            None => format!("without {name}"),
-        });
-        let changes = changes.collect::<Vec<_>>().join(" ").replace(" with --set", " --set");
-        let text = match other.verdict {
-            _ if is_clean(other) => format!("none {changes}"),
-            Verdict::Fail => format!("still {} {changes}", words::finding(other)),
-            _ => format!("not decided {changes}: {}", other.why),
-        };
-        lines.extend(table::wrapped("    ", &text));
+        lines.extend(table::wrapped("    ", &alternative_result(run, other)));
         if is_clean(other) {
             lines.extend(scenarios::objections(&suite.scenarios, &run.target, &other.target));
             lines.extend(table::wrapped("      ", &cost(run, other, detail)));
         }
     }
+
     if alternatives.is_empty() {
         lines.push("    no other settings were tried".to_string());
     } else if !alternatives.iter().any(|other| is_clean(other)) {
         lines.push("    no run has shown a setting that prevents this".to_string());
     }
     lines
+}
+
+/// Says what `other` found, and how its settings differ from `run`: `none with --set wait=1`.
+fn alternative_result(run: &RunRecord, other: &RunRecord) -> String {
+    let mut phrases = Vec::new();
+    for (name, value) in words::differing(&run.target, &other.target) {
+        phrases.push(match value {
+            Some(value) => format!("with --set {name}={}", words::quoted(value)),
+            None => format!("without {name}"),
+        });
+    }
+    // Only the first phrase keeps its `with`, so that the options can be copied together.
+    let changes = phrases.join(" ").replace(" with --set", " --set");
+
+    if is_clean(other) {
+        format!("none {changes}")
+    } else if other.verdict == Verdict::Fail {
+        format!("still {} {changes}", words::finding(other))
+    } else {
+        format!("not decided {changes}: {}", other.why)
+    }
 }
 
 /// Describes the latency and the outage of writes with the settings of `other`.

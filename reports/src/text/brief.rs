@@ -16,107 +16,119 @@ pub(super) fn lines(
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
     let mut lines = answer::section(suite, detail);
+
     let suite = &*answer::without_alternatives(suite);
     lines.extend(match suite.result {
         // An interrupted suite has nothing to show.
         _ if words::was_stopped(suite) => summary::verdict(suite, detail),
         // Counterexamples and timelines would push the answer off the screen.
         RunResult::Pass | RunResult::Fail if suite.has_answer => {
-            [summary::verdict(suite, detail), close(suite)].concat()
+            [summary::verdict(suite, detail), close_gates(suite)].concat()
         }
         RunResult::Pass => passed(suite, detail),
         _ => [summary::verdict(suite, detail), failed(suite, detail)].concat(),
     });
+
     // Every section begins with an empty line.
     lines.remove(0);
+
     lines.extend(next::again(suite));
     lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
     lines
 }
 
 fn passed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
-    let (verdict, findings) = (summary::verdict(suite, detail), findings::section(suite, detail));
-    let mut lines = match findings::come_first(suite) {
-        true => [findings, verdict, tests(suite)].concat(),
-        false => [verdict, tests(suite), findings].concat(),
+    let verdict = summary::verdict(suite, detail);
+    let findings = findings::section(suite, detail);
+    let mut lines = if findings::come_first(suite) {
+        [findings, verdict, tests(suite)].concat()
+    } else {
+        [verdict, tests(suite), findings].concat()
     };
-    lines.extend(close(suite));
-    // Draw the timeline of the test with the most faults, or of a canary if there is no test.
-    let part = |part: Purpose| suite.runs.iter().filter(move |run| run.purpose == part);
-    let shown = part(Purpose::Test).rev().max_by_key(|run| words::faults_seen(run).0);
-    if let Some(run) = shown.or(part(Purpose::Canary).next())
+    lines.extend(close_gates(suite));
+
+    if let Some(run) = run_to_draw(suite)
         && let Some(detail) = detail(run)
     {
-        lines.extend(timeline::section_of(run, &detail));
+        lines.extend(timeline::named_section(run, &detail));
         lines.extend(regions::section(run, &detail));
     }
     lines
 }
 
+/// Chooses the run whose timeline is shown: the first test with the most faults, or a canary if
+/// there is no test.
+fn run_to_draw(suite: &SuiteRecord) -> Option<&RunRecord> {
+    let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
+    // `max_by_key` returns the last of equal elements.
+    let test = tests.rev().max_by_key(|run| words::faults_seen(run).0);
+    test.or_else(|| suite.runs.iter().find(|run| run.purpose == Purpose::Canary))
+}
+
 /// A table with one row for each test.
 fn tests(suite: &SuiteRecord) -> Vec<String> {
-    let row = |run: &RunRecord| {
-        let (seen, planned) = words::faults_seen(run);
-        vec![
-            run.name.clone(),
-            units::count(words::successes(run)),
-            if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") },
-            words::finding(run),
-        ]
-    };
-    let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
-    let rows: Vec<Vec<String>> = tests.map(row).collect();
+    let mut rows = Vec::new();
+    for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Test) {
+        let successes = units::count(words::successes(run));
+        rows.push(vec![run.name.clone(), successes, words::faults_cell(run), words::finding(run)]);
+    }
     if rows.is_empty() {
         return Vec::new();
     }
-    let mut lines = vec![String::new(), "RUNS".to_string()];
-    lines.extend(table::blank(&["run", "ops ok", "faults", "found"], &rows, &[1], 0));
-    lines
+
+    table::titled("RUNS", table::blank(&["run", "ops ok", "faults", "found"], &rows, &[1], 0))
 }
 
 /// A table of the gates that held by a small margin.
-fn close(suite: &SuiteRecord) -> Vec<String> {
-    let gates = suite.runs.iter().flat_map(|run| run.gates.iter().map(move |gate| (run, gate)));
-    let rows: Vec<Vec<String>> = gates
-        .filter(|(_, gate)| gate.is_close)
-        .map(|(run, GateRecord { name, rule, observed, .. })| {
-            vec![run.name.clone(), name.clone(), rule.clone(), observed.clone()]
-        })
-        .collect();
-    if rows.is_empty() {
-        return Vec::new();
+fn close_gates(suite: &SuiteRecord) -> Vec<String> {
+    let mut rows = Vec::new();
+    for run in &suite.runs {
+        for gate in run.gates.iter().filter(|gate| gate.is_close) {
+            let GateRecord { name, rule, observed, .. } = gate;
+            rows.push(vec![run.name.clone(), name.clone(), rule.clone(), observed.clone()]);
+        }
     }
-    let mut lines = vec![String::new(), "CLOSE  gates that held with little to spare".to_string()];
-    lines.extend(table::folded(&["run", "gate", "rule", "observed"], &rows));
-    lines
+
+    let title = "CLOSE  gates that held with little to spare";
+    table::folded_section(title, &["run", "gate", "rule", "observed"], &rows)
 }
 
+/// Renders the first of the runs that decided the result of a suite that did not pass.
 fn failed(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
+    let failing = summary::failing(suite);
     let mut lines = Vec::new();
-    let wrong: Vec<&RunRecord> =
-        suite.runs.iter().filter(|run| run.result == suite.result).collect();
-    for run in wrong.iter().take(SHOWN_MAX) {
+    for run in failing.iter().take(SHOWN_MAX) {
         // The only run needs no name.
         if suite.runs.len() > 1 {
             lines.extend([String::new(), theme::rule(&run.name)]);
         }
-        let detail = detail(run);
-        lines.extend(run::shown_counterexample(run, detail.as_ref()));
-        // Gates and evidence have no meaning in an aborted run.
-        if run.result != RunResult::Environment {
-            lines.extend(gates::not_held(run));
-        }
-        // The section OPERATIONS shows why too few operations succeeded.
-        if run.evidence.iter().any(|evidence| evidence.name == "operations" && evidence.is_missed())
-        {
-            lines.extend(operations::section(run));
-        }
-        lines.extend(detail.iter().flat_map(|detail| timeline::section(run, detail)));
+        lines.extend(cause(run, detail(run).as_ref()));
         lines.extend(next::run(suite, run));
     }
-    if wrong.len() > SHOWN_MAX {
-        let more = units::counted((wrong.len() - SHOWN_MAX) as u64, "run");
+
+    if failing.len() > SHOWN_MAX {
+        let more = units::counted((failing.len() - SHOWN_MAX) as u64, "run");
         lines.extend([String::new(), format!("The report has {more} more that did not pass.")]);
+    }
+    lines
+}
+
+/// Renders the sections that show why a run did not pass.
+fn cause(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+    let mut lines = run::shown_counterexample(run, detail);
+
+    // Gates and evidence have no meaning in an aborted run.
+    if run.result != RunResult::Environment {
+        lines.extend(gates::not_held(run));
+    }
+
+    // The section OPERATIONS shows why too few operations succeeded.
+    if run.evidence.iter().any(|evidence| evidence.name == "operations" && evidence.is_missed()) {
+        lines.extend(operations::section(run));
+    }
+
+    if let Some(detail) = detail {
+        lines.extend(timeline::section(run, detail));
     }
     lines
 }

@@ -23,11 +23,13 @@ pub(super) fn lines(runs: &[&RunRecord]) -> Vec<String> {
         unchecked.extend(with_share(&subject, runs, |run| not_checked(run).contains(&subject)));
     }
 
-    let lines = [("Checked", checked), ("Not checked", unchecked)].into_iter();
+    let mut lines = Vec::new();
+    for (label, items) in [("Checked", checked), ("Not checked", unchecked)] {
+        if !items.is_empty() {
+            lines.push(format!("{label}: {}.", items.join(", ")));
+        }
+    }
     lines
-        .filter(|(_, items)| !items.is_empty())
-        .map(|(label, items)| format!("{label}: {}.", items.join(", ")))
-        .collect()
 }
 
 fn passed(run: &RunRecord) -> impl Iterator<Item = &Judgement> {

@@ -1,8 +1,5 @@
 //! The section COUNTEREXAMPLE: a diagram of the operations that prove an anomaly, one row each,
-//! below the faults and leaders of that time.
-//!
-//! The horizontal axis shows the order of events and is not to scale, because a proof depends on
-//! the order and may mix milliseconds with minutes. `//` marks a gap longer than [`GAP`].
+//! below the faults and leaders of that time. [`super::axis`] lays out its time axis.
 
 use std::collections::BTreeSet;
 
@@ -12,23 +9,20 @@ use splitbrain_workloads::operation::{
 };
 use splitbrain_workloads::verdict::{Anomaly, Judgement};
 
-use super::table::{shortened, wrapped};
+use super::axis::{self, Axis};
+use super::table::{self, paragraph, shortened, wrapped};
 use super::{faults, page, words};
 use crate::judge::shards;
 use crate::measure::cluster::ClusterHistory;
 use crate::record::{EventRecord, FaultRecord, GroupId, Opinion, Recheck};
 use crate::units;
 
-/// Adjacent events further apart than this get a gap mark.
-const GAP: Micros = Micros(100_000);
-/// The distance between adjacent events, in columns.
-const WIDE: TickSpacing = TickSpacing { near: 3, gap: 6 };
-/// Used if the diagram does not fit with [`WIDE`].
-const NARROW: TickSpacing = TickSpacing { near: 2, gap: 3 };
 /// Columns reserved for the result of an operation.
 const ANSWER: usize = 20;
 /// The maximum number of operations drawn. A proof has at most six, or one for each replica.
 const ROWS_MAX: usize = 8;
+/// Minimum columns for the client and node.
+const CALLER_MIN: usize = 6;
 /// Maximum columns for the client and node.
 const CALLER_MAX: usize = 12;
 /// Maximum columns for the request.
@@ -47,43 +41,56 @@ pub(super) struct RunData<'a> {
 }
 
 /// Draws the first of the anomalies and names some of the others.
-pub(super) fn section(anomalies: &[&Anomaly], total: u64, around: RunData<'_>) -> Vec<String> {
+pub(super) fn section(anomalies: &[&Anomaly], total: u64, run: RunData<'_>) -> Vec<String> {
     let Some(first) = anomalies.first() else { return Vec::new() };
-    let operations = operations(first, around.history);
+    let proof = proof(first, run.history);
+
     let title =
         format!("{} on \"{}\": {}", words::anomaly(first.kind), first.key, first.kind.meaning());
-    let mut lines = vec![String::new()];
-    lines.extend(wrapped("COUNTEREXAMPLE  ", &title));
-    let asked = operations.iter().filter(|op| op.client != ClientId::INITIAL).count();
-    let mut smallest =
-        format!("proven by {} of {}", units::count(asked as u64), in_all(around.history, asked));
-    if !first.swaps.is_empty() {
-        let swaps = units::counted(first.swaps.len() as u64, "swap");
-        smallest.push_str(&format!(
-            ", with {swaps} (compare-and-sets) that lead from one value to the next"
-        ));
+    let mut lines = paragraph("COUNTEREXAMPLE  ", &title);
+    lines.extend(wrapped("  ", &proof_size(first, &proof, run.history)));
+
+    let drawn = select_rows(first, &proof);
+    lines.extend(draw(first, &drawn, run));
+    if drawn.len() < proof.len() {
+        lines.push(format!("  and {} more, not drawn", proof.len() - drawn.len()));
     }
-    lines.extend(wrapped("  ", &smallest));
-    let drawn: Vec<&Operation> = drawn(first, &operations);
-    lines.extend(draw(first, &drawn, around));
-    if drawn.len() < operations.len() {
-        lines.push(format!("  and {} more, not drawn", operations.len() - drawn.len()));
-    }
+
     lines.push(String::new());
     for sentence in &first.explanation {
         lines.extend(wrapped("  ", sentence));
     }
-    lines.extend(circumstances(first, around));
-    if let Some(recheck) = around.recheck {
-        let opinion = match recheck.opinion {
-            Opinion::Confirmed => "checked again by brute force: confirmed,",
-            Opinion::Contradicted => "checked again by brute force: CONTRADICTED,",
-            Opinion::NotGiven => "not checked again by brute force:",
-        };
-        lines.extend(wrapped("  ", &format!("{opinion} {}", recheck.how)));
+    lines.extend(circumstances(first, run));
+    if let Some(recheck) = run.recheck {
+        lines.extend(wrapped("  ", &second_opinion(recheck)));
     }
-    lines.extend(others(anomalies, total, around.history));
+
+    lines.extend(others(anomalies, total, run.history));
     lines
+}
+
+/// Says how many operations the proof needs: `proven by 3 of 572 operations`.
+fn proof_size(anomaly: &Anomaly, proof: &[&Operation], history: &History) -> String {
+    let needed = proof.iter().filter(|op| op.client != ClientId::INITIAL).count();
+    let mut text =
+        format!("proven by {} of {}", units::count(needed as u64), in_all(history, needed));
+
+    if !anomaly.swaps.is_empty() {
+        let swaps = units::counted(anomaly.swaps.len() as u64, "swap");
+        text.push_str(&format!(
+            ", with {swaps} (compare-and-sets) that lead from one value to the next"
+        ));
+    }
+    text
+}
+
+fn second_opinion(recheck: &Recheck) -> String {
+    let opinion = match recheck.opinion {
+        Opinion::Confirmed => "checked again by brute force: confirmed,",
+        Opinion::Contradicted => "checked again by brute force: CONTRADICTED,",
+        Opinion::NotGiven => "not checked again by brute force:",
+    };
+    format!("{opinion} {}", recheck.how)
 }
 
 /// Formats the size of a history, such as `572 operations and 4 final reads`. Final reads are not
@@ -100,15 +107,8 @@ fn in_all(history: &History, needed: usize) -> String {
     }
 }
 
-/// The columns between two ticks, without and with a gap mark.
-#[derive(Clone, Copy)]
-struct TickSpacing {
-    near: usize,
-    gap: usize,
-}
-
 /// Returns the operations of an anomaly in order of invocation.
-fn operations<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
+fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
     let mut ids: Vec<OperationId> = anomaly.operations.clone();
     ids.push(anomaly.culprit);
     ids.sort_unstable();
@@ -117,73 +117,44 @@ fn operations<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation>
 }
 
 /// Returns at most [`ROWS_MAX`] of the operations, always including the culprit.
-fn drawn<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a Operation> {
+fn select_rows<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a Operation> {
     let mut drawn: Vec<&Operation> = operations.iter().take(ROWS_MAX).copied().collect();
-    let culprit = operations.iter().find(|operation| operation.id == anomaly.culprit);
-    if let Some(culprit) = culprit.filter(|culprit| drawn.iter().all(|one| one.id != culprit.id)) {
+    let has_culprit = drawn.iter().any(|operation| operation.id == anomaly.culprit);
+    if !has_culprit
+        && let Some(culprit) = operations.iter().find(|operation| operation.id == anomaly.culprit)
+    {
         drawn.pop();
         drawn.push(culprit);
     }
     drawn
 }
 
-/// An invocation or completion on the axis.
-#[derive(Clone, Copy)]
-struct Tick {
-    seq: u64,
-    at: Micros,
-    column: usize,
-    gap_before: bool,
-}
+/// Draws the axis, the faults and leaders along it, and a row for each operation.
+fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<String> {
+    let labels = LabelColumns::measure(operations);
+    let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
 
-fn draw(anomaly: &Anomaly, operations: &[&Operation], around: RunData<'_>) -> Vec<String> {
-    let who: Vec<String> = operations.iter().map(|operation| caller(operation)).collect();
-    let asked: Vec<String> = operations.iter().map(|operation| asked(operation)).collect();
-    let widest = |texts: &[String], max: usize| {
-        texts.iter().map(|text| text.chars().count()).max().unwrap_or(0).min(max)
-    };
-    let (who_width, asked_width) = (widest(&who, CALLER_MAX).max(6), widest(&asked, REQUEST_MAX));
-    let label = |who: &str, asked: &str| {
-        let (who, asked) = (shortened(who, CALLER_MAX), shortened(asked, REQUEST_MAX));
-        format!("  {who:who_width$}  {asked:asked_width$}  ")
-    };
-    let cluster = ClusterHistory::of(around.history.header.nodes, around.events, around.faults);
-    let leads = |at, _| {
-        let group = group_of(anomaly, around.history, &cluster, at);
-        let leaders = cluster.of_group(group).leaders(at);
-        match (words::nodes(&leaders).replace(" and ", " "), group) {
-            _ if leaders.is_empty() => String::new(),
-            (leaders, Some(group)) => format!("{group}:{leaders}"),
-            (leaders, None) => leaders,
+    let mut axis = Axis::new(operations);
+    let faults = axis.segments(|from, to| fault_label(run.faults, from, to));
+    let leaders = axis.segments(|at, _| leader_label(anomaly, run.history, &cluster, at));
+    axis.place_ticks(axis::WIDE, &[&faults, &leaders]);
+    if labels.width() + axis.width() + ANSWER > page::width() {
+        axis.place_ticks(axis::NARROW, &[]);
+    }
+
+    let mut lines =
+        vec![labels.row("", "seconds", &axis.times()), labels.row("", "", &axis.scale())];
+    for (name, segments) in [("fault", &faults), ("leads", &leaders)] {
+        // Omit a row whose labels do not fit. The sentences below the diagram have the same facts.
+        if let Some(drawn) = axis.draw_segments(segments) {
+            lines.push(labels.row("", name, &drawn));
         }
-    };
-    // Include faults that begin and end between two ticks.
-    let in_force = |from, to| {
-        let faults = faults::in_force(around.faults, from, to);
-        let named = faults.iter().map(|fault| format!("{} {}", fault.id.0, fault.kind));
-        named.collect::<Vec<_>>().join(", ")
-    };
-    let mut ticks = ticks(operations);
-    let fault_runs = runs(&ticks, in_force);
-    let leader_runs = runs(&ticks, leads);
-    place(&mut ticks, WIDE, &[&fault_runs, &leader_runs]);
-    if label("", "").chars().count() + width(&ticks) + ANSWER > page::width() {
-        place(&mut ticks, NARROW, &[]);
     }
 
-    let mut lines = vec![format!("{}{}", label("", "seconds"), times(&ticks))];
-    lines.push(format!("{}{}", label("", ""), scale(&ticks)));
-    // Omit a row whose labels do not fit. The sentences below the diagram have the same facts.
-    if fault_runs.iter().any(|run| !run.text.is_empty()) && fit(&ticks, &fault_runs) {
-        lines.push(format!("{}{}", label("", "fault"), context(&ticks, &fault_runs)));
-    }
-    if leader_runs.iter().any(|run| !run.text.is_empty()) && fit(&ticks, &leader_runs) {
-        lines.push(format!("{}{}", label("", "leads"), context(&ticks, &leader_runs)));
-    }
-    let element = element(anomaly, around.history);
-    for ((operation, who), asked) in operations.iter().zip(&who).zip(&asked) {
-        let bar = bar(operation, &ticks);
-        let mut line = format!("{}{bar}  {}", label(who, asked), answered(operation, element));
+    let element = element(anomaly, run.history);
+    for operation in operations {
+        let bar_and_answer = format!("{}  {}", axis.bar(operation), answered(operation, element));
+        let mut line = labels.row(&caller(operation), &asked(operation), &bar_and_answer);
         if operation.id == anomaly.culprit {
             line.replace_range(0..1, ">");
             line.push_str(&format!("  <- {}", words::anomaly(anomaly.kind)));
@@ -191,6 +162,64 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], around: RunData<'_>) -> Ve
         lines.push(shortened(&line, page::width()));
     }
     lines
+}
+
+/// The widths of the two columns at the left of the diagram.
+struct LabelColumns {
+    caller_width: usize,
+    request_width: usize,
+}
+
+impl LabelColumns {
+    fn measure(operations: &[&Operation]) -> LabelColumns {
+        let callers: Vec<String> = operations.iter().copied().map(caller).collect();
+        let requests: Vec<String> = operations.iter().copied().map(asked).collect();
+        LabelColumns {
+            caller_width: table::width(&callers).clamp(CALLER_MIN, CALLER_MAX),
+            request_width: table::width(&requests).min(REQUEST_MAX),
+        }
+    }
+
+    /// The columns that they take together, with the blanks around them.
+    fn width(&self) -> usize {
+        self.row("", "", "").chars().count()
+    }
+
+    /// Renders a row of the diagram, with `drawing` to the right of the labels.
+    fn row(&self, caller: &str, request: &str, drawing: &str) -> String {
+        let LabelColumns { caller_width, request_width } = *self;
+        let caller = shortened(caller, CALLER_MAX);
+        let request = shortened(request, REQUEST_MAX);
+        format!("  {caller:caller_width$}  {request:request_width$}  {drawing}")
+    }
+}
+
+/// Names the faults in force between two ticks, including those that begin and end between them.
+fn fault_label(records: &[FaultRecord], from: Micros, to: Micros) -> String {
+    let in_force = faults::in_force(records, from, to);
+    let names: Vec<String> =
+        in_force.iter().map(|fault| format!("{} {}", fault.id.0, fault.kind)).collect();
+    names.join(", ")
+}
+
+/// Names the leaders at a time: `n1 n3`, or `g2:n1` in a sharded store. Empty if none led.
+fn leader_label(
+    anomaly: &Anomaly,
+    history: &History,
+    cluster: &ClusterHistory,
+    at: Micros,
+) -> String {
+    let group = group_of(anomaly, history, cluster, at);
+    let leaders = cluster.of_group(group).leaders(at);
+    if leaders.is_empty() {
+        return String::new();
+    }
+
+    let names = words::nodes(&leaders).replace(" and ", " ");
+    match group {
+        Some(group) => format!("{group}:{names}"),
+        None => names,
+    }
 }
 
 /// Returns the group that owned the key of an anomaly at a time, or else the key of its culprit.
@@ -212,7 +241,7 @@ fn caller(operation: &Operation) -> String {
 }
 
 /// Formats the request of an operation.
-pub(super) fn asked(operation: &Operation) -> String {
+fn asked(operation: &Operation) -> String {
     let weak = match &operation.op {
         Op::Read { consistency: Consistency::Session, .. } => "session ".to_string(),
         Op::Read { consistency: Consistency::Bounded(ms), .. } => format!("at most {ms} ms old "),
@@ -229,6 +258,7 @@ fn element(anomaly: &Anomaly, history: &History) -> Option<Value> {
     while let Op::Once { op: inner, .. } = op {
         op = inner;
     }
+
     match op {
         Op::Write { value, .. }
         | Op::CompareAndSet { value, .. }
@@ -257,10 +287,10 @@ fn element(anomaly: &Anomaly, history: &History) -> Option<Value> {
     }
 }
 
+/// Formats the outcome of an operation. A list is shown as with or without `element`.
 fn answered(operation: &Operation, element: Option<Value>) -> String {
-    let value = |value: &Option<Value>| value.map_or("absent".to_string(), |v| v.to_string());
     match &operation.outcome {
-        Outcome::Ok(Reply::Read(held)) => value(held),
+        Outcome::Ok(Reply::Read(held)) => value_or_absent(*held),
         Outcome::Ok(Reply::Written | Reply::Deleted | Reply::Appended | Reply::Enqueued) => {
             "ok".to_string()
         }
@@ -284,7 +314,7 @@ fn answered(operation: &Operation, element: Option<Value>) -> String {
         Outcome::Ok(Reply::Transacted { succeeded, results }) => transacted(*succeeded, results),
         Outcome::Ok(Reply::Compared { swapped: true, .. }) => "ok, swapped".to_string(),
         Outcome::Ok(Reply::Compared { swapped: false, observed }) => {
-            format!("no match: {}", value(observed))
+            format!("no match: {}", value_or_absent(*observed))
         }
         Outcome::Ok(Reply::Listed(values)) => {
             let elements = units::counted(values.len() as u64, "element");
@@ -302,6 +332,10 @@ fn answered(operation: &Operation, element: Option<Value>) -> String {
     }
 }
 
+fn value_or_absent(value: Option<Value>) -> String {
+    value.map_or("absent".to_string(), |value| value.to_string())
+}
+
 /// Formats the first and last position that a watch or a poll returned: `offsets 3..17`.
 fn positions(noun: &str, mut all: impl DoubleEndedIterator<Item = u64>) -> String {
     match (all.next(), all.next_back()) {
@@ -313,16 +347,7 @@ fn positions(noun: &str, mut all: impl DoubleEndedIterator<Item = u64>) -> Strin
 
 /// Formats the results of a transaction's steps.
 fn transacted(succeeded: bool, results: &[StepReply]) -> String {
-    let seen = |result: &StepReply| match result {
-        StepReply::Done => None,
-        StepReply::Read(held) => Some(held.map_or("absent".to_string(), |v| v.to_string())),
-        StepReply::Incremented(sum) => Some(sum.to_string()),
-        StepReply::Listed(values) => {
-            let values = values.iter().map(Value::to_string).collect::<Vec<_>>();
-            Some(format!("[{}]", values.join(" ")))
-        }
-    };
-    let seen = results.iter().filter_map(seen).collect::<Vec<_>>().join(", ");
+    let seen = results.iter().filter_map(step_result).collect::<Vec<_>>().join(", ");
     match (succeeded, seen.as_str()) {
         (true, "") => "ok".to_string(),
         (true, _) => seen,
@@ -331,217 +356,121 @@ fn transacted(succeeded: bool, results: &[StepReply]) -> String {
     }
 }
 
-/// Returns a tick for each invocation and each definite completion, in the order of the history.
-fn ticks(operations: &[&Operation]) -> Vec<Tick> {
-    let began = operations.iter().map(|operation| operation.invoked);
-    let ended = operations
-        .iter()
-        .filter(|operation| operation.ended().is_some())
-        .filter_map(|operation| operation.completed);
-    let mut stamps: Vec<_> = began.chain(ended).collect();
-    stamps.sort_by_key(|stamp| stamp.seq);
-    let mut ticks: Vec<Tick> = Vec::new();
-    for stamp in stamps {
-        let gap_before =
-            ticks.last().is_some_and(|last| stamp.at.0.saturating_sub(last.at.0) > GAP.0);
-        ticks.push(Tick { seq: stamp.seq, at: stamp.at, column: 0, gap_before });
-    }
-    ticks
-}
-
-/// Consecutive ticks that share one label, such as the name of the leader.
-struct Segment {
-    first: usize,
-    text: String,
-}
-
-fn runs(ticks: &[Tick], what: impl Fn(Micros, Micros) -> String) -> Vec<Segment> {
-    let mut runs: Vec<Segment> = Vec::new();
-    for (index, tick) in ticks.iter().enumerate() {
-        let next = ticks.get(index + 1).unwrap_or(tick);
-        let text = what(tick.at, next.at);
-        if runs.last().is_none_or(|run| run.text != text) {
-            runs.push(Segment { first: index, text });
-        }
-    }
-    runs
-}
-
-/// Assigns a column to every tick, leaving room for the labels of the segments.
-fn place(ticks: &mut [Tick], steps: TickSpacing, contexts: &[&[Segment]]) {
-    for index in 1..ticks.len() {
-        let step = if ticks[index].gap_before { steps.gap } else { steps.near };
-        let mut column = ticks[index - 1].column + step;
-        for runs in contexts {
-            // Leave room for the label of the segment that ends here.
-            let ends_here = runs.iter().position(|run| run.first == index);
-            if let Some(before) = ends_here.and_then(|next| next.checked_sub(1)) {
-                let run = &runs[before];
-                column = column.max(ticks[run.first].column + run.text.chars().count() + 2);
-            }
-        }
-        ticks[index].column = column;
-    }
-}
-
-/// Whether every segment has room for its label.
-fn fit(ticks: &[Tick], runs: &[Segment]) -> bool {
-    let room = |pair: &[Segment]| ticks[pair[1].first].column - ticks[pair[0].first].column;
-    runs.windows(2).all(|pair| pair[0].text.chars().count() < room(pair))
-}
-
-fn width(ticks: &[Tick]) -> usize {
-    ticks.last().map_or(0, |last| last.column + 1)
-}
-
-/// Renders the times above the ticks, skipping those that do not fit.
-fn times(ticks: &[Tick]) -> String {
-    let mut line = String::new();
-    for tick in ticks {
-        let used = line.chars().count();
-        if used == 0 || used < tick.column {
-            line.push_str(&" ".repeat(tick.column - used));
-            line.push_str(&format!("{:.3}", tick.at.as_secs_f64()));
-        }
-    }
-    line
-}
-
-fn scale(ticks: &[Tick]) -> String {
-    let mut line = vec!['-'; width(ticks)];
-    for tick in ticks {
-        line[tick.column] = '|';
-    }
-    mark_gaps(&mut line, ticks);
-    line.into_iter().collect()
-}
-
-fn context(ticks: &[Tick], runs: &[Segment]) -> String {
-    let mut line = vec![' '; width(ticks)];
-    for (index, run) in runs.iter().enumerate() {
-        if run.text.is_empty() {
-            continue;
-        }
-        let first = ticks[run.first].column;
-        let next = runs.get(index + 1).map(|next| ticks[next.first].column);
-        let end = next.unwrap_or(line.len());
-        line[first..end].fill('.');
-        // Only the last label may extend beyond the axis.
-        let room = next.map_or(run.text.chars().count(), |next| next - first);
-        for (offset, glyph) in run.text.chars().take(room).enumerate() {
-            line.resize(line.len().max(first + offset + 1), ' ');
-            line[first + offset] = glyph;
-        }
-    }
-    line.into_iter().collect()
-}
-
-/// Renders the bar of an operation. It ends with an arrow if the outcome is unknown.
-fn bar(operation: &Operation, ticks: &[Tick]) -> String {
-    let column = |seq: u64| ticks.iter().find(|tick| tick.seq == seq).map(|tick| tick.column);
-    let first = column(operation.invoked.seq).unwrap_or(0);
-    let end = operation.ended().and_then(column);
-    let mut line = vec![' '; width(ticks)];
-    // A damaged file may have a completion before its invocation.
-    let last = end.unwrap_or(line.len() - 1).max(first);
-    line[first..=last].fill('=');
-    line[first] = '[';
-    line[last] = if end.is_some() { ']' } else { '>' };
-    mark_gaps(&mut line, ticks);
-    line.into_iter().collect()
-}
-
-fn mark_gaps(line: &mut [char], ticks: &[Tick]) {
-    for pair in ticks.windows(2) {
-        let (before, after) = (pair[0], pair[1]);
-        if after.gap_before {
-            let middle = (before.column + after.column) / 2;
-            line[middle..middle + 2].fill('/');
+/// Formats what a step of a transaction returned, if anything.
+fn step_result(result: &StepReply) -> Option<String> {
+    match result {
+        StepReply::Done => None,
+        StepReply::Read(held) => Some(value_or_absent(*held)),
+        StepReply::Incremented(sum) => Some(sum.to_string()),
+        StepReply::Listed(values) => {
+            let values = values.iter().map(Value::to_string).collect::<Vec<_>>();
+            Some(format!("[{}]", values.join(" ")))
         }
     }
 }
 
 /// Describes the faults and leaders at the invocation of the culprit.
-fn circumstances(anomaly: &Anomaly, around: RunData<'_>) -> Vec<String> {
-    let Some(culprit) = around.history.operations.get(anomaly.culprit.0 as usize) else {
+fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
+    let Some(culprit) = run.history.operations.get(anomaly.culprit.0 as usize) else {
         return Vec::new();
     };
-    if around.events.is_empty() && around.faults.is_empty() {
+    if run.events.is_empty() && run.faults.is_empty() {
         return Vec::new();
     }
+
     let at = culprit.invoked.at;
-    let cluster = ClusterHistory::of(around.history.header.nodes, around.events, around.faults);
-    let group = group_of(anomaly, around.history, &cluster, at);
-    let proof = operations(anomaly, around.history);
-    let mut owners = String::new();
-    let keys: BTreeSet<_> = proof.iter().flat_map(|operation| operation.op.keys()).collect();
-    let owned = keys.into_iter().filter_map(|key| Some((cluster.groups.owner(key, at)?, key)));
-    let owned: Vec<String> =
-        owned.take(ROWS_MAX).map(|(group, key)| format!("{group} owned {key}")).collect();
-    if !owned.is_empty() {
-        owners = format!(" Group {}.", owned.join(", "));
+    let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
+    let group = group_of(anomaly, run.history, &cluster, at);
+    let roles = cluster.of_group(group);
+
+    let when = format!("At {}, when {} began", units::moment(at), culprit.op);
+    let in_force = faults::at(run.faults, at);
+    let owners = key_owners(&proof(anomaly, run.history), &cluster, at);
+
+    // A store without one leader, or one that does not report it.
+    if roles.terms().is_empty() {
+        return wrapped("  ", &format!("{when}: {in_force}.{owners}"));
     }
-    owners.extend(shards::moves(&proof, &cluster).map(|moves| format!(" {moves}.")));
-    let (cluster, place) = (cluster.of_group(group), group.unwrap_or_default().suffix());
-    let leaders = cluster.leaders(at);
+
+    let mut text = format!("{when}: {}; {in_force}.{owners}", who_led(roles, group, at));
+    for sentence in next_leader_change(roles, run.history, at) {
+        text.push_str(&format!(" {sentence}."));
+    }
+    wrapped("  ", &text)
+}
+
+/// Says which groups owned the keys of a proof, and which keys moved. Each sentence begins with a
+/// blank. Empty if no group owns a key.
+fn key_owners(proof: &[&Operation], cluster: &ClusterHistory, at: Micros) -> String {
+    let keys: BTreeSet<_> = proof.iter().flat_map(|operation| operation.op.keys()).collect();
+    let mut owned = Vec::new();
+    for key in keys {
+        if let Some(group) = cluster.groups.owner(key, at) {
+            owned.push(format!("{group} owned {key}"));
+        }
+    }
+    owned.truncate(ROWS_MAX);
+
+    let mut text = String::new();
+    if !owned.is_empty() {
+        text.push_str(&format!(" Group {}.", owned.join(", ")));
+    }
+    if let Some(moves) = shards::moves(proof, cluster) {
+        text.push_str(&format!(" {moves}."));
+    }
+    text
+}
+
+/// Describes the leaders at a time: `n1 led`, `no node was seen leading (n2 led until 2.100 s)`.
+fn who_led(roles: &ClusterHistory, group: Option<GroupId>, at: Micros) -> String {
+    let leaders = roles.leaders(at);
     let verb = match leaders.len() {
         0 => "was seen leading",
         1 => "led",
         2 => "both believed that they led",
         _ => "all believed that they led",
     };
-    let in_force = faults::at(around.faults, at);
-    // A store without one leader, or one that does not report it.
-    if cluster.terms().is_empty() {
-        let text =
-            format!("At {}, when {} began: {in_force}.{owners}", units::moment(at), culprit.op);
-        return wrapped("  ", &text);
-    }
-    let last = cluster.last_leader(at).map_or(String::new(), |(node, led)| {
-        format!(" ({node} led until {})", units::moment(led.to))
-    });
-    let mut text = format!(
-        "At {}, when {} began: {} {verb}{place}{last}; {in_force}.{owners}",
-        units::moment(at),
-        culprit.op,
-        words::nodes(&leaders)
-    );
-    if let Some((next, moment)) = cluster.next_leader(at) {
-        let seen = match cluster.led_before(next, at) {
-            true => "seen leading again",
-            false => "first seen leading",
-        };
-        let mut later = vec![(moment, format!("{next} was {seen} at {}", units::moment(moment)))];
-        // Ignore the shutdown at the end of the run.
-        let end = around.history.operations.iter().map(|operation| operation.invoked.at).max();
-        later.extend(leaders.iter().filter_map(|leader| {
-            let moment = cluster.stopped_leading(*leader, at).filter(|stop| Some(*stop) < end)?;
-            Some((moment, format!("{leader} stopped leading at {}", units::moment(moment))))
-        }));
-        later.sort();
-        for (_, sentence) in later {
-            text.push_str(&format!(" {sentence}."));
-        }
-    }
-    wrapped("  ", &text)
+
+    let place = group.unwrap_or_default().suffix();
+    let last = match roles.last_leader(at) {
+        Some((node, led)) => format!(" ({node} led until {})", units::moment(led.to)),
+        None => String::new(),
+    };
+    format!("{} {verb}{place}{last}", words::nodes(&leaders))
 }
 
+/// Says when the next leader appeared and when the leaders of time `at` stopped, in the order of
+/// these events. Empty if no leader followed.
+fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> Vec<String> {
+    let Some((next, since)) = roles.next_leader(at) else { return Vec::new() };
+    let seen = if roles.led_before(next, at) { "seen leading again" } else { "first seen leading" };
+    let mut events = vec![(since, format!("{next} was {seen} at {}", units::moment(since)))];
+
+    // Ignore the shutdown at the end of the run.
+    let last_invocation = history.operations.iter().map(|operation| operation.invoked.at).max();
+    for leader in roles.leaders(at) {
+        if let Some(stop) = roles.stopped_leading(leader, at)
+            && last_invocation.is_some_and(|last| stop < last)
+        {
+            events.push((stop, format!("{leader} stopped leading at {}", units::moment(stop))));
+        }
+    }
+
+    events.sort();
+    events.into_iter().map(|(_, sentence)| sentence).collect()
+}
+
+/// Counts the anomalies after the first, and names a few of them.
 fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> {
     if total <= 1 {
         return Vec::new();
     }
     let verb = if total == 2 { "was" } else { "were" };
     let mut lines = vec![format!("  {} more {verb} found:", units::count(total - 1))];
-    // Two checkers may list the same anomaly. List and explain the first of each other kind first.
-    let mut seen = BTreeSet::new();
-    let distinct = anomalies.iter().filter(|anomaly| seen.insert((anomaly.kind, anomaly.culprit)));
-    let mut kinds = BTreeSet::new();
-    let (new, known): (Vec<&Anomaly>, Vec<&Anomaly>) =
-        distinct.copied().partition(|anomaly| kinds.insert(anomaly.kind));
-    let new = new.into_iter().skip(1).map(|anomaly| (anomaly, true));
-    let named = new.chain(known.into_iter().map(|anomaly| (anomaly, false)));
-    let named: Vec<_> = named.take(OTHERS_MAX.min(total as usize - 1)).collect();
-    for (anomaly, is_explained) in &named {
+
+    let mut named = order_others(anomalies);
+    named.truncate(OTHERS_MAX.min(total as usize - 1));
+    for OtherAnomaly { anomaly, is_first_of_kind } in &named {
         let Some(culprit) = history.operations.get(anomaly.culprit.0 as usize) else { continue };
         lines.push(format!(
             "    {}  {}  {}, {}",
@@ -550,10 +479,11 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
             asked(culprit),
             words::anomaly(anomaly.kind)
         ));
-        if *is_explained {
+        if *is_first_of_kind {
             lines.extend(wrapped("      ", &anomaly.explanation.join(" ")));
         }
     }
+
     let unnamed = total - 1 - named.len() as u64;
     if unnamed > 0 {
         lines.push(format!(
@@ -563,6 +493,31 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
         ));
     }
     lines
+}
+
+/// An anomaly that is not drawn.
+struct OtherAnomaly<'a> {
+    anomaly: &'a Anomaly,
+    /// Only the first anomaly of each kind is explained.
+    is_first_of_kind: bool,
+}
+
+/// Returns the anomalies after the first, beginning with the first of each other kind.
+fn order_others<'a>(anomalies: &[&'a Anomaly]) -> Vec<OtherAnomaly<'a>> {
+    let mut seen = BTreeSet::new();
+    let mut kinds = BTreeSet::new();
+    let mut others = Vec::new();
+    for (index, &anomaly) in anomalies.iter().enumerate() {
+        // Two checkers may list the same anomaly.
+        let is_distinct = seen.insert((anomaly.kind, anomaly.culprit));
+        let is_first_of_kind = kinds.insert(anomaly.kind);
+        if index > 0 && is_distinct {
+            others.push(OtherAnomaly { anomaly, is_first_of_kind });
+        }
+    }
+
+    others.sort_by_key(|other| !other.is_first_of_kind);
+    others
 }
 
 #[cfg(test)]

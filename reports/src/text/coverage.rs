@@ -14,42 +14,47 @@ pub(super) fn section(coverage: &[CoverageRecord]) -> Vec<String> {
     if coverage.is_empty() {
         return Vec::new();
     }
-    let title = "faults that took effect, by the role of the victim and the state of the cluster";
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped("COVERAGE  ", title));
-    let mut header = vec!["fault".to_string(), "victim".to_string()];
-    header.extend(ClusterState::ALL.iter().map(ToString::to_string));
-    let header: Vec<&str> = header.iter().map(String::as_str).collect();
+
+    let states: Vec<String> = ClusterState::ALL.iter().map(ToString::to_string).collect();
+    let mut header = vec!["fault", "victim"];
+    header.extend(states.iter().map(String::as_str));
     let rows: Vec<Vec<String>> = coverage.iter().flat_map(rows).collect();
+
+    let title = "faults that took effect, by the role of the victim and the state of the cluster";
+    let mut lines = table::paragraph("COVERAGE  ", title);
     lines.extend(table::blank(&header, &rows, &[2, 3, 4, 5], 0));
     lines
 }
 
-fn rows(of: &CoverageRecord) -> Vec<Vec<String>> {
-    let has_roles = !happened(of, VictimRole::Node);
-    let shown = |role: &VictimRole| has_roles && AIMED_AT.contains(role) || happened(of, *role);
-    let row = |role: VictimRole| {
-        let mut row = vec![name(of), role.to_string()];
-        row.extend(ClusterState::ALL.iter().map(|state| match count(of, role, *state) {
+fn rows(record: &CoverageRecord) -> Vec<Vec<String>> {
+    let has_roles = !happened(record, VictimRole::Node);
+    let is_shown =
+        |role: &VictimRole| (has_roles && AIMED_AT.contains(role)) || happened(record, *role);
+    VictimRole::ALL.into_iter().filter(is_shown).map(|role| row(record, role)).collect()
+}
+
+fn row(record: &CoverageRecord, role: VictimRole) -> Vec<String> {
+    let mut cells = vec![name(record), role.to_string()];
+    for state in ClusterState::ALL {
+        cells.push(match count(record, role, state) {
             0 => "-".to_string(),
             count => units::count(count),
-        }));
-        row
-    };
-    VictimRole::ALL.into_iter().filter(shown).map(row).collect()
+        });
+    }
+    cells
 }
 
-fn happened(of: &CoverageRecord, role: VictimRole) -> bool {
-    of.cells.iter().any(|cell| cell.victim == role && cell.count > 0)
+fn happened(record: &CoverageRecord, role: VictimRole) -> bool {
+    record.cells.iter().any(|cell| cell.victim == role && cell.count > 0)
 }
 
-fn count(of: &CoverageRecord, role: VictimRole, state: ClusterState) -> u64 {
-    let cell = of.cells.iter().find(|cell| cell.victim == role && cell.cluster == state);
+fn count(record: &CoverageRecord, role: VictimRole, state: ClusterState) -> u64 {
+    let cell = record.cells.iter().find(|cell| cell.victim == role && cell.cluster == state);
     cell.map_or(0, |cell| cell.count)
 }
 
-fn name(of: &CoverageRecord) -> String {
-    format!("{} {}", of.fault, of.form).trim_end().to_string()
+fn name(record: &CoverageRecord) -> String {
+    format!("{} {}", record.fault, record.form).trim_end().to_string()
 }
 
 #[cfg(test)]

@@ -96,15 +96,18 @@ impl TrialOutcome {
 pub fn sweep_step(trial: &Trial, left: usize, style: &Style) -> String {
     let Trial { name, outcome, why, ended } = trial;
     let why = if *outcome == TrialOutcome::Ended(RunResult::Pass) { "" } else { why };
-    let (ended, word) = (units::duration(*ended), outcome.word());
+    let ended = units::duration(*ended);
+    let word = outcome.word();
+
     let line = format!("{ended:>10}  {left:>3} left  {name:<22}  {word}  {why}");
     theme::finish(&[table::shortened(line.trim_end(), page::width())], style).trim_end().to_string()
 }
 
 /// Renders the table of points, and the runs that did not pass.
 pub fn sweep(report: &SweepReport, style: &Style) -> String {
-    let trials = report.points.iter().flat_map(|point| point.trials.iter().flatten());
-    let trials: Vec<&Trial> = trials.collect();
+    let trials: Vec<&Trial> =
+        report.points.iter().flat_map(|point| point.trials.iter().flatten()).collect();
+
     let mut lines = table::wrapped("CRASH POINTS  ", &report.target);
     if !report.points.is_empty() {
         lines.extend(points(report));
@@ -113,17 +116,33 @@ pub fn sweep(report: &SweepReport, style: &Style) -> String {
         lines.push(String::new());
         lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  ", note)));
     }
-    lines.extend(report.findings.iter().filter(|one| one.counts()).flat_map(finding::lines));
-    for alike in grouped(report.recordings.iter().chain(trials.iter().copied())) {
-        let first = alike[0];
-        let names: Vec<&str> = alike.iter().map(|trial| trial.name.as_str()).collect();
-        let head = format!("{}  ", first.outcome.word().to_uppercase());
-        lines.push(String::new());
-        lines.extend(table::wrapped(&head, &first.why));
-        let seen = format!("{}; first after {}", names.join(", "), units::duration(first.ended));
-        lines.extend(table::wrapped("  in         ", &seen));
-        lines.extend(page::command("  run again  ", &replay(report, &first.name)));
+
+    let findings = report.findings.iter().filter(|finding| finding.counts());
+    lines.extend(findings.flat_map(finding::lines));
+    for group in group_by_reason(report.recordings.iter().chain(trials.iter().copied())) {
+        lines.extend(group_lines(report, &group));
     }
+
+    lines.extend(table::paragraph("", &totals(report, &trials)));
+    lines.extend(next::exit(report.exit as u8, exit_reason(report.exit, &trials)));
+    theme::finish(&lines, style)
+}
+
+/// Renders runs that ended alike: the reason of the first, and the names of all.
+fn group_lines(report: &SweepReport, group: &[&Trial]) -> Vec<String> {
+    let first = group[0];
+    let label = format!("{}  ", first.outcome.word().to_uppercase());
+    let names: Vec<&str> = group.iter().map(|trial| trial.name.as_str()).collect();
+    let seen = format!("{}; first after {}", names.join(", "), units::duration(first.ended));
+
+    let mut lines = table::paragraph(&label, &first.why);
+    lines.extend(table::wrapped("  in         ", &seen));
+    lines.extend(page::command("  run again  ", &replay(report, &first.name)));
+    lines
+}
+
+/// Counts the points, the trials, and each outcome in the order of its first occurrence.
+fn totals(report: &SweepReport, trials: &[&Trial]) -> String {
     let mut counts: Vec<(&str, u64)> = Vec::new();
     for word in trials.iter().map(|trial| trial.outcome.word()) {
         match counts.iter_mut().find(|(counted, _)| *counted == word) {
@@ -131,46 +150,48 @@ pub fn sweep(report: &SweepReport, style: &Style) -> String {
             None => counts.push((word, 1)),
         }
     }
-    let counts: String = counts.iter().map(|(word, count)| format!(", {count} {word}")).collect();
-    let total = format!(
-        "{} and {} in {}{counts}",
+
+    let outcomes: String = counts.iter().map(|(word, count)| format!(", {count} {word}")).collect();
+    format!(
+        "{} and {} in {}{outcomes}",
         units::counted(report.points.len() as u64, "point"),
         units::counted(trials.len() as u64, "trial"),
         units::duration(report.took)
-    );
-    lines.push(String::new());
-    lines.extend(table::wrapped("", &total));
-    let reason = match report.exit {
+    )
+}
+
+fn exit_reason(exit: ExitCode, trials: &[&Trial]) -> &'static str {
+    match exit {
         ExitCode::Pass if trials.iter().any(|trial| trial.outcome == TrialOutcome::Known) => {
             "only known bugs were found"
         }
         ExitCode::Pass => "the store survived every crash that was tried",
         ExitCode::Undecided => "no run failed, but not every point was tested",
         code => code.meaning(),
-    };
-    lines.extend(next::exit(report.exit as u8, reason));
-    theme::finish(&lines, style)
+    }
 }
 
+/// Renders the table with a row for each point and a column for each kind of crash.
 fn points(report: &SweepReport) -> Vec<String> {
-    let crashes = report.crashes.iter().map(|(name, _)| *name);
-    let header: Vec<&str> = ["#", "phase", "crash before the"].into_iter().chain(crashes).collect();
-    let row = |PointRow { number, phase, call, trials }: &PointRow| {
-        let words = trials.iter().map(|trial| trial.as_ref().map_or("-", |one| one.outcome.word()));
-        let cells = [*phase, call.as_str()].into_iter().chain(words).map(str::to_string);
-        std::iter::once(number.to_string()).chain(cells).collect()
-    };
-    let rows: Vec<Vec<String>> = report.points.iter().map(row).collect();
+    let mut header = vec!["#", "phase", "crash before the"];
+    header.extend(report.crashes.iter().map(|(name, _)| *name));
+    let rows: Vec<Vec<String>> = report.points.iter().map(point_row).collect();
     let legend: Vec<String> =
         report.crashes.iter().map(|(name, meaning)| format!("{name}: {meaning}")).collect();
-    [
-        vec![String::new()],
-        table::folded(&header, &rows),
-        vec![String::new()],
-        table::wrapped("  ", &legend.join("; ")),
-        page::command("  run one again  ", &replay(report, "NUMBER-PHASE-CRASH")),
-    ]
-    .concat()
+
+    let mut lines = vec![String::new()];
+    lines.extend(table::folded(&header, &rows));
+    lines.extend(table::paragraph("  ", &legend.join("; ")));
+    lines.extend(page::command("  run one again  ", &replay(report, "NUMBER-PHASE-CRASH")));
+    lines
+}
+
+fn point_row(point: &PointRow) -> Vec<String> {
+    let mut cells = vec![point.number.to_string(), point.phase.to_string(), point.call.clone()];
+    for trial in &point.trials {
+        cells.push(trial.as_ref().map_or("-", |trial| trial.outcome.word()).to_string());
+    }
+    cells
 }
 
 fn replay(report: &SweepReport, name: &str) -> String {
@@ -178,25 +199,35 @@ fn replay(report: &SweepReport, name: &str) -> String {
 }
 
 /// Groups the runs that neither passed nor failed by their reason, apart from numbers.
-fn grouped<'a>(runs: impl Iterator<Item = &'a Trial>) -> Vec<Vec<&'a Trial>> {
-    let reason = |run: &Trial| {
-        let words = run.why.split(|glyph: char| !glyph.is_alphanumeric());
-        let words = words.filter(|word| !word.contains(|glyph: char| glyph.is_ascii_digit()));
-        let fault_kinds = ["kill", "disk", "loss", "torn"];
-        let words = words.filter(|word| !fault_kinds.contains(word));
-        (run.outcome, words.flat_map(str::chars).take(REASON_COMPARED).collect::<String>())
-    };
-    let others = [
+fn group_by_reason<'a>(runs: impl Iterator<Item = &'a Trial>) -> Vec<Vec<&'a Trial>> {
+    let left_out = [
         TrialOutcome::Ended(RunResult::Pass),
         TrialOutcome::Ended(RunResult::Fail),
         TrialOutcome::NotRun,
     ];
+
     let mut groups: Vec<Vec<&Trial>> = Vec::new();
-    for run in runs.filter(|run| !others.contains(&run.outcome)) {
-        match groups.iter_mut().find(|group| reason(group[0]) == reason(run)) {
+    for run in runs.filter(|run| !left_out.contains(&run.outcome)) {
+        match groups.iter_mut().find(|group| ended_alike(group[0], run)) {
             Some(group) => group.push(run),
             None => groups.push(vec![run]),
         }
     }
     groups
+}
+
+fn ended_alike(first: &Trial, second: &Trial) -> bool {
+    first.outcome == second.outcome && normalize_reason(&first.why) == normalize_reason(&second.why)
+}
+
+/// Reduces a reason to its first letters, without the words that differ from trial to trial: those
+/// with digits, and the kinds of fault.
+fn normalize_reason(why: &str) -> String {
+    let fault_kinds = ["kill", "disk", "loss", "torn"];
+    why.split(|glyph: char| !glyph.is_alphanumeric())
+        .filter(|word| !word.contains(|glyph: char| glyph.is_ascii_digit()))
+        .filter(|word| !fault_kinds.contains(word))
+        .flat_map(str::chars)
+        .take(REASON_COMPARED)
+        .collect()
 }

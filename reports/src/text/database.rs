@@ -18,17 +18,18 @@ pub fn database_answer(run: &RunRecord, history: &History) -> Option<String> {
 
     let rows = match run.faults.first() {
         None if run.result == RunResult::Undecided => return None,
-        None => levels(history),
-        Some(fault) => of_failover(run, fault, history)?,
+        None => level_rows(history),
+        Some(fault) => failover_rows(run, fault, history)?,
     };
     let lines = rows.iter().flat_map(|(name, text)| wrapped(&format!("{name:26}"), text));
     Some(lines.map(|line| line + "\n").collect())
 }
 
+/// The rows of the answer, each a label and its text.
 type Rows = Vec<(&'static str, String)>;
 
 /// Judges the history at the strongest level, which the run itself did not demand.
-fn levels(history: &History) -> Rows {
+fn level_rows(history: &History) -> Rows {
     let mut history = history.clone();
     history.header.consistency = None;
     let assessment = judge(&history, Options::default());
@@ -56,7 +57,7 @@ fn levels(history: &History) -> Rows {
     rows
 }
 
-fn of_failover(run: &RunRecord, fault: &FaultRecord, history: &History) -> Option<Rows> {
+fn failover_rows(run: &RunRecord, fault: &FaultRecord, history: &History) -> Option<Rows> {
     let began = fault.requested?;
     let (Effect::Seen(seen) | Effect::None(seen) | Effect::Skipped(seen)) = &fault.effect;
     if !fault.took_effect() && run.verdict != Verdict::Fail {
@@ -84,8 +85,8 @@ fn count(run: &RunRecord, kind: AnomalyKind) -> u64 {
 fn lost_writes(run: &RunRecord, history: &History) -> String {
     let acknowledged = units::count(failover::acknowledgements(history).len() as u64);
     let mut judgements = run.judgements.iter();
-    let none_is_lost =
-        judgements.any(|one| one.checker == "lost-write" && one.verdict == Verdict::Pass);
+    let none_is_lost = judgements
+        .any(|judgement| judgement.checker == "lost-write" && judgement.verdict == Verdict::Pass);
 
     match count(run, AnomalyKind::LostWrite) {
         0 if none_is_lost => format!("0 of {acknowledged}"),

@@ -193,11 +193,8 @@ pub fn explore(report: &ExploreReport, style: &Style) -> String {
     let mut lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
 
     for (issue, plans) in &report.known {
-        lines.push(String::new());
-        lines.extend(table::wrapped(
-            "KNOWN  ",
-            &format!("{issue} in {}", units::counted(*plans as u64, "plan")),
-        ));
+        let plans = units::counted(*plans as u64, "plan");
+        lines.extend(table::paragraph("KNOWN  ", &format!("{issue} in {plans}")));
     }
     if report.findings.is_empty() {
         let nothing = if report.known.is_empty() { "nothing" } else { "nothing else" };
@@ -238,23 +235,26 @@ fn head(report: &ExploreReport) -> Vec<String> {
 }
 
 fn coverage(report: &ExploreReport) -> Vec<String> {
-    let describe = |part: &OfferedPart| match report.coverage[&part.name] {
+    let mut lines = Vec::new();
+    for parts in report.offer.parts.chunk_by(|part, next| part.dimension == next.dimension) {
+        let tried: Vec<String> = parts.iter().filter_map(|part| plans_with(report, part)).collect();
+        if !tried.is_empty() {
+            let label = format!("  {:11}", parts[0].dimension);
+            lines.extend(table::wrapped(&label, &tried.join(", ")));
+        }
+    }
+    table::titled("COVERAGE  the plans with each part that were complete or failed", lines)
+}
+
+/// Counts the plans with a part that passed or failed: `kill 12 (1 failed)`. `None` if none did.
+fn plans_with(report: &ExploreReport, part: &OfferedPart) -> Option<String> {
+    match report.coverage[&part.name] {
         PartCoverage { passed: 0, failed: 0, .. } => None,
         PartCoverage { passed, failed: 0, .. } => Some(format!("{} {passed}", part.name)),
         PartCoverage { passed, failed, .. } => {
             Some(format!("{} {} ({failed} failed)", part.name, passed + failed))
         }
-    };
-
-    let mut lines = Vec::new();
-    for parts in report.offer.parts.chunk_by(|one, other| one.dimension == other.dimension) {
-        let tried: Vec<String> = parts.iter().filter_map(describe).collect();
-        if !tried.is_empty() {
-            lines
-                .extend(table::wrapped(&format!("  {:11}", parts[0].dimension), &tried.join(", ")));
-        }
     }
-    section("COVERAGE  the plans with each part that were complete or failed", lines)
 }
 
 fn not_tried(report: &ExploreReport) -> Vec<String> {
@@ -270,24 +270,20 @@ fn not_tried(report: &ExploreReport) -> Vec<String> {
         by_reason.entry(reason).or_default().push(&part.name);
     }
 
-    let line = |(reason, names): (String, Vec<&str>)| {
-        table::wrapped("  - ", &format!("{}: {reason}", names.join(", ")))
-    };
-    section("NOT TRIED", by_reason.into_iter().flat_map(line).collect())
+    let mut lines = Vec::new();
+    for (reason, names) in by_reason {
+        lines.extend(table::wrapped("  - ", &format!("{}: {reason}", names.join(", "))));
+    }
+    table::titled("NOT TRIED", lines)
 }
 
 fn undecided(report: &ExploreReport) -> Vec<String> {
-    let line = |run: &KeptRun| {
-        table::wrapped(&format!("  {}  ", run.name), run.why.lines().next().unwrap_or_default())
-    };
-    section(
-        "WITHOUT A RESULT  these runs are kept",
-        report.undecided_runs.iter().flat_map(line).collect(),
-    )
-}
-
-fn section(title: &str, lines: Vec<String>) -> Vec<String> {
-    if lines.is_empty() { lines } else { [vec![String::new(), title.to_string()], lines].concat() }
+    let mut lines = Vec::new();
+    for run in &report.undecided_runs {
+        let why = run.why.lines().next().unwrap_or_default();
+        lines.extend(table::wrapped(&format!("  {}  ", run.name), why));
+    }
+    table::titled("WITHOUT A RESULT  these runs are kept", lines)
 }
 
 fn duration(seconds: f64) -> String {

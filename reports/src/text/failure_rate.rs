@@ -44,7 +44,9 @@ pub fn repetition(repetition: &Repetition<'_>, style: &Style) -> String {
         }
         _ => words::finding(run),
     };
-    let (width, seconds) = (planned.to_string().len(), took.as_secs_f64());
+
+    let width = planned.to_string().len();
+    let seconds = took.as_secs_f64();
     let line = format!(
         "run {number:>width$} of {planned}  {status:11}  {finding}  [{seconds:>6.1} s]  so far {hits} of {of}"
     );
@@ -74,51 +76,73 @@ pub struct FailureRate<'a> {
 
 /// Renders the failure rate with its confidence interval.
 pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
-    let FailureRate { of, symptom, planned, jobs, suite, first_anomalies, .. } = report;
-    let runs_with = |shows| -> Vec<&RunRecord> {
-        suite.runs.iter().filter(|run| symptom.shows(run) == shows).collect()
-    };
-    let (failed, undecided) = (runs_with(Some(true)), runs_with(None));
+    let FailureRate { of, symptom, jobs, suite, .. } = report;
     let seeds = if report.fresh { "a fresh seed for each run" } else { "the recorded seed" };
     let title = format!("{symptom} in {of}, {jobs} at a time, {seeds}");
     let mut lines = table::wrapped("REPLAY  ", &title);
-    if undecided.len() == suite.runs.len() {
+
+    if suite.runs.iter().all(|run| symptom.shows(run).is_none()) {
         lines.push("  no run was decided, so the failure rate is unknown".to_string());
     } else {
         lines.push(format!("  failed {}", symptom.share(&suite.runs)));
     }
-    let mut row = |name: &str, text: String| {
-        lines.extend(table::wrapped(&format!("  {name:14}  "), &text));
-    };
-    if let Some(median) = rate::median(first_anomalies.clone()) {
-        let (after, runs) =
-            (units::duration(median), units::counted(first_anomalies.len() as u64, "run"));
-        row("first anomaly", format!("{after} after the start of the load, median of {runs}"));
-    }
-    if let Some(first) = undecided.first() {
-        let runs = units::counted(undecided.len() as u64, "run");
-        row("not decided", format!("{runs}, not counted: {}", first.why));
-    }
-    let others = other_anomalies(&suite.runs, symptom);
-    if !others.is_empty() {
-        row("also found", others);
-    }
-    let missing = planned.saturating_sub(suite.runs.len() as u64);
-    if missing > 0 {
-        row("not run", format!("{missing} of {planned}, because the command ended before"));
-    }
-    if !failed.is_empty() {
-        let names = failed.iter().take(NAMED_MAX).map(|run| run.directory.clone());
-        let more = failed.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
-        let names: Vec<String> = names.chain(more.map(|more| format!("and {more} more"))).collect();
-        row("failed runs", names.join(" "));
+    for (label, text) in details(report) {
+        lines.extend(table::wrapped(&format!("  {label:14}  "), &text));
     }
     lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
-    lines.push(String::new());
+
     let command = format!("splitbrain report {}", words::quoted(&suite.directory));
+    lines.push(String::new());
     lines.extend(page::command("All runs: ", &command));
     lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
     theme::finish(&lines, style)
+}
+
+/// Returns the rows below the failure rate, each a label and its text.
+fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
+    let FailureRate { symptom, planned, suite, first_anomalies, .. } = report;
+    let mut rows = Vec::new();
+
+    if let Some(median) = rate::median(first_anomalies.clone()) {
+        let after = units::duration(median);
+        let runs = units::counted(first_anomalies.len() as u64, "run");
+        let text = format!("{after} after the start of the load, median of {runs}");
+        rows.push(("first anomaly", text));
+    }
+
+    let undecided: Vec<&RunRecord> =
+        suite.runs.iter().filter(|run| symptom.shows(run).is_none()).collect();
+    if let Some(first) = undecided.first() {
+        let runs = units::counted(undecided.len() as u64, "run");
+        rows.push(("not decided", format!("{runs}, not counted: {}", first.why)));
+    }
+
+    let others = other_anomalies(&suite.runs, symptom);
+    if !others.is_empty() {
+        rows.push(("also found", others));
+    }
+
+    let missing = planned.saturating_sub(suite.runs.len() as u64);
+    if missing > 0 {
+        rows.push(("not run", format!("{missing} of {planned}, because the command ended before")));
+    }
+
+    let failed: Vec<&RunRecord> =
+        suite.runs.iter().filter(|run| symptom.shows(run) == Some(true)).collect();
+    if !failed.is_empty() {
+        rows.push(("failed runs", directories(&failed)));
+    }
+    rows
+}
+
+/// Lists the directories of the first runs, and counts the others.
+fn directories(runs: &[&RunRecord]) -> String {
+    let mut names: Vec<String> =
+        runs.iter().take(NAMED_MAX).map(|run| run.directory.clone()).collect();
+    if runs.len() > NAMED_MAX {
+        names.push(format!("and {} more", runs.len() - NAMED_MAX));
+    }
+    names.join(" ")
 }
 
 /// Counts the runs for each kind of anomaly that is not the symptom.

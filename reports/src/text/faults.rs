@@ -12,7 +12,7 @@ use crate::units;
 /// The maximum number of links that are named.
 const LINKS_MAX: usize = 6;
 
-/// MainAnomaly if no write was sent that could have shown an outage or its end.
+/// Shown if no write was sent that could have shown an outage or its end.
 const NOT_KNOWN: &str = "not known";
 
 /// Renders the faults in order of their start, each followed by its evidence.
@@ -20,52 +20,58 @@ pub(super) fn section(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
     if run.faults.is_empty() {
         return vec![String::new(), "FAULTS  none were planned".to_string()];
     }
+
+    // Faults that never began come last.
+    let began = |fault: &FaultRecord| fault.requested.or(fault.in_force);
+    let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
+    faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
+
+    let header = ["#", "fault", "hit", "active", "writes stopped", "nodes back", "lost"];
+    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(run, fault, detail)).collect();
+    let mut table_lines = table::blank(&header, &rows, &[0], 2).into_iter();
+
     let (seen, planned) = words::faults_seen(run);
     let title = format!("FAULTS  {seen} of {} took effect", units::count(planned));
-    let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
-    let began = |fault: &FaultRecord| fault.requested.or(fault.in_force);
-    // Faults that never began come last.
-    faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
-    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(run, fault, detail)).collect();
-    let header = ["#", "fault", "hit", "active", "writes stopped", "nodes back", "lost"];
-    let mut laid_out = table::blank(&header, &rows, &[0], 2).into_iter();
     let mut lines = vec![String::new(), title];
-    lines.extend(laid_out.next());
-    for (line, fault) in laid_out.zip(faults) {
+
+    // The first line of the table is its header. The evidence goes between the others.
+    lines.extend(table_lines.next());
+    for (line, fault) in table_lines.zip(faults) {
         lines.push(line);
         lines.extend(effect(fault));
     }
+
     lines.extend(timing(run));
-    lines.extend(columns(run, detail));
+    if let Some(detail) = detail {
+        lines.extend(unobserved_outage_note(run, detail));
+    }
+    lines.extend(lost_writes_note(run));
     lines
 }
 
-/// Renders footnotes for the cells that need one.
-fn columns(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let mut lines = Vec::new();
-    let services = run.faults.iter().filter(|fault| fault.unavailable.is_none());
-    let services = detail.map(|detail| services.map(|fault| service(detail, fault).0));
-    let unwatched = services.into_iter().flatten().find_map(|service| match service {
-        Service::NotObserved { last_sent, .. } => Some(last_sent),
-        _ => None,
-    });
-    match unwatched {
-        Some(Some(last)) => {
-            let text =
-                format!("{NOT_KNOWN}, because no write was sent after {}", units::moment(last));
-            lines.extend(table::wrapped("  writes stopped: ", &text));
-        }
-        Some(None) => {
-            lines.push(format!("  writes stopped: {NOT_KNOWN}, because no write was sent"))
-        }
-        None => {}
+/// Explains the first outage that is not known. Empty if there is none.
+fn unobserved_outage_note(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+    for fault in run.faults.iter().filter(|fault| fault.unavailable.is_none()) {
+        let (Service::NotObserved { last_sent, .. }, _) = service(detail, fault) else { continue };
+        let Some(last) = last_sent else {
+            return vec![format!("  writes stopped: {NOT_KNOWN}, because no write was sent")];
+        };
+
+        let text = format!("{NOT_KNOWN}, because no write was sent after {}", units::moment(last));
+        return table::wrapped("  writes stopped: ", &text);
     }
-    if run.faults.iter().any(|fault| fault.lost_writes.is_some_and(|lost| lost > 0)) {
-        let text = "acknowledged writes that were sent while the fault was active, or outside all \
-                    faults but nearest to this one; a write can count for several faults";
-        lines.extend(table::wrapped("  lost: ", text));
+    Vec::new()
+}
+
+/// Explains the column `lost`. Empty if no fault lost a write.
+fn lost_writes_note(run: &RunRecord) -> Vec<String> {
+    if !run.faults.iter().any(|fault| fault.lost_writes.is_some_and(|lost| lost > 0)) {
+        return Vec::new();
     }
-    lines
+
+    let text = "acknowledged writes that were sent while the fault was active, or outside all \
+                faults but nearest to this one; a write can count for several faults";
+    table::wrapped("  lost: ", text)
 }
 
 /// Describes how far the faults were from their planned times, which matters for a replay.
@@ -74,6 +80,7 @@ fn timing(run: &RunRecord) -> Vec<String> {
     let most = units::duration(accuracy.most);
     let conditions = run.faults.iter().filter(|fault| fault.planned.is_none()).count() as u64;
     let fixed = if conditions > 0 { "with a fixed time " } else { "" };
+
     let mut text = match accuracy.timed {
         1 if conditions == 0 => format!("the fault began within {most} of its planned time"),
         1 => format!("the one fault {fixed}began within {most} of it (fault {})", accuracy.worst.0),
@@ -87,6 +94,7 @@ fn timing(run: &RunRecord) -> Vec<String> {
             accuracy.worst.0
         ),
     };
+
     if conditions > 0 {
         text.push_str(&format!("; {} waited for a condition", units::count(conditions)));
     }
@@ -116,8 +124,11 @@ fn row(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Vec<
 /// Formats the outage of a fault. If the record has no length, the history gives the reason.
 fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
     let (service, group) = detail.map(|detail| service(detail, fault)).unzip();
-    let group = group.filter(|group| !group.is_default());
-    let group = group.map_or(String::new(), |group| format!(" ({group})"));
+    let group = match group {
+        Some(group) if !group.is_default() => format!(" ({group})"),
+        _ => String::new(),
+    };
+
     match (fault.unavailable, service) {
         (Some(time), _) => format!("{}{group}", units::duration(time)),
         (None, Some(Service::NotRestored { .. })) => format!("until the end{group}"),
@@ -134,6 +145,7 @@ fn service(detail: &RunDetail, fault: &FaultRecord) -> (Service, GroupId) {
     recovery::worst_service(&detail.history, &Groups::of(&detail.events), fault)
 }
 
+/// Formats how soon after the heal all nodes served again.
 fn back(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
     let recovery = |detail: &RunDetail| {
         recovery::recovery(&detail.history, &detail.events, &run.faults, fault)
@@ -148,57 +160,58 @@ fn back(run: &RunRecord, fault: &FaultRecord, detail: Option<&RunDetail>) -> Str
     }
 }
 
+/// Renders the lines below the row of a fault: its plan, its trigger, and what it did.
 fn effect(fault: &FaultRecord) -> Vec<String> {
-    let effect = match &fault.effect {
+    let mut texts = vec![format!("planned: {}", fault.description)];
+    texts.extend(describe_trigger(fault));
+
+    texts.push(match &fault.effect {
         Effect::Seen(evidence) => format!("effect: {evidence}"),
         Effect::None(reason) => format!("NO EFFECT: {reason}"),
         Effect::Skipped(reason) => format!("skipped: {reason}"),
-    };
-    let mut lines = table::wrapped("     ", &format!("planned: {}", fault.description));
-    if let Some(TriggerRecord { node, what, at }) = &fault.trigger {
-        let later = fault.in_force.map(|active| Micros(active.0.saturating_sub(at.0)));
-        let later =
-            later.map(|later| format!("; the fault was active {} later", units::duration(later)));
-        let text = format!(
-            "trigger: {node} {what} at {}{}",
-            units::moment(*at),
-            later.unwrap_or_default()
-        );
-        lines.extend(table::wrapped("     ", &text));
+    });
+    if let Some(failure) = &fault.failure {
+        texts.extend(format!("FAILED: {failure}").lines().map(str::to_string));
     }
-    lines.extend(table::wrapped("     ", &effect));
-    let failure = fault.failure.as_ref().map(|failure| format!("FAILED: {failure}"));
-    for line in failure.iter().flat_map(|failure| failure.lines()) {
-        lines.extend(table::wrapped("     ", line));
-    }
+
     if !fault.links.is_empty() {
-        let mut links = fault
-            .links
-            .iter()
-            .take(LINKS_MAX)
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(" ");
-        if fault.links.len() > LINKS_MAX {
-            links.push_str(&format!(" and {} more", fault.links.len() - LINKS_MAX));
-        }
-        let done = match fault.on_links {
-            OnLinks::Cut => "cut",
-            OnLinks::CutByTurns => "cut repeatedly",
-            OnLinks::Slowed => "slowed",
-            OnLinks::Reset => "reset",
-            OnLinks::Packets => "packets disturbed",
-        };
-        lines.extend(table::wrapped("     ", &format!("{done}: {links}")));
+        texts.push(describe_links(fault));
     }
     if let Some(backoff) = fault.backoff {
-        let text = format!(
-            "TCP backed off for {} after the heal; time limits exclude that",
-            units::duration(backoff)
-        );
-        lines.extend(table::wrapped("     ", &text));
+        let time = units::duration(backoff);
+        texts.push(format!("TCP backed off for {time} after the heal; time limits exclude that"));
     }
-    lines
+
+    texts.iter().flat_map(|text| table::wrapped("     ", text)).collect()
+}
+
+/// Describes the event that a fault waited for, and how soon the fault followed it.
+fn describe_trigger(fault: &FaultRecord) -> Option<String> {
+    let TriggerRecord { node, what, at } = fault.trigger.as_ref()?;
+    let mut text = format!("trigger: {node} {what} at {}", units::moment(*at));
+    if let Some(active) = fault.in_force {
+        let delay = Micros(active.0.saturating_sub(at.0));
+        text.push_str(&format!("; the fault was active {} later", units::duration(delay)));
+    }
+    Some(text)
+}
+
+/// Says what a fault did to which links: `cut: n1->n2 n2->n1`.
+fn describe_links(fault: &FaultRecord) -> String {
+    let action = match fault.on_links {
+        OnLinks::Cut => "cut",
+        OnLinks::CutByTurns => "cut repeatedly",
+        OnLinks::Slowed => "slowed",
+        OnLinks::Reset => "reset",
+        OnLinks::Packets => "packets disturbed",
+    };
+
+    let named: Vec<String> = fault.links.iter().take(LINKS_MAX).map(ToString::to_string).collect();
+    let mut text = format!("{action}: {}", named.join(" "));
+    if fault.links.len() > LINKS_MAX {
+        text.push_str(&format!(" and {} more", fault.links.len() - LINKS_MAX));
+    }
+    text
 }
 
 /// Returns the faults that were in force at some time from `from` to `to`, inclusive.
@@ -210,32 +223,33 @@ pub(super) fn in_force(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<
 
 /// Describes the faults in force at time `at`, or else the next or the previous one.
 pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
-    let since = |fault: &FaultRecord| {
+    let time_from_start = |fault: &FaultRecord| {
         units::duration(Micros(at.0.abs_diff(fault.in_force.unwrap_or(at).0)))
     };
-    let in_force = in_force(faults, at, at);
-    if !in_force.is_empty() {
-        let named = in_force
-            .into_iter()
-            .map(|fault| format!("{} had been active for {}", words::fault(fault), since(fault)));
-        return named.collect::<Vec<_>>().join(", ");
+
+    let mut active = Vec::new();
+    for fault in in_force(faults, at, at) {
+        let time = time_from_start(fault);
+        active.push(format!("{} had been active for {time}", words::fault(fault)));
     }
+    if !active.is_empty() {
+        return active.join(", ");
+    }
+
     let to_come = faults.iter().filter(|fault| fault.in_force.is_some_and(|from| from > at));
-    match to_come.min_by_key(|fault| fault.in_force) {
-        Some(next) => format!(
-            "no fault was active, and {} became active {} later",
-            words::fault(next),
-            since(next)
-        ),
-        None => match last_healed(faults, at) {
-            Some((healed, last)) => format!(
-                "no fault was active any more, and {} had been healed {} before",
-                words::fault(last),
-                units::duration(Micros(at.0 - healed.0))
-            ),
-            None => "no fault was active".to_string(),
-        },
+    if let Some(next) = to_come.min_by_key(|fault| fault.in_force) {
+        let name = words::fault(next);
+        let time = time_from_start(next);
+        return format!("no fault was active, and {name} became active {time} later");
     }
+
+    if let Some((healed, last)) = last_healed(faults, at) {
+        let name = words::fault(last);
+        let time = units::duration(Micros(at.0 - healed.0));
+        return format!("no fault was active any more, and {name} had been healed {time} before");
+    }
+
+    "no fault was active".to_string()
 }
 
 /// Returns the last fault that was healed before `at`, with the time of its heal.

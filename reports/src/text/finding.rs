@@ -109,12 +109,22 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
     let label = if finding.counts() { "FOUND  " } else { "UNCONFIRMED  " };
     let plans = units::counted(finding.plans as u64, "plan");
     let first = units::duration(Micros((finding.seconds * 1e6) as u64));
+    let title = format!("{} in {plans}, first after {first}", finding.title());
 
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped(
-        label,
-        &format!("{} in {plans}, first after {first}", finding.title()),
-    ));
+    let mut lines = table::paragraph(label, &title);
+    lines.extend(details(finding));
+
+    let path = words::quoted(&finding.directory);
+    let bug_report = format!("{}/{FINDING_FILE}", finding.directory);
+    lines.extend(page::command("  see it        ", &format!("splitbrain report {path}")));
+    lines.extend(page::command("  run again     ", &format!("splitbrain replay {path} -n 20")));
+    lines.extend(page::command("  bug report    ", &bug_report));
+    lines
+}
+
+/// Renders the labelled facts below the title of a finding.
+fn details(finding: &Finding) -> Vec<String> {
+    let mut lines = Vec::new();
     let mut add =
         |label: &str, text: &str| lines.extend(table::wrapped(&format!("  {label:14}"), text));
 
@@ -125,28 +135,19 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
     add("symptoms", &finding.symptoms.join(", "));
     add("where", &format!("{}: {}", finding.run, finding.parts.join(", ")));
     add("how often", &finding.frequency());
+
     for (index, line) in finding.log_lines.iter().enumerate() {
         add(if index == 0 { "unusual lines" } else { "" }, line);
     }
-    for (index, KeptRun { name, why }) in
-        finding.other_runs.iter().take(OTHER_RUNS_SHOWN).enumerate()
-    {
+    let other_runs = finding.other_runs.iter().take(OTHER_RUNS_SHOWN);
+    for (index, KeptRun { name, why }) in other_runs.enumerate() {
         add(if index == 0 { "also as" } else { "" }, &format!("{why} in {name}"));
     }
-    if finding.harms.is_empty() && finding.fatal_line.is_none() {
-        add(
-            "note",
-            "if the store promises less than was checked, name its level with --consistency",
-        );
-    }
 
-    let path = words::quoted(&finding.directory);
-    lines.extend(page::command("  see it        ", &format!("splitbrain report {path}")));
-    lines.extend(page::command("  run again     ", &format!("splitbrain replay {path} -n 20")));
-    lines.extend(page::command(
-        "  bug report    ",
-        &format!("{}/{FINDING_FILE}", finding.directory),
-    ));
+    if finding.harms.is_empty() && finding.fatal_line.is_none() {
+        let note = "if the store promises less than was checked, name its level with --consistency";
+        add("note", note);
+    }
     lines
 }
 
@@ -170,27 +171,32 @@ pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
         format!("## Expected\n\n{}", expected(finding, run)),
         format!("## Observed\n\n{}", finding.why),
     ];
-
-    let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
-    let example = anomalies.find(|anomaly| anomaly.kind.name() == finding.kind);
-    sections.extend(
-        example.map(|anomaly| block("For example", "text", &anomaly.explanation.join("\n"))),
-    );
-    sections
-        .extend(finding.fatal_line.iter().map(|line| block("The node ended with", "text", line)));
-    if !finding.log_lines.is_empty() {
-        sections.push(block(
-            "No passing run logged lines like these",
-            "text",
-            &finding.log_lines.join("\n"),
-        ));
-    }
+    sections.extend(excerpts(finding, run));
 
     sections.push("## To reproduce".to_string());
     let instruction = "Save this as `suite.yaml`, adapt any paths of files to your machine, and run \
                        `splitbrain run suite.yaml --repeat 5`";
     sections.push(block(instruction, "yaml", finding.suite.trim_end()));
     sections.join("\n\n") + "\n"
+}
+
+/// Quotes an example of the anomaly, the fatal line, and the unusual log lines, where they exist.
+fn excerpts(finding: &Finding, run: &RunRecord) -> Vec<String> {
+    let mut blocks = Vec::new();
+
+    let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+    if let Some(example) = anomalies.find(|anomaly| anomaly.kind.name() == finding.kind) {
+        blocks.push(block("For example", "text", &example.explanation.join("\n")));
+    }
+
+    if let Some(line) = &finding.fatal_line {
+        blocks.push(block("The node ended with", "text", line));
+    }
+    if !finding.log_lines.is_empty() {
+        let lines = finding.log_lines.join("\n");
+        blocks.push(block("No passing run logged lines like these", "text", &lines));
+    }
+    blocks
 }
 
 fn block(introduction: &str, language: &str, text: &str) -> String {

@@ -41,11 +41,13 @@ pub struct HistoryReport<'a> {
 pub fn history_report(report: &HistoryReport<'_>, style: &Style) -> String {
     let mut lines = head(report);
     lines.extend(gates::checkers(report.judgements, true));
+
     let listed = main_anomaly::listed(report.judgements, None);
-    let around =
+    let run =
         RunData { history: report.history, events: &[], faults: &[], recheck: report.recheck };
     let total = words::found(report.judgements).values().sum();
-    lines.extend(counterexample::section(&listed, total, around));
+    lines.extend(counterexample::section(&listed, total, run));
+
     lines.extend(next::exit(report.exit_code, report.exit_reason));
     theme::finish(&lines, style)
 }
@@ -58,88 +60,101 @@ fn verdict(judgements: &[Judgement]) -> Verdict {
 
 fn head(report: &HistoryReport<'_>) -> Vec<String> {
     let history = report.history;
+    let (word, sentence) = headline(history, report.judgements);
     let mut lines = table::wrapped("", &format!("history {}", report.file));
-    let level = |verdict| consistency::judged(history, report.judgements, verdict);
-    let (word, sentence) = match verdict(report.judgements) {
+    lines.extend(table::paragraph(&format!("{word}  "), &sentence));
+    if let Some(levels) = report.levels {
+        lines.extend(level_lines(levels, word == "FAIL"));
+    }
+
+    lines.push(String::new());
+    lines.extend(table::wrapped("  workload    ", &workload(history)));
+    lines.extend(table::wrapped("  operations  ", &operation_counts(history)));
+    if let Some(format) = report.foreign {
+        lines.extend(table::wrapped("  format      ", format));
+    } else {
+        let completeness = if history.complete {
+            "yes, the trailer is there and counts all events"
+        } else {
+            "NO: the file is cut off, so it cannot pass; a violation in it is still proven"
+        };
+        lines.extend(table::wrapped("  complete    ", completeness));
+    }
+
+    lines.extend(written_files(report.written));
+    lines
+}
+
+/// Returns the verdict as a word, and the sentence that explains it.
+fn headline(history: &History, judgements: &[Judgement]) -> (&'static str, String) {
+    let level = |verdict| consistency::judged(history, judgements, verdict);
+    match verdict(judgements) {
         Verdict::Pass => {
-            let level = level(Verdict::Pass).map_or(String::new(), |level| format!("{level}: "));
-            ("PASS", format!("{level}every checker passes this history"))
+            let prefix = level(Verdict::Pass).map_or(String::new(), |level| format!("{level}: "));
+            ("PASS", format!("{prefix}every checker passes this history"))
         }
         Verdict::Fail => {
-            let found = words::found(report.judgements);
-            let found: Vec<String> =
+            let found = words::found(judgements);
+            let anomalies: Vec<String> =
                 found.iter().map(|(kind, number)| words::anomalies(*number, *kind)).collect();
             let refuted = match level(Verdict::Fail) {
                 Some(level) => format!("not {level}"),
                 None => "a promise was broken".to_string(),
             };
-            ("FAIL", format!("{refuted}: {}", found.join(", ")))
+            ("FAIL", format!("{refuted}: {}", anomalies.join(", ")))
         }
-        Verdict::Unknown if !history.complete && !history.is_prefix() => (
-            "NOT JUDGED",
-            "the file is cut off: its trailer is missing, and so are events before its end"
-                .to_string(),
-        ),
-        Verdict::Unknown if !history.complete => (
-            "UNDECIDED",
-            "the file is cut off: its trailer is missing. No violation was found in the part that \
-             is there, and the rest cannot be checked"
-                .to_string(),
-        ),
-        Verdict::Unknown if history.operations.is_empty() => (
-            "UNDECIDED",
-            "the file has no operation of a client, so nothing can be checked".to_string(),
-        ),
-        Verdict::Unknown => {
-            ("UNDECIDED", "no violation was found, but not every checker could decide".to_string())
+        Verdict::Unknown if !history.complete && !history.is_prefix() => {
+            let why =
+                "the file is cut off: its trailer is missing, and so are events before its end";
+            ("NOT JUDGED", why.to_string())
         }
-    };
-    lines.push(String::new());
-    lines.extend(table::wrapped(&format!("{word}  "), &sentence));
-    if let Some(levels) = report.levels {
-        lines.extend(level_lines(levels, word == "FAIL"));
+        Verdict::Unknown => ("UNDECIDED", why_undecided(history).to_string()),
     }
-    lines.push(String::new());
-    let mut clients: BTreeSet<ClientId> = history.operations.iter().map(|op| op.client).collect();
-    let has_initial = clients.remove(&ClientId::INITIAL);
-    let nodes: BTreeSet<NodeId> = history.operations.iter().filter_map(|op| op.node).collect();
-    let clients = units::counted(clients.len() as u64, "client");
-    let mut workload = format!("{}, {clients}", history.header.kind);
-    // Histories of other tools name no nodes.
-    if !nodes.is_empty() {
-        workload.push_str(&format!(" on {}", units::counted(nodes.len() as u64, "node")));
-    }
-    if has_initial && let Op::Write { value, .. } = &history.operations[0].op {
-        workload.push_str(&format!(", initial value {value}"));
-    }
-    lines.extend(table::wrapped("  workload    ", &workload));
-    let counted: Vec<String> = operations::count(history)
-        .iter()
-        .map(|kind| {
-            let [ok, fail, info] = [kind.ok, kind.fail, kind.info].map(units::count);
-            format!("{} {ok} ok, {fail} failed, {info} unknown", kind.kind)
-        })
-        .collect();
-    let counted = if counted.is_empty() { "none".to_string() } else { counted.join("; ") };
-    lines.extend(table::wrapped("  operations  ", &counted));
-    if let Some(format) = report.foreign {
-        lines.extend(table::wrapped("  format      ", format));
-        lines.extend(written(report));
-        return lines;
-    }
-    let whole = if history.complete {
-        "yes, the trailer is there and counts all events"
-    } else {
-        "NO: the file is cut off, so it cannot pass; a violation in it is still proven"
-    };
-    lines.extend(table::wrapped("  complete    ", whole));
-    lines.extend(written(report));
-    lines
 }
 
-fn written(report: &HistoryReport<'_>) -> Vec<String> {
-    let line = |(name, what): &(&str, String)| table::wrapped(&format!("  {name:10}  "), what);
-    report.written.iter().flat_map(line).collect()
+fn why_undecided(history: &History) -> &'static str {
+    if !history.complete {
+        "the file is cut off: its trailer is missing. No violation was found in the part that \
+         is there, and the rest cannot be checked"
+    } else if history.operations.is_empty() {
+        "the file has no operation of a client, so nothing can be checked"
+    } else {
+        "no violation was found, but not every checker could decide"
+    }
+}
+
+/// Describes the workload: `register, 5 clients on 3 nodes, initial value 0`.
+fn workload(history: &History) -> String {
+    let mut clients: BTreeSet<ClientId> = history.operations.iter().map(|op| op.client).collect();
+    let has_initial = clients.remove(&ClientId::INITIAL);
+    let mut text =
+        format!("{}, {}", history.header.kind, units::counted(clients.len() as u64, "client"));
+
+    // Histories of other tools name no nodes.
+    let nodes: BTreeSet<NodeId> = history.operations.iter().filter_map(|op| op.node).collect();
+    if !nodes.is_empty() {
+        text.push_str(&format!(" on {}", units::counted(nodes.len() as u64, "node")));
+    }
+
+    if has_initial && let Op::Write { value, .. } = &history.operations[0].op {
+        text.push_str(&format!(", initial value {value}"));
+    }
+    text
+}
+
+/// Formats the outcomes of each kind of operation.
+fn operation_counts(history: &History) -> String {
+    let mut counts = Vec::new();
+    for stats in operations::count(history) {
+        let [ok, fail, info] = [stats.ok, stats.fail, stats.info].map(units::count);
+        counts.push(format!("{} {ok} ok, {fail} failed, {info} unknown", stats.kind));
+    }
+    if counts.is_empty() { "none".to_string() } else { counts.join("; ") }
+}
+
+/// Renders the files that the command wrote, each as a label and a description.
+pub(super) fn written_files(files: &[(&str, String)]) -> Vec<String> {
+    files.iter().flat_map(|(name, what)| table::wrapped(&format!("  {name:10}  "), what)).collect()
 }
 
 /// Renders the levels that a history keeps and breaks, and after a violation suggests one that it keeps.

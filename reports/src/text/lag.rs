@@ -1,8 +1,9 @@
 //! The section LAG: how far nodes were behind the leader, by their own status and by what clients read.
 
 use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::NodeId;
 
-use super::{RunDetail, table};
+use super::{RunDetail, table, words};
 use crate::measure::Window;
 use crate::measure::lag::{self, Lag};
 use crate::record::RunRecord;
@@ -18,23 +19,26 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     if lags.values().all(|lag| lag.behind < LAG_MIN) {
         return Vec::new();
     }
-    let read = lag::read(&detail.history);
-    let or_none = |text: Option<String>| text.unwrap_or("-".to_string());
-    let rows = lags.iter().map(|(node, Lag { behind, at, group, positions, reported })| {
-        let was_behind = *behind >= LAG_MIN;
-        vec![
-            if was_behind { format!("{node}{}", group.suffix()) } else { node.to_string() },
-            or_none(was_behind.then(|| units::duration(*behind))),
-            or_none(was_behind.then(|| units::moment(*at))),
-            units::count(*positions),
-            or_none(reported.map(units::duration)),
-            or_none(read.get(node).map(|age| units::duration(*age))),
-        ]
-    });
-    let rows: Vec<Vec<String>> = rows.collect();
+
+    let stalest_reads = lag::read(&detail.history);
+    let rows: Vec<Vec<String>> =
+        lags.iter().map(|(node, lag)| row(*node, lag, stalest_reads.get(node).copied())).collect();
+
     let header = ["node", "behind", "at", "positions", "says", "reads"];
-    let title = "LAG  how far nodes were behind the leader, at most".to_string();
-    let mut lines = vec![String::new(), title];
-    lines.extend(table::blank(&header, &rows, &[1, 2, 3, 4, 5], 0));
-    lines
+    let title = "LAG  how far nodes were behind the leader, at most";
+    table::titled(title, table::blank(&header, &rows, &[1, 2, 3, 4, 5], 0))
+}
+
+fn row(node: NodeId, lag: &Lag, stalest_read: Option<Micros>) -> Vec<String> {
+    let mut cells = if lag.behind >= LAG_MIN {
+        let name = format!("{node}{}", lag.group.suffix());
+        vec![name, units::duration(lag.behind), units::moment(lag.at)]
+    } else {
+        vec![node.to_string(), "-".to_string(), "-".to_string()]
+    };
+
+    cells.push(units::count(lag.positions));
+    cells.push(words::duration_cell(lag.reported));
+    cells.push(words::duration_cell(stalest_read));
+    cells
 }

@@ -7,6 +7,7 @@
 //! The text is for people and may change. Programs should read `summary.json`.
 
 pub(crate) mod answer;
+mod axis;
 mod brief;
 mod checked;
 mod counterexample;
@@ -66,7 +67,7 @@ pub use stall_points::{
 pub use stored_runs::{StoredRun, stored_runs};
 pub use table::wrapped;
 pub use theme::{Charset, Style};
-pub(crate) use timeline::window as load_and_heal;
+pub(crate) use timeline::{anomaly_columns, window as load_and_heal};
 
 /// The columns of a report in a file or a pipe. Commands and paths can be longer there.
 pub const WIDTH: usize = 100;
@@ -132,6 +133,7 @@ fn full_report(
     if unfinished.is_none() {
         lines.extend(answer::section(suite, detail));
     }
+
     let verdict = match unfinished {
         Some(unfinished) => summary::so_far(suite, unfinished),
         None => summary::verdict(&answer::without_alternatives(suite), detail),
@@ -141,16 +143,20 @@ fn full_report(
         lines.extend(findings::section(suite, detail));
     }
     lines.extend(verdict.iter().cloned());
+
     lines.extend(summary::runs(suite));
     lines.extend(summary::canaries(suite));
     lines.extend(total_coverage(suite));
     for run in in_reading_order(suite) {
         lines.extend(run::block(suite, run, detail));
     }
+
+    // Repeat the verdict, without its leading empty line, because the top has scrolled away.
     if suite.runs.len() > 1 {
         lines.extend([String::new(), theme::rule("")]);
         lines.extend(verdict.into_iter().skip(1));
     }
+
     lines.extend(next::again(suite));
     if unfinished.is_none() {
         lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
@@ -161,12 +167,12 @@ fn full_report(
 /// Renders the fault coverage of all tests together, unless a single run's block already shows it.
 fn total_coverage(suite: &SuiteRecord) -> Vec<String> {
     let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
-    let mut covered = tests.clone().filter(|run| !run.coverage.is_empty());
-    let (only, another) = (covered.next(), covered.next());
-    let is_shown = only.is_some_and(|only| only.result != RunResult::Pass) && another.is_none();
+    let covered: Vec<&RunRecord> = tests.clone().filter(|run| !run.coverage.is_empty()).collect();
+    let is_shown = matches!(covered[..], [only] if only.result != RunResult::Pass);
     if suite.runs.len() == 1 || is_shown {
         return Vec::new();
     }
+
     coverage::section(&fault_coverage::sum(tests.map(|run| &run.coverage[..])))
 }
 

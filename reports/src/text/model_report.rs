@@ -5,7 +5,7 @@ use splitbrain_workloads::checker::consistency::LevelSummary;
 use splitbrain_workloads::judge::{ExplainedCall, Explanation};
 use splitbrain_workloads::verdict::Verdict;
 
-use super::history_report::level_lines;
+use super::history_report::{level_lines, written_files};
 use super::{Style, next, table, theme};
 use crate::units;
 
@@ -44,42 +44,46 @@ pub fn model_report(report: &ModelReport<'_>, style: &Style) -> String {
         Verdict::Unknown => "UNDECIDED",
     };
     let mut lines = table::wrapped("", &format!("history {}", report.file));
-    lines.push(String::new());
-    lines.extend(table::wrapped(&format!("{word}  "), report.sentence));
+    lines.extend(table::paragraph(&format!("{word}  "), report.sentence));
     if let Some(levels) = report.levels {
         lines.extend(level_lines(levels, report.verdict == Verdict::Fail));
     }
-    lines.push(String::new());
+
     let operations = units::count(report.operations as u64);
+    lines.push(String::new());
     lines.push(format!("  model       {}", report.model));
     lines.push(format!("  format      {}", report.format));
     lines.push(format!("  operations  {operations}"));
-    for (name, what) in report.written {
-        lines.extend(table::wrapped(&format!("  {name:10}  "), what));
-    }
+    lines.extend(written_files(report.written));
+
     if let Some(explanation) = report.explanation {
-        lines.push(String::new());
-        let count = units::counted(explanation.calls.len() as u64, "operation");
-        lines.push(format!("COUNTEREXAMPLE  proven by {count} of {operations}"));
-        lines.push(String::new());
-        let ranges: Vec<String> = explanation.calls.iter().map(line_range).collect();
-        let [range_width, client_width] = [
-            ranges.iter().map(String::len).max().unwrap_or(0),
-            explanation.calls.iter().map(|call| call.client.len()).max().unwrap_or(0),
-        ];
-        for (call, line_range) in explanation.calls.iter().zip(&ranges) {
-            let mark = if call.is_refused { ">" } else { " " };
-            let who = &call.client;
-            let first = format!("{mark} {line_range:range_width$}  {who:client_width$}  ");
-            lines.extend(table::wrapped(&first, &call.text));
-        }
-        lines.push(String::new());
-        for sentence in &explanation.sentences {
-            lines.extend(table::wrapped("  ", sentence));
-        }
+        lines.extend(counterexample(explanation, &operations));
     }
     lines.extend(next::exit(report.exit_code, report.exit_reason));
     theme::finish(&lines, style)
+}
+
+/// Lists the calls that prove the violation, and why they do. `total` is the size of the history.
+fn counterexample(explanation: &Explanation, total: &str) -> Vec<String> {
+    let calls = &explanation.calls;
+    let count = units::counted(calls.len() as u64, "operation");
+    let title = format!("COUNTEREXAMPLE  proven by {count} of {total}");
+    let mut lines = vec![String::new(), title, String::new()];
+
+    let ranges: Vec<String> = calls.iter().map(line_range).collect();
+    let range_width = ranges.iter().map(String::len).max().unwrap_or(0);
+    let client_width = calls.iter().map(|call| call.client.len()).max().unwrap_or(0);
+    for (call, range) in calls.iter().zip(&ranges) {
+        let mark = if call.is_refused { ">" } else { " " };
+        let label = format!("{mark} {range:range_width$}  {:client_width$}  ", call.client);
+        lines.extend(table::wrapped(&label, &call.text));
+    }
+
+    lines.push(String::new());
+    for sentence in &explanation.sentences {
+        lines.extend(table::wrapped("  ", sentence));
+    }
+    lines
 }
 
 fn line_range(call: &ExplainedCall) -> String {

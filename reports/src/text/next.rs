@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::Verdict;
 
-use super::table::wrapped;
+use super::table::{paragraph, wrapped};
 use super::{page, words};
 use crate::measure::main_anomaly::main_anomaly;
 use crate::record::{RunRecord, RunResult, SuiteRecord};
@@ -14,39 +15,36 @@ use crate::units;
 pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let folder = words::directory(suite, run);
     let mut lines = vec![String::new(), "NEXT".to_string()];
-    lines.extend(page::command("  check again   ", &format!("splitbrain check {folder}")));
-    lines.extend(page::command("  run again     ", &format!("splitbrain replay {folder}")));
+    let mut add = |label: &str, command: String| lines.extend(page::command(label, &command));
+
+    add("  check again   ", format!("splitbrain check {folder}"));
+    add("  run again     ", format!("splitbrain replay {folder}"));
     // Not every anomaly has a minimal history.
     if let Some(file) = run.recheck.as_ref().and_then(|recheck| recheck.file.as_ref()) {
-        lines.extend(page::command(
-            "  check proof   ",
-            &format!("splitbrain check {folder}/{file}"),
-        ));
+        add("  check proof   ", format!("splitbrain check {folder}/{file}"));
     }
     if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
-        lines.extend(page::command(
-            "  what it is    ",
-            &format!("splitbrain explain {}", shown.anomaly.kind),
-        ));
+        add("  what it is    ", format!("splitbrain explain {}", shown.anomaly.kind));
     }
+
     if run.result != RunResult::Pass {
         if run.result != RunResult::Environment {
-            lines.extend(page::command(
-                "  how often     ",
-                &format!("splitbrain replay {folder} -n 20"),
-            ));
+            add("  how often     ", format!("splitbrain replay {folder} -n 20"));
         }
         if run.verdict == Verdict::Fail {
-            lines.extend(page::command("  shrink plan   ", &format!("splitbrain shrink {folder}")));
+            add("  shrink plan   ", format!("splitbrain shrink {folder}"));
         }
-        let mut nodes: Vec<String> =
-            run.faults.iter().flat_map(|fault| &fault.victims).map(ToString::to_string).collect();
-        nodes.sort();
-        nodes.dedup();
-        let node = if let [one] = &nodes[..] { format!("/{one}") } else { String::new() };
-        lines.extend(page::command("  node logs     ", &format!("ls {folder}/nodes{node}")));
+        let node = only_victim(run).map_or(String::new(), |node| format!("/{node}"));
+        add("  node logs     ", format!("ls {folder}/nodes{node}"));
     }
     lines
+}
+
+/// Returns the victim of the faults of a run, if they hit only one node.
+fn only_victim(run: &RunRecord) -> Option<NodeId> {
+    let mut victims = run.faults.iter().flat_map(|fault| &fault.victims);
+    let first = victims.next()?;
+    if victims.all(|victim| victim == first) { Some(*first) } else { None }
 }
 
 /// The number of hex digits shown of a suite's hash.
@@ -54,35 +52,46 @@ const HASH_SHOWN: usize = 12;
 
 /// Renders the command that repeats the suite and the one that prints its full report.
 pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
-    let SuiteRecord { command, seed, version, directory, took, .. } = suite;
+    let SuiteRecord { version, directory, took, .. } = suite;
+    let mut lines = vec![String::new()];
+    lines.extend(page::command("ran          ", &command_with_seed(suite)));
+
+    let build = format!("in {} with splitbrain {version}", units::duration(*took));
+    lines.extend(wrapped("             ", &build));
+    let inputs = inputs(suite);
+    if !inputs.is_empty() {
+        lines.extend(wrapped("             ", &inputs.join("; ")));
+    }
+
+    let report = format!("splitbrain report {}", words::quoted(directory));
+    lines.extend(page::command("full report  ", &report));
+    lines
+}
+
+/// Returns the command of a suite, with `--seed` if it would otherwise choose another one.
+fn command_with_seed(suite: &SuiteRecord) -> String {
+    let SuiteRecord { command, seed, .. } = suite;
     // These commands take the seed from the recorded run.
     let repeats = ["replay", "shrink"].map(|name| format!("splitbrain {name} "));
     let has_seed =
         command.contains("--seed") || repeats.iter().any(|start| command.starts_with(start));
-    let seeded = if has_seed { String::new() } else { format!(" --seed {seed}") };
-    let hash = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN));
-    let paths: BTreeSet<String> = suite
-        .runs
-        .iter()
-        .flat_map(|run| &run.target.network)
-        .map(|path| format!("network: {path}"))
-        .collect();
-    let inputs: Vec<String> =
-        hash.map(|hash| format!("suite sha256 {hash}")).into_iter().chain(paths).collect();
-    let build = format!("in {} with splitbrain {version}", units::duration(*took));
-    [
-        vec![String::new()],
-        page::command("ran          ", &format!("{command}{seeded}")),
-        wrapped("             ", &build),
-        if inputs.is_empty() { Vec::new() } else { wrapped("             ", &inputs.join("; ")) },
-        page::command("full report  ", &format!("splitbrain report {}", words::quoted(directory))),
-    ]
-    .concat()
+    if has_seed { command.clone() } else { format!("{command} --seed {seed}") }
+}
+
+/// Lists what the command does not determine: the content of the suite, and the kind of network.
+fn inputs(suite: &SuiteRecord) -> Vec<String> {
+    let mut inputs = Vec::new();
+    if let Some(hash) = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN)) {
+        inputs.push(format!("suite sha256 {hash}"));
+    }
+
+    let paths = suite.runs.iter().flat_map(|run| &run.target.network);
+    let networks: BTreeSet<String> = paths.map(|path| format!("network: {path}")).collect();
+    inputs.extend(networks);
+    inputs
 }
 
 /// The exit code and its reason.
 pub(super) fn exit(code: u8, reason: &str) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    lines.extend(wrapped(&format!("exit {code}: "), reason));
-    lines
+    paragraph(&format!("exit {code}: "), reason)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::history::{History, Micros};
 use splitbrain_workloads::operation::Reason;
 
-use super::table;
+use super::{table, words};
 use crate::measure::availability;
 use crate::record::{LatencyRecord, RunRecord};
 use crate::units;
@@ -17,38 +17,65 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
         lines.push("  none: no client sent an operation".to_string());
         return lines;
     }
-    let row = |name: &str, [ok, fail, info]: [u64; 3], times: [Option<Micros>; 3]| {
-        let [ok_count, fail, info] = [ok, fail, info].map(units::count);
-        let [p50, p99, max] = times.map(|time| time.map_or("-".to_string(), units::duration));
-        vec![name.to_string(), ok_count, fail, info, units::rate(ok, run.load), p50, p99, max]
-    };
+
     let mut rows: Vec<Vec<String>> = Vec::new();
-    let mut all = [0; 3];
-    for kind in &run.operations {
-        let ended = [kind.ok, kind.fail, kind.info];
-        all = [all[0] + ended[0], all[1] + ended[1], all[2] + ended[2]];
-        rows.push(row(&kind.kind.to_string(), ended, [kind.p50, kind.p99, kind.max]));
+    let mut total = Outcomes::default();
+    for stats in &run.operations {
+        let outcomes = Outcomes { ok: stats.ok, fail: stats.fail, info: stats.info };
+        let latency = LatencyRecord { p50: stats.p50, p99: stats.p99, max: stats.max };
+        rows.push(row(&stats.kind.to_string(), outcomes, latency, run.load));
+
+        total.ok += stats.ok;
+        total.fail += stats.fail;
+        total.info += stats.info;
     }
     if rows.len() > 1 {
-        let LatencyRecord { p50, p99, max } = run.latency;
-        rows.push(row("all", all, [p50, p99, max]));
+        rows.push(row("all", total, run.latency, run.load));
     }
+
     let header = ["kind", "ok", "failed", "unknown", "ok rate", "p50", "p99", "max"];
     lines.extend(table::blank(&header, &rows, &[1, 2, 3, 4, 5, 6, 7], 0));
     lines.extend(reasons(run));
-    lines.extend(run.ok_outside_faults.map(|percent| format!("  ok outside faults: {percent} %")));
+    if let Some(percent) = run.ok_outside_faults {
+        lines.push(format!("  ok outside faults: {percent} %"));
+    }
     lines
+}
+
+/// The number of operations that succeeded, that failed, and whose outcome is unknown.
+#[derive(Clone, Copy, Default)]
+struct Outcomes {
+    ok: u64,
+    fail: u64,
+    info: u64,
+}
+
+fn row(name: &str, outcomes: Outcomes, latency: LatencyRecord, load: Micros) -> Vec<String> {
+    vec![
+        name.to_string(),
+        units::count(outcomes.ok),
+        units::count(outcomes.fail),
+        units::count(outcomes.info),
+        units::rate(outcomes.ok, load),
+        words::duration_cell(latency.p50),
+        words::duration_cell(latency.p99),
+        words::duration_cell(latency.max),
+    ]
 }
 
 /// Renders the share of successful operations at each node, for a store in which all nodes serve.
 pub(super) fn by_node(run: &RunRecord, history: &History) -> Vec<String> {
-    let shares = availability::by_node(history).into_iter().filter_map(|(node, availability)| {
-        Some(format!("{node} {:.0} %", (availability.share()? * 100.0).floor()))
-    });
-    match shares.collect::<Vec<_>>() {
-        shares if run.leaders.is_one() || shares.is_empty() => Vec::new(),
-        shares => table::wrapped("  ok at each node: ", &shares.join(", ")),
+    let mut shares = Vec::new();
+    for (node, availability) in availability::by_node(history) {
+        if let Some(share) = availability.share() {
+            shares.push(format!("{node} {:.0} %", (share * 100.0).floor()));
+        }
     }
+
+    if run.leaders.is_one() || shares.is_empty() {
+        return Vec::new();
+    }
+    table::wrapped("  ok at each node: ", &shares.join(", "))
 }
 
 /// Describes the load: clients, rate, duration and timeout.
@@ -69,19 +96,22 @@ pub(super) fn load(run: &RunRecord) -> String {
     )
 }
 
+/// Renders why operations did not succeed, the most frequent reason first.
 fn reasons(run: &RunRecord) -> Vec<String> {
-    let mut reasons: BTreeMap<&Reason, u64> = BTreeMap::new();
+    let mut counts: BTreeMap<&Reason, u64> = BTreeMap::new();
     for (reason, number) in run.operations.iter().flat_map(|kind| &kind.reasons) {
-        *reasons.entry(reason).or_default() += number;
+        *counts.entry(reason).or_default() += number;
     }
-    let mut reasons: Vec<_> = reasons.into_iter().collect();
-    reasons.sort_by_key(|(_, number)| std::cmp::Reverse(*number));
-    let mut parts: Vec<String> = reasons
-        .iter()
-        .map(|(reason, number)| format!("{reason} {}", units::count(*number)))
-        .collect();
+    let mut by_frequency: Vec<_> = counts.into_iter().collect();
+    by_frequency.sort_by_key(|(_, number)| std::cmp::Reverse(*number));
+
+    let mut parts = Vec::new();
+    for (reason, number) in by_frequency {
+        parts.push(format!("{reason} {}", units::count(number)));
+    }
     if run.shed > 0 {
         parts.push(format!("not sent {} (no client was free)", units::count(run.shed)));
     }
+
     if parts.is_empty() { Vec::new() } else { table::wrapped("  not ok: ", &parts.join(", ")) }
 }

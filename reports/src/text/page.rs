@@ -50,10 +50,12 @@ pub(super) fn fit(line: &str) -> Vec<String> {
     if length(line.trim_end()) <= limit {
         return vec![line.trim_end().to_string()];
     }
-    let blanks = line.len() - line.trim_start_matches(' ').len();
+
     // Indent less rather than break a word, such as a path, that fits on a line of its own.
+    let blanks = line.len() - line.trim_start_matches(' ').len();
     let longest = line.split(' ').map(length).filter(|word| *word <= limit).max().unwrap_or(0);
     let indent = " ".repeat((blanks + HANGING_INDENT).min(limit / 2).min(limit - longest));
+
     let options = textwrap::Options::new(limit)
         .subsequent_indent(&indent)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
@@ -65,34 +67,41 @@ pub(super) fn fit(line: &str) -> Vec<String> {
 /// so that it can still be copied.
 pub(super) fn command(label: &str, command: &str) -> Vec<String> {
     let whole = format!("{label}{command}");
-    let Some(limit) = COLUMNS.get().filter(|limit| length(&whole) > *limit) else {
-        return vec![whole];
-    };
-    let arguments = arguments(command);
+    match COLUMNS.get() {
+        Some(limit) if length(&whole) > limit => break_command(label, &arguments(command), limit),
+        _ => vec![whole],
+    }
+}
+
+/// Distributes the arguments of a command over lines of at most `limit` columns.
+fn break_command(label: &str, arguments: &[String], limit: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = label.to_string();
     for (index, argument) in arguments.iter().enumerate() {
-        let room = if index + 1 == arguments.len() { limit } else { limit - CONTINUATION.len() };
+        // Only the last argument is certain to have no backslash after it.
+        let is_last = index + 1 == arguments.len();
+        let room = if is_last { limit } else { limit - CONTINUATION.len() };
+
         let separator = if index == 0 { "" } else { " " };
         if index == 0 || length(&line) + separator.len() + length(argument) <= room {
             line = format!("{line}{separator}{argument}");
             continue;
         }
+
         lines.push(line + CONTINUATION);
-        line = match room.checked_sub(length(argument)) {
-            Some(spare) => {
-                let indent = if length(label) <= spare { length(label) } else { HANGING_INDENT };
-                " ".repeat(indent.min(spare)) + argument
-            }
-            None => {
-                // The shell joins the pieces only if no blank separates them.
-                let mut pieces = pieces(argument, limit - CONTINUATION.len());
-                let last = pieces.pop().unwrap_or_default();
-                lines.extend(pieces.into_iter().map(|piece| piece + "\\"));
-                last
-            }
-        };
+        if let Some(spare) = room.checked_sub(length(argument)) {
+            // Align the argument with the start of the command, if it fits there.
+            let indent = if length(label) <= spare { length(label) } else { HANGING_INDENT };
+            line = " ".repeat(indent.min(spare)) + argument;
+        } else {
+            // The argument is longer than a line. The shell joins its pieces only if no blank
+            // separates them.
+            let mut pieces = pieces(argument, limit - CONTINUATION.len());
+            line = pieces.pop().unwrap_or_default();
+            lines.extend(pieces.into_iter().map(|piece| piece + "\\"));
+        }
     }
+
     lines.push(line);
     lines
 }
@@ -102,6 +111,7 @@ fn arguments(command: &str) -> Vec<String> {
     let mut arguments: Vec<String> = Vec::new();
     for word in command.split(' ') {
         match arguments.last_mut() {
+            // The previous argument has an unclosed quote, so the blank belongs to it.
             Some(open) if shlex::split(open).is_none() => *open = format!("{open} {word}"),
             _ => arguments.push(word.to_string()),
         }

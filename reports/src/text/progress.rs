@@ -16,13 +16,14 @@ pub fn run_begins(
     number: usize,
     of: usize,
     name: &str,
-    part: &Purpose,
+    purpose: &Purpose,
     target: &TargetRecord,
     workload: &str,
     style: &Style,
 ) -> String {
-    let (part, target) = (words::purpose(part), words::target(target));
-    one(format!("RUN {number} of {of}  {name}  {part} on {target}, {workload}"), style)
+    let purpose = words::purpose(purpose);
+    let target = words::target(target);
+    styled(format!("RUN {number} of {of}  {name}  {purpose} on {target}, {workload}"), style)
 }
 
 /// A fault takes a step: `[  2.1 s]  fault 1  kill n1  in force   1 931 operations ok`.
@@ -44,12 +45,12 @@ pub fn fault(
     };
     let hit = if victims.is_empty() { String::new() } else { format!(" {}", words::row(victims)) };
     let ok = units::counted(operations_ok, "operation");
-    one(format!("{}  fault {}  {kind}{hit}  {step}   {ok} ok", clock(at), id.0), style)
+    styled(format!("{}  fault {}  {kind}{hit}  {step}   {ok} ok", clock(at), id.0), style)
 }
 
 /// The live check found a violation: `[   3.2 s]  violation  stale-read: read r1 saw 5, ...`.
 pub fn violation(at: Micros, kind: AnomalyKind, what: &str, style: &Style) -> String {
-    one(format!("{}  violation  {kind}: {what}", clock(at)), style)
+    styled(format!("{}  violation  {kind}: {what}", clock(at)), style)
 }
 
 /// The run is stopped early: `[   3.3 s]  stopping early, the data of n1 and n2 is kept as it is`.
@@ -58,7 +59,7 @@ pub fn frozen(at: Micros, nodes: &[NodeId], style: &Style) -> String {
         [] => "no data is kept".to_string(),
         nodes => format!("the data of {} is kept as it is", words::nodes(nodes)),
     };
-    one(format!("{}  stopping early, {data}", clock(at)), style)
+    styled(format!("{}  stopping early, {data}", clock(at)), style)
 }
 
 /// A run ends: `PASS        [  8.1 s]  leader-killed  4 106 operations ok  3 of 3 faults  nothing`.
@@ -73,14 +74,12 @@ pub fn run_ends(run: &RunRecord, took: Micros, style: &Style) -> String {
         units::counted(planned, "fault"),
         words::finding(run)
     );
-    match run.result {
-        RunResult::Pass => one(line, style),
-        _ => {
-            let why = run.why.lines().map(|why| format!("            {}", why.trim_start()));
-            let lines: Vec<String> = [line].into_iter().chain(why).collect();
-            theme::finish(&lines, style).trim_end().to_string()
-        }
+
+    let mut lines = vec![line];
+    if run.result != RunResult::Pass {
+        lines.extend(run.why.lines().map(|why| format!("            {}", why.trim_start())));
     }
+    theme::finish(&lines, style).trim_end().to_string()
 }
 
 /// A short form for use above the progress bar: `FAIL        leader-killed  found 1 lost write`.
@@ -89,7 +88,7 @@ pub fn run_ended_badly(run: &RunRecord, style: &Style) -> String {
         RunResult::Fail => format!("found {}", words::finding(run)),
         _ => run.why.lines().next().unwrap_or_default().to_string(),
     };
-    one(format!("{:11} {}  {what}", words::result(run.result), run.name), style)
+    styled(format!("{:11} {}  {what}", words::result(run.result), run.name), style)
 }
 
 fn clock(at: Micros) -> String {
@@ -97,7 +96,7 @@ fn clock(at: Micros) -> String {
 }
 
 /// Styles one line, and returns it without a newline.
-fn one(line: String, style: &Style) -> String {
+fn styled(line: String, style: &Style) -> String {
     theme::finish(&[line], style).trim_end().to_string()
 }
 

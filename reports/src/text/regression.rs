@@ -25,58 +25,71 @@ pub fn gated(gated: &RegressionReport<'_>, style: &Style) -> String {
     let RegressionReport { now, baseline, comparison, .. } = gated;
     let earlier = units::counted(baseline.len() as u64, "earlier run");
     let mut lines = table::wrapped("GATE  ", &format!("{} against {earlier}", now.directory));
+
     lines.push(String::new());
-    let results = match now.result {
-        RunResult::Pass => "every run ended as expected".to_string(),
-        _ => format!(
-            "{}: see splitbrain report {}",
-            words::verdict_of_suite(now),
-            words::quoted(&now.directory)
-        ),
-    };
-    lines.extend(table::wrapped("  results      ", &results));
+    lines.extend(table::wrapped("  results      ", &results(now)));
     lines.extend(table::wrapped("  regressions  ", &regressions(comparison)));
-    // Single tests get a row only if they got worse.
-    let is_shown =
-        |one: &&MeasureChange| one.test.is_none() || one.significance == Significance::Worse;
-    let rows: Vec<Vec<String>> = comparison.compared.iter().filter(is_shown).map(row).collect();
-    if !rows.is_empty() && !comparison.lacks_samples() {
-        lines.push(String::new());
-        let header = ["test", "measure", "before", "now", "change", "seen from", "result"];
-        lines.extend(table::blank(&header, &rows, &[2, 3, 4, 5], 0));
+    lines.extend(change_table(comparison));
+
+    let mut uncompared = Vec::new();
+    for (run, why) in &comparison.uncompared {
+        uncompared.extend(table::wrapped(&format!("  {run}: "), why));
     }
-    if !comparison.uncompared.is_empty() {
-        lines.extend([String::new(), "NOT COMPARED".to_string()]);
-        for (run, why) in &comparison.uncompared {
-            lines.extend(table::wrapped(&format!("  {run}: "), why));
-        }
-    }
+    lines.extend(table::titled("NOT COMPARED", uncompared));
     if !comparison.new.is_empty() {
-        lines.push(String::new());
-        lines.extend(table::wrapped("NEW  ", &comparison.new.join(", ")));
+        lines.extend(table::paragraph("NEW  ", &comparison.new.join(", ")));
     }
-    if let Some((now, before)) = comparison.busier {
+
+    lines.extend(notes(gated).iter().flat_map(|note| table::paragraph("NOTE  ", note)));
+    lines.extend(next::exit(gated.exit_code, gated.exit_reason));
+    theme::finish(&lines, style)
+}
+
+fn results(suite: &SuiteRecord) -> String {
+    if suite.result == RunResult::Pass {
+        return "every run ended as expected".to_string();
+    }
+    let verdict = words::verdict_of_suite(suite);
+    format!("{verdict}: see splitbrain report {}", words::quoted(&suite.directory))
+}
+
+/// Renders the table of measures after an empty line. Empty if nothing could be compared.
+fn change_table(comparison: &Comparison) -> Vec<String> {
+    // Single tests get a row only if they got worse.
+    let is_shown = |change: &&MeasureChange| {
+        change.test.is_none() || change.significance == Significance::Worse
+    };
+    let rows: Vec<Vec<String>> = comparison.compared.iter().filter(is_shown).map(row).collect();
+    if rows.is_empty() || comparison.lacks_samples() {
+        return Vec::new();
+    }
+
+    let header = ["test", "measure", "before", "now", "change", "seen from", "result"];
+    [vec![String::new()], table::blank(&header, &rows, &[2, 3, 4, 5], 0)].concat()
+}
+
+/// Returns the circumstances that limit the comparison: a busier machine, or another one.
+fn notes(report: &RegressionReport<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some((now, before)) = report.comparison.busier {
         let share = |share: f64| format!("{:.0} %", share * 100.0);
-        let text = format!(
+        notes.push(format!(
             "other programs took {} of the processors' time, and at most {} in the baseline; so latencies \
              and unserved operations are not compared",
             share(now),
             share(before)
-        );
-        lines.push(String::new());
-        lines.extend(table::wrapped("NOTE  ", &text));
+        ));
     }
-    if let Some(other) = baseline.iter().find(|earlier| earlier.host != now.host) {
-        let host = |suite: &SuiteRecord| {
-            let processors = units::counted(suite.host.processors.into(), "processor");
-            format!("{processors}, {}", suite.host.kernel)
-        };
-        let text = format!("another machine: {} now, {} then", host(now), host(other));
-        lines.push(String::new());
-        lines.extend(table::wrapped("NOTE  ", &text));
+
+    if let Some(other) = report.baseline.iter().find(|earlier| earlier.host != report.now.host) {
+        notes.push(format!("another machine: {} now, {} then", host(report.now), host(other)));
     }
-    lines.extend(next::exit(gated.exit_code, gated.exit_reason));
-    theme::finish(&lines, style)
+    notes
+}
+
+fn host(suite: &SuiteRecord) -> String {
+    let processors = units::counted(suite.host.processors.into(), "processor");
+    format!("{processors}, {}", suite.host.kernel)
 }
 
 fn regressions(comparison: &Comparison) -> String {
@@ -93,25 +106,31 @@ fn regressions(comparison: &Comparison) -> String {
     }
 }
 
-fn row(one: &MeasureChange) -> Vec<String> {
-    let change = |times: f64| match (times - 1.0) * 100.0 {
-        _ if !times.is_finite() => "-".to_string(),
-        // Beyond that, percents are hard to read.
-        _ if times >= 3.0 => format!("{times:.1} times"),
-        percent => format!("{percent:+.0} %"),
-    };
-    let significance = match one.significance {
+fn row(compared: &MeasureChange) -> Vec<String> {
+    let significance = match compared.significance {
         Significance::Held => "held",
         Significance::Worse => "WORSE",
         Significance::NotMeasured => "NOT MEASURED",
     };
     vec![
-        one.test.clone().unwrap_or_else(|| "all".to_string()),
-        one.measure.to_string(),
-        one.before.clone(),
-        one.now.clone(),
-        change(one.change),
-        change(one.seen_from),
+        compared.test.clone().unwrap_or_else(|| "all".to_string()),
+        compared.measure.to_string(),
+        compared.before.clone(),
+        compared.now.clone(),
+        factor(compared.change),
+        factor(compared.seen_from),
         significance.to_string(),
     ]
+}
+
+/// Formats the factor by which a measure changed: `+20 %`, or `4.5 times`.
+fn factor(times: f64) -> String {
+    if !times.is_finite() {
+        "-".to_string()
+    } else if times >= 3.0 {
+        // Beyond that, percents are hard to read.
+        format!("{times:.1} times")
+    } else {
+        format!("{:+.0} %", (times - 1.0) * 100.0)
+    }
 }

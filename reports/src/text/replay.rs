@@ -41,6 +41,7 @@ pub struct ReplayedFault {
 /// Renders the section, which is printed above the report of the replay.
 pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
     let mut lines = table::wrapped("REPLAY  ", &format!("of {}", replay.of));
+
     let mut row = |name: &str, text: String| {
         lines.extend(table::wrapped(&format!("  {name:8}  "), &text));
     };
@@ -50,11 +51,13 @@ pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
         row("order", order(&replay.faults));
         row("times", times(&replay.faults));
         row("victims", victims(&replay.faults));
+
         let rows: Vec<Vec<String>> = replay.faults.iter().map(fault).collect();
         let header = ["#", "fault", "began then", "began now", "off by", "hit then", "hit now"];
         lines.extend(table::blank(&header, &rows, &[0, 2, 3, 4], 5));
         lines.push("  began: since the load began".to_string());
     }
+
     lines.extend(replay.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
     theme::finish(&lines, style)
 }
@@ -82,46 +85,45 @@ fn found(then: Option<&RunRecord>, now: &RunRecord) -> String {
     format!("{} ({}) now, {then} then", words::finding(now), words::result(now.result))
 }
 
-/// Returns the faults that began, in the order in which they did.
-fn begun(
-    faults: &[ReplayedFault],
-    when: impl Fn(&ReplayedFault) -> &FaultTiming,
-) -> Vec<(Micros, FaultId)> {
+/// Returns the numbers of the faults that began, in the order in which they did.
+fn begun(faults: &[ReplayedFault], when: impl Fn(&ReplayedFault) -> &FaultTiming) -> Vec<String> {
     let began = |fault: &ReplayedFault| Some((when(fault).requested?, fault.id));
     let mut begun: Vec<(Micros, FaultId)> = faults.iter().filter_map(began).collect();
     begun.sort();
-    begun
+    begun.into_iter().map(|(_, id)| id.0.to_string()).collect()
 }
 
 fn order(faults: &[ReplayedFault]) -> String {
-    let ids = |begun: Vec<(Micros, FaultId)>| -> Vec<String> {
-        begun.into_iter().map(|(_, id)| id.0.to_string()).collect()
-    };
-    let (then, now) =
-        (ids(begun(faults, |fault| &fault.then)), ids(begun(faults, |fault| &fault.now)));
-    match then == now {
-        true => format!("the same, {}", units::counted(now.len() as u64, "fault")),
-        false => format!("DIFFERS: {} now, {} then", now.join(" "), then.join(" ")),
+    let then = begun(faults, |fault| &fault.then);
+    let now = begun(faults, |fault| &fault.now);
+    if then == now {
+        format!("the same, {}", units::counted(now.len() as u64, "fault"))
+    } else {
+        format!("DIFFERS: {} now, {} then", now.join(" "), then.join(" "))
     }
 }
 
+/// Returns how far apart the two starts of a fault are; `None` unless it began in both runs.
 fn offset(fault: &ReplayedFault) -> Option<Micros> {
     Some(Micros(fault.now.requested?.0.abs_diff(fault.then.requested?.0)))
 }
 
+/// Describes how close the faults with a fixed time were to their recorded times.
 fn times(faults: &[ReplayedFault]) -> String {
-    let (on_condition, timed): (Vec<&ReplayedFault>, Vec<_>) =
-        faults.iter().partition(|fault| fault.on_condition);
-    let mut offsets: Vec<(Micros, FaultId)> =
-        timed.iter().filter_map(|fault| Some((offset(fault)?, fault.id))).collect();
-    offsets.sort();
-    let waited = match on_condition.len() as u64 {
+    let waited = match faults.iter().filter(|fault| fault.on_condition).count() as u64 {
         0 => String::new(),
         count => format!("; {} waited for a condition instead", units::counted(count, "fault")),
     };
+
+    let timed = faults.iter().filter(|fault| !fault.on_condition);
+    let mut offsets: Vec<(Micros, FaultId)> =
+        timed.filter_map(|fault| Some((offset(fault)?, fault.id))).collect();
+    offsets.sort();
     let Some((most, worst)) = offsets.last() else {
         return format!("no fault with a time began both times{waited}");
     };
+
+    let (median, _) = offsets[offsets.len() / 2];
     let on_time = offsets.iter().filter(|(offset, _)| *offset <= ON_TIME).count() as u64;
     format!(
         "{} of {} began within {} of the recorded times; median difference {}, largest {} (fault \
@@ -129,7 +131,7 @@ fn times(faults: &[ReplayedFault]) -> String {
         units::count(on_time),
         units::counted(offsets.len() as u64, "fault"),
         units::duration(ON_TIME),
-        units::duration(offsets[offsets.len() / 2].0),
+        units::duration(median),
         units::duration(*most),
         worst.0
     )
@@ -152,7 +154,7 @@ fn fault(fault: &ReplayedFault) -> Vec<String> {
         fault.kind.clone(),
         moment(fault.then.requested),
         moment(fault.now.requested),
-        offset(fault).map_or("-".to_string(), units::duration),
+        words::duration_cell(offset(fault)),
         nodes(&fault.then.victims),
         nodes(&fault.now.victims),
     ]

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::judge::shards;
 use crate::measure::cluster::ClusterHistory;
-use crate::measure::loss;
+use crate::measure::loss::{self, Loss};
 use crate::measure::main_anomaly;
 use crate::record::{
     Convergence, GateOutcome, Purpose, RunRecord, RunResult, Sufficiency, SuiteRecord,
@@ -20,9 +20,13 @@ use crate::units;
 /// How much of a run is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Depth {
+    /// A run that did not pass, or the only run of a suite.
     Whole,
+    /// A test that passed.
     Test,
+    /// A canary that passed.
     Canary,
+    /// A control or a fault-free run that passed.
     Support,
 }
 
@@ -38,6 +42,8 @@ pub(super) fn block(
     if depth == Depth::Support {
         return lines;
     }
+
+    // What decided the result.
     let detail = detail(run);
     lines.extend(gates::checkers(&run.judgements, depth == Depth::Whole));
     lines.extend(gates::gates(run));
@@ -46,6 +52,8 @@ pub(super) fn block(
         lines.extend(operations::section(run));
         lines.extend(detail.iter().flat_map(|detail| operations::by_node(run, &detail.history)));
     }
+
+    // What happened during the run.
     match &detail {
         Some(detail) => lines.extend(timeline::section(run, detail)),
         None => lines.extend([
@@ -62,6 +70,7 @@ pub(super) fn block(
         lines.extend(lag::section(run, detail));
         lines.extend(regions::section(run, detail));
     }
+
     lines.extend(shown_counterexample(run, detail.as_ref()));
     if depth != Depth::Test {
         lines.extend(next::run(suite, run));
@@ -93,8 +102,9 @@ fn depth(suite: &SuiteRecord, run: &RunRecord) -> Depth {
 
 /// Renders the heading of a run: its name, result and purpose.
 fn rule(run: &RunRecord) -> String {
-    let (result, part) = (words::result(run.result), words::purpose(&run.purpose));
-    theme::rule(&format!("{}  {result}  {part}", run.name))
+    let result = words::result(run.result);
+    let purpose = words::purpose(&run.purpose);
+    theme::rule(&format!("{}  {result}  {purpose}", run.name))
 }
 
 /// Renders the reason for the result, the target, the workload and the evidence.
@@ -103,82 +113,96 @@ fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
     if depth != Depth::Support {
         lines.extend(table::wrapped("", &run.why));
     }
-    let settings = run.target.settings.iter().map(|(name, value)| format!("{name}: {value}"));
-    let settings: Vec<String> = settings.collect();
-    let mut target = format!("{} {}", run.target.name, run.target.version).trim_end().to_string();
-    if !settings.is_empty() {
-        target.push_str(&format!(" ({})", settings.join(", ")));
+
+    lines.extend(table::wrapped("  target    ", &target(run)));
+    if let Some(path) = &run.target.network {
+        lines.extend(table::wrapped("  network   ", &path.to_string()));
     }
-    let mut nodes = units::counted(run.target.nodes.into(), "node");
-    if !run.target.hosts.is_empty() {
-        nodes.push_str(&format!(" on {}", run.target.hosts.join(", ")));
-    }
-    nodes.extend((!run.leaders.is_one()).then(|| format!(", leaders: {}", run.leaders.name())));
-    lines.extend(table::wrapped("  target    ", &format!("{target}, {nodes}")));
-    lines.extend(
-        run.target
-            .network
-            .iter()
-            .flat_map(|path| table::wrapped("  network   ", &path.to_string())),
-    );
-    lines.extend(table::wrapped(
-        "  workload  ",
-        &format!("{}; {}", run.workload, operations::load(run)),
-    ));
+
+    lines.extend(table::wrapped("  workload  ", &workload(run)));
     for other in &run.alongside {
-        let load = operations::load(other);
-        let text = format!("{}; {load}; {}: {}", other.workload, other.result, other.why);
+        let text = format!("{}; {}: {}", workload(other), other.result, other.why);
         lines.extend(table::wrapped("  alongside ", &text));
     }
-    let levels = run.levels.iter().flat_map(|levels| table::wrapped("  levels    ", levels));
-    lines.extend(levels);
+    if let Some(levels) = &run.levels {
+        lines.extend(table::wrapped("  levels    ", levels));
+    }
+
     lines.push(format!("  second 0  {}", run.began));
     lines.extend(table::wrapped("  evidence  ", &evidence(run)));
     lines.extend(watch::about(run));
     lines
 }
 
+/// Describes the target with its version, all its settings and its nodes.
+fn target(run: &RunRecord) -> String {
+    let target = &run.target;
+    let mut text = format!("{} {}", target.name, target.version).trim_end().to_string();
+
+    let settings: Vec<String> =
+        target.settings.iter().map(|(name, value)| format!("{name}: {value}")).collect();
+    if !settings.is_empty() {
+        text.push_str(&format!(" ({})", settings.join(", ")));
+    }
+
+    text.push_str(&format!(", {}", units::counted(target.nodes.into(), "node")));
+    if !target.hosts.is_empty() {
+        text.push_str(&format!(" on {}", target.hosts.join(", ")));
+    }
+    if !run.leaders.is_one() {
+        text.push_str(&format!(", leaders: {}", run.leaders.name()));
+    }
+    text
+}
+
+fn workload(run: &RunRecord) -> String {
+    format!("{}; {}", run.workload, operations::load(run))
+}
+
+/// Summarizes how much the run tested: its operations, its faults, and the state at its end.
 fn evidence(run: &RunRecord) -> String {
-    let ok = words::successes(run);
-    let with = |outcome| run.evidence.iter().filter(move |question| question.outcome == outcome);
-    let enough = with(Sufficiency::Enough).count();
+    let ok = units::count(words::successes(run));
+    let all = units::counted(words::operations(run), "operation");
+    let mut parts = vec![format!("{ok} of {all} ok")];
+
     let (seen, planned) = words::faults_seen(run);
-    let mut parts = vec![
-        format!(
-            "{} of {} ok",
-            units::count(ok),
-            units::counted(words::operations(run), "operation")
-        ),
-        match planned {
-            0 => "no faults were planned".to_string(),
-            _ => format!("{seen} of {} took effect", units::counted(planned, "fault")),
-        },
-    ];
+    parts.push(match planned {
+        0 => "no faults were planned".to_string(),
+        _ => format!("{seen} of {} took effect", units::counted(planned, "fault")),
+    });
     parts.extend(words::missed(run));
-    parts.push(format!(
-        "{enough} of {} evidence requirements met",
-        units::count((enough + with(Sufficiency::NotEnough).count()) as u64)
-    ));
-    let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotMeasured);
-    let evidence = with(Sufficiency::NotMeasured).map(|question| question.name.as_str());
-    let not_measured: Vec<&str> = gates.map(|gate| gate.name.as_str()).chain(evidence).collect();
+
+    let with = |outcome| run.evidence.iter().filter(move |evidence| evidence.outcome == outcome);
+    let enough = with(Sufficiency::Enough).count();
+    let measured = units::count((enough + with(Sufficiency::NotEnough).count()) as u64);
+    parts.push(format!("{enough} of {measured} evidence requirements met"));
+
+    let mut not_measured = words::gate_names(run, GateOutcome::NotMeasured);
+    not_measured.extend(with(Sufficiency::NotMeasured).map(|evidence| evidence.name.as_str()));
     if !not_measured.is_empty() {
         parts.push(format!("not measured: {}", not_measured.join(", ")));
     }
+
+    parts.extend(agreement_after_heal(run));
+    parts.join("; ")
+}
+
+/// Says how soon after the heal the nodes had caught up, and how soon they held the same data.
+fn agreement_after_heal(run: &RunRecord) -> Vec<String> {
+    let mut parts = Vec::new();
     if let Some(time) = run.settled_after {
-        let when = match units::after(time) {
-            at_once if at_once == "at once" => "at the last heal".to_string(),
+        let when = match units::after(time).as_str() {
+            "at once" => "at the last heal".to_string(),
             later => format!("{later} after the last heal"),
         };
         parts.push(format!("every node had applied all committed entries {when}"));
     }
+
     if let Some(Convergence::After { at_most, .. }) = run.convergence {
-        parts.push(format!(
-            "all nodes held the same data {} after the heal",
-            units::duration(at_most)
-        ));
+        let time = units::duration(at_most);
+        parts.push(format!("all nodes held the same data {time} after the heal"));
     }
-    parts.join("; ")
+    parts
 }
 
 /// Renders the section LOSS: the lost writes and the recovery point.
@@ -188,46 +212,59 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let Some(loss) = loss::of(&detail.history, &lost, &run.faults, &cluster) else {
         return Vec::new();
     };
-    let held = words::still_held(&loss::still_held(&detail.history, &lost));
-    let last = detail.history.operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
-    let writes: Vec<_> =
-        lost.iter().filter_map(|id| detail.history.operations.get(id.0 as usize)).collect();
-    let groups = [shards::counts(&writes, &cluster), shards::moves(&writes, &cluster)];
-    let groups: String = groups.iter().flatten().map(|phrase| format!("; {phrase}")).collect();
-    let leaders = match &cluster.of_group(None).leaders(last)[..] {
-        several @ [_, _, ..] => format!("; {} led at the end", words::nodes(several)),
-        _ => String::new(),
-    };
-    let lost = units::counted(loss.count, "acknowledged write");
-    let (first, acknowledged) =
-        (units::moment(loss.first_invoked), units::moment(loss.last_acknowledged));
+    let mut text = describe_loss(&loss);
+
+    // In a sharded store, say which groups lost the writes, and which of their keys moved.
+    let operations = &detail.history.operations;
+    let writes: Vec<_> = lost.iter().filter_map(|id| operations.get(id.0 as usize)).collect();
+    let phrases = [shards::counts(&writes, &cluster), shards::moves(&writes, &cluster)];
+    for phrase in phrases.into_iter().flatten() {
+        text.push_str(&format!("; {phrase}"));
+    }
+    text.push_str(&words::still_held(&loss::still_held(&detail.history, &lost)));
+
+    let end = operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
+    let leaders = cluster.of_group(None).leaders(end);
+    if leaders.len() > 1 {
+        text.push_str(&format!("; {} led at the end", words::nodes(&leaders)));
+    }
+
+    table::paragraph("LOSS  ", &text)
+}
+
+/// Formats the number of lost writes, their times, and the recovery point.
+fn describe_loss(loss: &Loss) -> String {
+    let first = units::moment(loss.first_invoked);
+    let acknowledged = units::moment(loss.last_acknowledged);
     let when = match loss.count {
         1 => format!("sent at {first}, acknowledged at {acknowledged}"),
         _ => format!("the first sent at {first}, the last acknowledged at {acknowledged}"),
     };
+
+    let lost = units::counted(loss.count, "acknowledged write");
     let point = units::duration(loss.recovery_point);
-    let text = format!("{lost} lost: {when}; recovery point {point}");
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped("LOSS  ", &format!("{text}{groups}{held}{leaders}")));
-    lines
+    format!("{lost} lost: {when}; recovery point {point}")
 }
 
 /// Renders the counterexample of a run's main anomaly.
 pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let listed = main_anomaly::listed(&run.judgements, run.expectation.anomaly());
     let Some(first) = listed.first() else { return Vec::new() };
+
+    // Without the history there is no diagram, only the explanation.
     let Some(detail) = detail else {
         let mut lines =
             vec![String::new(), format!("COUNTEREXAMPLE  {} of \"{}\"", first.kind, first.key)];
         lines.extend(first.explanation.iter().flat_map(|sentence| table::wrapped("  ", sentence)));
         return lines;
     };
-    let around = RunData {
+
+    let data = RunData {
         history: &detail.history,
         events: &detail.events,
         faults: &run.faults,
         recheck: run.recheck.as_ref(),
     };
     let total = words::found(&run.judgements).values().sum();
-    counterexample::section(&listed, total, around)
+    counterexample::section(&listed, total, data)
 }

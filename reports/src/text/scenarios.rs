@@ -20,7 +20,7 @@ pub(super) fn left_out(scenarios: &[Scenario], target: &TargetRecord) -> Vec<Str
 
     let advice = "these scenarios; run their suites with the same --set";
     lines.extend(table::wrapped("  left out: ", advice));
-    for of_suite in left_out.chunk_by(|one, next| one.suite == next.suite) {
+    for of_suite in left_out.chunk_by(|scenario, next| scenario.suite == next.suite) {
         let runs: Vec<&str> = of_suite.iter().map(|scenario| scenario.run.as_str()).collect();
         lines.extend(table::wrapped(&format!("    {}: ", of_suite[0].suite), &runs.join(", ")));
     }

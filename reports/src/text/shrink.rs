@@ -76,8 +76,7 @@ pub struct ShrinkReport {
 
 /// Renders the final report.
 pub fn shrink(report: &ShrinkReport, style: &Style) -> String {
-    let mut lines =
-        table::wrapped("SHRINK  ", &format!("{} in {}", report.symptom, report.recorded));
+    let title = format!("{} in {}", report.symptom, report.recorded);
     let effort = format!(
         "{} after {}, {} and {}",
         report.ended,
@@ -85,41 +84,49 @@ pub fn shrink(report: &ShrinkReport, style: &Style) -> String {
         units::counted(report.runs, "run"),
         units::duration(report.took)
     );
+    let mut lines = table::wrapped("SHRINK  ", &title);
     lines.extend(table::wrapped("  ", &effort));
+
     lines.push(String::new());
-    let rows: Vec<Vec<String>> = report
-        .dimensions
-        .iter()
-        .map(|(name, before, after)| {
-            let less = if before == after { "as before".to_string() } else { after.clone() };
-            vec![name.to_string(), before.clone(), less]
-        })
-        .chain([vec!["failed".to_string(), report.before.to_string(), report.after.to_string()]])
-        .collect();
-    lines.extend(table::blank(&["", "recorded", "left"], &rows, &[], 1));
+    lines.extend(comparison(report));
+
     lines.push(String::new());
-    match &report.faults[..] {
-        [] => lines.push("FAULTS LEFT  none: it fails without any fault".to_string()),
-        faults => {
-            lines.push("FAULTS LEFT".to_string());
-            lines.extend(faults.iter().flat_map(|fault| table::wrapped("  ", fault)));
-        }
+    if report.faults.is_empty() {
+        lines.push("FAULTS LEFT  none: it fails without any fault".to_string());
+    } else {
+        lines.push("FAULTS LEFT".to_string());
+        lines.extend(report.faults.iter().flat_map(|fault| table::wrapped("  ", fault)));
     }
-    lines.extend([String::new(), "NEXT".to_string()]);
-    lines.extend(page::command(
-        "  run it        ",
-        &format!("splitbrain run {}", words::quoted(&report.file)),
-    ));
-    if let Some(failed) = &report.example {
-        let failed = words::quoted(failed);
-        lines.extend(page::command("  see it fail   ", &format!("splitbrain check {failed}")));
-        lines.extend(page::command(
-            "  how often     ",
-            &format!("splitbrain replay {failed} -n 50"),
-        ));
-    }
+
+    lines.extend(table::titled("NEXT", commands(report)));
     lines.extend(next::exit(report.exit.0, &report.exit.1));
     theme::finish(&lines, style)
+}
+
+/// Renders a table with the recorded plan and the smallest one side by side.
+fn comparison(report: &ShrinkReport) -> Vec<String> {
+    let mut rows = Vec::new();
+    for (name, before, after) in &report.dimensions {
+        let left = if before == after { "as before".to_string() } else { after.clone() };
+        rows.push(vec![name.to_string(), before.clone(), left]);
+    }
+    rows.push(vec!["failed".to_string(), report.before.to_string(), report.after.to_string()]);
+
+    table::blank(&["", "recorded", "left"], &rows, &[], 1)
+}
+
+/// Renders the commands that run the smallest plan and examine its failure.
+fn commands(report: &ShrinkReport) -> Vec<String> {
+    let file = words::quoted(&report.file);
+    let mut lines = page::command("  run it        ", &format!("splitbrain run {file}"));
+
+    if let Some(example) = &report.example {
+        let failed = words::quoted(example);
+        let replay = format!("splitbrain replay {failed} -n 50");
+        lines.extend(page::command("  see it fail   ", &format!("splitbrain check {failed}")));
+        lines.extend(page::command("  how often     ", &replay));
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -95,19 +95,15 @@ pub fn stall_sweep(report: &StallSweepReport, style: &Style) -> String {
         lines.extend(counts(&report.points));
         lines.push(String::new());
         lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  ", note)));
-        lines.extend(page::command(
-            "  all points  ",
-            &format!("{}/{STALL_POINTS_FILE}", report.directory),
-        ));
+        let file = format!("{}/{STALL_POINTS_FILE}", report.directory);
+        lines.extend(page::command("  all points  ", &file));
     }
 
     let failed = report.points.iter().filter(|row| row.outcome == StallOutcome::Failed);
     for (index, row) in failed.enumerate() {
         let label = if index == 0 { "fails at" } else { "" };
-        lines.extend(page::command(
-            &format!("  {label:12}"),
-            &format!("{} ({})", row.function, row.victim),
-        ));
+        let point = format!("{} ({})", row.function, row.victim);
+        lines.extend(page::command(&format!("  {label:12}"), &point));
     }
     lines.extend(report.findings.iter().flat_map(finding::lines));
 
@@ -122,21 +118,24 @@ pub fn stall_sweep(report: &StallSweepReport, style: &Style) -> String {
 /// Returns a table with the number of functions that had each outcome, by the role of the node.
 fn counts(points: &[StallRow]) -> Vec<String> {
     let mut victims: Vec<&str> = Vec::new();
-    for row in points {
-        victims.extend((!victims.contains(&row.victim)).then_some(row.victim));
+    for point in points {
+        if !victims.contains(&point.victim) {
+            victims.push(point.victim);
+        }
     }
 
-    let row = |victim: &&str| {
-        let own = points.iter().filter(|row| row.victim == *victim);
-        let with = |outcome| own.clone().filter(|row| row.outcome == outcome).count().to_string();
-        [victim.to_string(), own.clone().count().to_string()]
-            .into_iter()
-            .chain(StallOutcome::ALL.map(with))
-            .collect()
-    };
-    let header: Vec<&str> = ["node", "functions"]
-        .into_iter()
-        .chain(StallOutcome::ALL.map(StallOutcome::word))
-        .collect();
-    table::folded(&header, &Vec::from_iter(victims.iter().map(row)))
+    let mut header = vec!["node", "functions"];
+    header.extend(StallOutcome::ALL.map(StallOutcome::word));
+    let rows: Vec<Vec<String>> = victims.iter().map(|victim| count_row(points, victim)).collect();
+    table::folded(&header, &rows)
+}
+
+/// Counts the points of one victim: all of them, and then those with each outcome.
+fn count_row(points: &[StallRow], victim: &str) -> Vec<String> {
+    let own: Vec<&StallRow> = points.iter().filter(|point| point.victim == victim).collect();
+    let mut cells = vec![victim.to_string(), own.len().to_string()];
+    for outcome in StallOutcome::ALL {
+        cells.push(own.iter().filter(|point| point.outcome == outcome).count().to_string());
+    }
+    cells
 }

@@ -26,11 +26,15 @@ pub struct StoredRun {
 pub fn stored_runs(all: &[StoredRun]) -> String {
     let mut rows: Vec<Vec<String>> = all.iter().map(row).collect();
     let mut header = vec!["directory", "result", "rate", "found", "recovery", "size", "version"];
+
     // On a narrow screen, drop the least useful column.
     if page::width() < WIDTH {
         header.pop();
-        rows.iter_mut().for_each(|row| drop(row.pop()));
+        for row in &mut rows {
+            row.pop();
+        }
     }
+
     let mut lines = table::blank(&header, &rows, &[2, 4, 5], 3);
     let bytes = all.iter().map(|stored| stored.bytes).sum();
     let total = units::counted(all.len() as u64, "result");
@@ -39,20 +43,23 @@ pub fn stored_runs(all: &[StoredRun]) -> String {
 }
 
 fn row(stored: &StoredRun) -> Vec<String> {
-    let known = |text: &dyn Fn(&SuiteRecord) -> String| {
-        stored.summary.as_ref().map_or_else(|| "-".to_string(), text)
+    let from_summary = |cell: fn(&SuiteRecord) -> String| {
+        stored.summary.as_ref().map_or_else(|| "-".to_string(), cell)
     };
+    let result = if stored.running {
+        "running".to_string()
+    } else {
+        from_summary(|suite| words::verdict_of_suite(suite).to_string())
+    };
+
     vec![
         stored.name.clone(),
-        match stored.running {
-            true => "running".to_string(),
-            false => known(&|suite| words::verdict_of_suite(suite).to_string()),
-        },
-        known(&rate),
-        known(&found),
-        known(&|suite| recovery(suite).map_or_else(|| "-".to_string(), units::duration)),
+        result,
+        from_summary(rate),
+        from_summary(found),
+        from_summary(|suite| words::duration_cell(recovery(suite))),
         units::bytes(stored.bytes),
-        known(&|suite| table::shortened(version(suite), VERSION)),
+        from_summary(|suite| table::shortened(version(suite), VERSION)),
     ]
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_workloads::verdict::AnomalyKind;
 
+use super::words::CountRange;
 use super::{RunDetail, UnfinishedSuite, checked, findings, page, table, words};
 use crate::judge::violation;
 use crate::record::{Expectation, Opinion, Purpose, RunRecord, RunResult, SuiteRecord};
@@ -15,69 +16,74 @@ const DESCRIBED_MAX: usize = 3;
 
 /// Renders the version, seed, time, directory and host of a suite.
 pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
-    let processors = units::counted(suite.host.processors.into(), "processor");
-    let mut lines = table::wrapped(
-        "",
-        &format!(
-            "splitbrain {} · suite {} · seed {} · {} · took {}",
-            suite.version,
-            suite.suite,
-            suite.seed,
-            suite.started,
-            units::duration(suite.took)
-        ),
+    let what = format!(
+        "splitbrain {} · suite {} · seed {} · {} · took {}",
+        suite.version,
+        suite.suite,
+        suite.seed,
+        suite.started,
+        units::duration(suite.took)
     );
-    lines.extend(table::wrapped(
-        "",
-        &format!("{} · {processors} · {}", suite.directory, suite.host.kernel),
-    ));
-    lines
+    let processors = units::counted(suite.host.processors.into(), "processor");
+    let place = format!("{} · {processors} · {}", suite.directory, suite.host.kernel);
+
+    [table::wrapped("", &what), table::wrapped("", &place)].concat()
 }
 
 /// Renders the progress of an unfinished suite and its failures so far.
 pub(super) fn so_far(suite: &SuiteRecord, unfinished: &UnfinishedSuite) -> Vec<String> {
-    let process = match unfinished.process {
-        Some(process) => format!("process {process}"),
-        None => "its process".to_string(),
-    };
-    let (word, process) = match unfinished.alive {
-        true => ("STILL RUNNING", process),
-        false => ("ENDED EARLY", format!("{process} has ended")),
-    };
-    let done = suite.runs.len();
-    let done = match suite.planned {
-        Some(planned) => format!("{done} of {} done", units::counted(planned.into(), "run")),
-        None => format!("{} done", units::counted(done as u64, "run")),
-    };
-    let count = |result| suite.runs.iter().filter(|run| run.result == result).count();
-    let failed = match count(RunResult::Fail) {
-        0 => "none failed".to_string(),
-        failed => format!("{failed} failed"),
-    };
-    let mut text = format!("{process}: {done}, {failed} so far");
-    let others = suite.runs.len() - count(RunResult::Fail) - count(RunResult::Pass);
-    if others > 0 {
-        text.push_str(&format!(", {others} undecided"));
-    }
-    let mut lines = vec![String::new()];
-    lines.extend(table::wrapped(&format!("{word}  "), &text));
+    let word = if unfinished.alive { "STILL RUNNING" } else { "ENDED EARLY" };
+    let text = format!("{}: {}", process_status(unfinished), progress(suite));
+    let mut lines = table::paragraph(&format!("{word}  "), &text);
+
     let indent = " ".repeat(word.len() + 2);
     for run in suite.runs.iter().filter(|run| run.result != RunResult::Pass) {
-        lines.extend(table::wrapped(&indent, &format!("{}: {}", run.name, run.why)));
+        lines.extend(table::wrapped(&indent, &name_and_reason(run)));
     }
+
     for run in &unfinished.begun {
         if unfinished.alive {
             lines.push(format!("{indent}{run} has begun"));
         } else {
-            lines.push(format!("{indent}{run} was cut short; to judge what it has left:"));
             let folder = words::quoted(&format!("{}/{run}", suite.directory));
-            lines.extend(page::command(
-                &format!("{indent}  "),
-                &format!("splitbrain check {folder}"),
-            ));
+            let check = format!("splitbrain check {folder}");
+            lines.push(format!("{indent}{run} was cut short; to judge what it has left:"));
+            lines.extend(page::command(&format!("{indent}  "), &check));
         }
     }
     lines
+}
+
+/// Names the harness of an unfinished suite: `process 77`, or `process 77 has ended`.
+fn process_status(unfinished: &UnfinishedSuite) -> String {
+    let process = match unfinished.process {
+        Some(process) => format!("process {process}"),
+        None => "its process".to_string(),
+    };
+    if unfinished.alive { process } else { format!("{process} has ended") }
+}
+
+/// Counts the finished runs: `3 of 9 runs done, 1 failed so far, 1 undecided`.
+fn progress(suite: &SuiteRecord) -> String {
+    let finished = suite.runs.len();
+    let done = match suite.planned {
+        Some(planned) => format!("{finished} of {} done", units::counted(planned.into(), "run")),
+        None => format!("{} done", units::counted(finished as u64, "run")),
+    };
+
+    let failed = with_result(suite, RunResult::Fail).len();
+    let failures = if failed == 0 { "none failed".to_string() } else { format!("{failed} failed") };
+    let mut text = format!("{done}, {failures} so far");
+
+    let others = finished - failed - with_result(suite, RunResult::Pass).len();
+    if others > 0 {
+        text.push_str(&format!(", {others} undecided"));
+    }
+    text
+}
+
+fn name_and_reason(run: &RunRecord) -> String {
+    format!("{}: {}", run.name, run.why)
 }
 
 /// Renders the verdict, which a long report shows at its top and again at its end.
@@ -93,27 +99,39 @@ pub(super) fn verdict(
         let first = if index == 0 { format!("{word}  ") } else { indent.clone() };
         lines.extend(table::wrapped(&first, sentence));
     }
+
     if suite.result == RunResult::Fail && !words::was_stopped(suite) {
-        let failing = failing(suite);
-        for run in failing.iter().take(DESCRIBED_MAX) {
-            lines.extend([String::new(), format!("  {}", run.name)]);
-            lines.extend(failure(suite, run, detail(run)));
-        }
-        let others: Vec<&str> =
-            failing.iter().skip(DESCRIBED_MAX).map(|run| run.name.as_str()).collect();
-        if !others.is_empty() {
-            lines.push(String::new());
-            lines.extend(table::wrapped("  also failed: ", &others.join(", ")));
-        }
+        lines.extend(failures(suite, detail));
+    }
+    lines
+}
+
+/// Describes the first failed runs, and names the others.
+fn failures(suite: &SuiteRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDetail>) -> Vec<String> {
+    let failing = failing(suite);
+    let mut lines = Vec::new();
+    for run in failing.iter().take(DESCRIBED_MAX) {
+        lines.extend([String::new(), format!("  {}", run.name)]);
+        lines.extend(failure(suite, run, detail(run)));
+    }
+
+    let others: Vec<&str> =
+        failing.iter().skip(DESCRIBED_MAX).map(|run| run.name.as_str()).collect();
+    if !others.is_empty() {
+        lines.extend(table::paragraph("  also failed: ", &others.join(", ")));
     }
     lines
 }
 
 /// Describes a failed run: what was wrong, when, under which fault, and how to repeat it.
 fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> Vec<String> {
-    let answers = detail.filter(|_| run.expectation == Expectation::Pass);
-    let answers =
-        answers.and_then(|detail| violation::answers(run, &detail.history, &detail.events));
+    let answers = match detail {
+        Some(detail) if run.expectation == Expectation::Pass => {
+            violation::answers(run, &detail.history, &detail.events)
+        }
+        _ => None,
+    };
+
     let mut lines = Vec::new();
     for (question, answer) in answers.unwrap_or_else(|| vec![("what", run.why.clone())]) {
         for (index, line) in answer.lines().enumerate() {
@@ -121,6 +139,7 @@ fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> V
             lines.extend(table::wrapped(&format!("    {question:6}  "), line));
         }
     }
+
     let replay = format!("splitbrain replay {}", words::directory(suite, run));
     lines.extend(page::command("    again   ", &replay));
     lines
@@ -128,82 +147,82 @@ fn failure(suite: &SuiteRecord, run: &RunRecord, detail: Option<RunDetail>) -> V
 
 /// The table of runs.
 pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
+    const PURPOSE_COLUMN: usize = 2;
+    const TARGET_COLUMN: usize = 3;
+
     if suite.runs.is_empty() {
         return Vec::new();
     }
-    let mut rows: Vec<Vec<String>> = suite
-        .runs
-        .iter()
-        .map(|run| {
-            let (seen, planned) = words::faults_seen(run);
-            vec![
-                words::result(run.result).to_string(),
-                run.name.clone(),
-                words::purpose(&run.purpose).to_string(),
-                words::target_and_settings(&run.target, &suite.runs),
-                units::count(words::successes(run)),
-                if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") },
-                words::finding(run),
-            ]
-        })
-        .collect();
     let mut header = vec!["result", "run", "purpose", "target", "ops ok", "faults", "found"];
+    let mut rows: Vec<Vec<String>> = suite.runs.iter().map(|run| run_row(suite, run)).collect();
+
     // Drop columns that the run's own block repeats, rather than shorten names.
-    for column in [3, 2] {
+    for column in [TARGET_COLUMN, PURPOSE_COLUMN] {
         if !table::fits(&header, &rows) {
-            header.remove(column);
-            rows.iter_mut().for_each(|row| drop(row.remove(column)));
+            table::remove_column(&mut header, &mut rows, column);
         }
     }
-    let mut lines = vec![String::new(), "RUNS".to_string()];
-    lines.extend(table::blank(&header, &rows, &[header.len() - 3], 1));
-    lines
+
+    let ops_column = header.len() - 3;
+    table::titled("RUNS", table::blank(&header, &rows, &[ops_column], 1))
+}
+
+fn run_row(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
+    vec![
+        words::result(run.result).to_string(),
+        run.name.clone(),
+        words::purpose(&run.purpose).to_string(),
+        words::target_and_settings(&run.target, &suite.runs),
+        units::count(words::successes(run)),
+        words::faults_cell(run),
+        words::finding(run),
+    ]
 }
 
 /// Renders the finding of each canary, and the results of its control and fault-free run.
 pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
     let mut lines = Vec::new();
-    for alike in repeated(suite) {
-        let canary = alike[0];
-        let kind = canary.expectation.anomaly();
-        if let Some(kind) = kind.filter(|_| alike.len() > 1) {
-            lines.extend(folded(suite, &alike, kind));
-            continue;
-        }
-        let expected = kind.map_or("fail-check", AnomalyKind::name);
-        lines.extend(table::wrapped(&format!("  {}: ", canary.name), &caught(canary, expected)));
-        for run in &suite.runs {
-            let sentence = match &run.purpose {
-                Purpose::Control { of } if *of == canary.name => {
-                    let target = words::target_in_full(&run.target);
-                    format!("control, {target} under the same plan: {}", single_result(run))
-                }
-                Purpose::FaultFree { of } if *of == canary.name => {
-                    let target = words::target_in_full(&run.target);
-                    format!("fault-free run, {target}: {}", single_result(run))
-                }
-                _ => continue,
-            };
-            lines.extend(table::wrapped("    ", &sentence));
-        }
+    for group in group_repetitions(suite) {
+        let first = group[0];
+        lines.extend(match first.expectation.anomaly() {
+            Some(kind) if group.len() > 1 => repeated_canary(suite, &group, kind),
+            _ => single_canary(suite, first),
+        });
     }
-    if !lines.is_empty() {
-        let title = "CANARIES  each must fail in the predicted way";
-        lines.splice(0..0, [String::new(), title.to_string()]);
+    table::titled("CANARIES  each must fail in the predicted way", lines)
+}
+
+/// Renders the entry of a canary that is not grouped with others.
+fn single_canary(suite: &SuiteRecord, canary: &RunRecord) -> Vec<String> {
+    let expected = canary.expectation.anomaly().map_or("fail-check", AnomalyKind::name);
+    let mut lines =
+        table::wrapped(&format!("  {}: ", canary.name), &canary_result(canary, expected));
+
+    for run in &suite.runs {
+        if let Purpose::Control { of } | Purpose::FaultFree { of } = &run.purpose
+            && *of == canary.name
+        {
+            lines.extend(companion_lines(run, &single_result(run)));
+        }
     }
     lines
 }
 
+/// Renders the `result` of a control or a fault-free run, below its canary.
+fn companion_lines(run: &RunRecord, result: &str) -> Vec<String> {
+    let target = words::target_in_full(&run.target);
+    let sentence = match run.purpose {
+        Purpose::Control { .. } => format!("control, {target} under the same plan: {result}"),
+        _ => format!("fault-free run, {target}: {result}"),
+    };
+    table::wrapped("    ", &sentence)
+}
+
 /// Groups the repetitions of a canary that all passed.
-fn repeated(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
+fn group_repetitions(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
     let mut groups: Vec<Vec<&RunRecord>> = Vec::new();
     for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Canary) {
-        let alike = |group: &Vec<&RunRecord>| {
-            let first = group[0];
-            let base = base(&first.name);
-            base.is_some() && base == base_of(run) && is_like(first, run)
-        };
-        match groups.iter_mut().find(|group| alike(group)) {
+        match groups.iter_mut().find(|group| is_passed_repetition(group[0], run)) {
             Some(group) => group.push(run),
             None => groups.push(vec![run]),
         }
@@ -211,84 +230,104 @@ fn repeated(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
     groups
 }
 
-fn base_of(run: &RunRecord) -> Option<&str> {
-    base(&run.name)
-}
-
 /// The name of a repeated run without its number.
-fn base(name: &str) -> Option<&str> {
-    let (base, number) = name.rsplit_once('-')?;
+fn base_name(run: &RunRecord) -> Option<&str> {
+    let (base, number) = run.name.rsplit_once('-')?;
     number.chars().all(|glyph| glyph.is_ascii_digit()).then_some(base)
 }
 
-fn is_like(one: &RunRecord, other: &RunRecord) -> bool {
-    let caught = |run: &RunRecord| run.result == RunResult::Pass;
-    caught(one)
-        && caught(other)
-        && one.target == other.target
-        && one.workload == other.workload
-        && one.expectation == other.expectation
-        && one.expectation.anomaly().is_some()
+/// Whether `other` repeats the canary `first`, and both showed the anomaly that they expect.
+fn is_passed_repetition(first: &RunRecord, other: &RunRecord) -> bool {
+    base_name(first).is_some()
+        && base_name(first) == base_name(other)
+        && first.result == RunResult::Pass
+        && other.result == RunResult::Pass
+        && first.target == other.target
+        && first.workload == other.workload
+        && first.expectation == other.expectation
+        && first.expectation.anomaly().is_some()
 }
 
 /// Renders the repetitions of one canary as a single entry.
-fn folded(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKind) -> Vec<String> {
-    let (first, last) = (canaries[0], canaries[canaries.len() - 1]);
-    let all = suite.runs.iter().filter(|run| run.purpose == Purpose::Canary);
-    let all = all.filter(|run| base_of(run) == base_of(first)).count() as u64;
-    let numbers = canaries
-        .iter()
-        .map(|run| words::found(&run.judgements).get(&kind).copied().unwrap_or_default());
-    let (least, most) =
-        numbers.fold((u64::MAX, 0), |(least, most), number| (least.min(number), most.max(number)));
-    let found = match least == most {
-        true => format!("{} in each", words::anomalies(most, kind)),
-        false => format!("{} to {}", units::count(least), words::anomalies(most, kind)),
-    };
-    let confirmed = canaries.iter().filter(|run| is_confirmed(run)).count();
-    let opinion = match confirmed {
-        0 => String::new(),
-        _ if confirmed == canaries.len() => "; each confirmed by brute force".to_string(),
-        _ => format!("; {confirmed} of them confirmed by brute force"),
-    };
-    let number = last.name.rsplit_once('-').map_or("", |(_, number)| number);
+fn repeated_canary(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKind) -> Vec<String> {
+    let first = canaries[0];
+    let last = canaries[canaries.len() - 1];
+    let last_number = last.name.rsplit_once('-').map_or("", |(_, number)| number);
+    let label = format!("  {} to -{last_number}: ", first.name);
+
+    // The total includes the repetitions that did not pass.
+    let all_canaries = suite.runs.iter().filter(|run| run.purpose == Purpose::Canary);
+    let total = all_canaries.filter(|run| base_name(run) == base_name(first)).count();
     let text = format!(
-        "{} of {} on {}, as predicted ({kind}): {found}{opinion}",
+        "{} of {} on {}, as predicted ({kind}): {}{}",
         canaries.len(),
-        units::count(all),
-        words::target_in_full(&first.target)
+        units::count(total as u64),
+        words::target_in_full(&first.target),
+        found_in_each(canaries, kind),
+        confirmations(canaries)
     );
-    let mut lines = table::wrapped(&format!("  {} to -{number}: ", first.name), &text);
-    let is_of = |of: &String| canaries.iter().any(|canary| canary.name == *of);
-    let twins = |is_twin: &dyn Fn(&Purpose) -> bool| -> Vec<&RunRecord> {
-        suite.runs.iter().filter(|run| is_twin(&run.purpose)).collect()
-    };
-    let controls = twins(&|part| matches!(part, Purpose::Control { of } if is_of(of)));
-    let calm = twins(&|part| matches!(part, Purpose::FaultFree { of } if is_of(of)));
-    for (what, under, runs) in
-        [("control", " under the same plan", controls), ("fault-free run", "", calm)]
-    {
-        let Some(one) = runs.first() else { continue };
-        let target = words::target_in_full(&one.target);
-        let text = format!("{what}, {target}{under}: {}", combined_result(&runs));
-        lines.extend(table::wrapped("    ", &text));
+
+    [table::wrapped(&label, &text), combined_companions(suite, canaries)].concat()
+}
+
+/// Formats how many anomalies of a kind the runs had: `3 to 57 lost writes`.
+fn found_in_each(runs: &[&RunRecord], kind: AnomalyKind) -> String {
+    let count = |run: &RunRecord| words::found(&run.judgements).get(&kind).copied().unwrap_or(0);
+    let mut range = CountRange::new(count(runs[0]));
+    for run in &runs[1..] {
+        range = range.union(CountRange::new(count(run)));
+    }
+
+    let found = range.describe(kind);
+    if range.is_constant() { format!("{found} in each") } else { found }
+}
+
+/// Says how many of the runs the second checker confirmed. Empty if it confirmed none.
+fn confirmations(runs: &[&RunRecord]) -> String {
+    match runs.iter().filter(|run| is_confirmed(run)).count() {
+        0 => String::new(),
+        confirmed if confirmed == runs.len() => "; each confirmed by brute force".to_string(),
+        confirmed => format!("; {confirmed} of them confirmed by brute force"),
+    }
+}
+
+/// Renders one sentence for all controls of the canaries, and one for their fault-free runs.
+fn combined_companions(suite: &SuiteRecord, canaries: &[&RunRecord]) -> Vec<String> {
+    let is_canary = |name: &str| canaries.iter().any(|canary| canary.name == name);
+    let mut controls = Vec::new();
+    let mut fault_free = Vec::new();
+    for run in &suite.runs {
+        match &run.purpose {
+            Purpose::Control { of } if is_canary(of) => controls.push(run),
+            Purpose::FaultFree { of } if is_canary(of) => fault_free.push(run),
+            _ => {}
+        }
+    }
+
+    let mut lines = Vec::new();
+    for runs in [controls, fault_free] {
+        if let Some(first) = runs.first() {
+            lines.extend(companion_lines(first, &combined_result(&runs)));
+        }
     }
     lines
 }
 
 /// Summarizes several controls or fault-free runs, with the faults that had no effect in them.
 fn combined_result(runs: &[&RunRecord]) -> String {
-    let passed = runs.iter().filter(|run| run.result == RunResult::Pass).count();
-    let mut text = match runs.len() {
-        1 => single_result(runs[0]),
-        all => format!("{passed} of {all} passed"),
-    };
+    if let [only] = runs {
+        return single_result(only);
+    }
+
     let mut missed: BTreeMap<String, u64> = BTreeMap::new();
-    for why in runs.iter().filter(|_| runs.len() > 1).filter_map(|run| words::missed(run)) {
+    for why in runs.iter().filter_map(|run| words::missed(run)) {
         *missed.entry(why).or_default() += 1;
     }
+
+    let passed = runs.iter().filter(|run| run.result == RunResult::Pass).count();
+    let mut text = format!("{passed} of {} passed", runs.len());
     for (why, times) in missed {
-        text.push_str(&format!("; in {} of them, not all faults took effect: {why}", times));
+        text.push_str(&format!("; in {times} of them, not all faults took effect: {why}"));
     }
     text
 }
@@ -297,19 +336,16 @@ fn is_confirmed(run: &RunRecord) -> bool {
     run.recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Confirmed)
 }
 
-fn caught(canary: &RunRecord, expected: &str) -> String {
-    match canary.result {
-        RunResult::Pass => {
-            let finding = words::finding(canary);
-            let opinion = match is_confirmed(canary) {
-                true => "; confirmed by brute force",
-                false => "",
-            };
-            let target = words::target_in_full(&canary.target);
-            format!("{finding} on {target}, as predicted ({expected}){opinion}")
-        }
-        _ => format!("{}: {}", words::result(canary.result), canary.why),
+/// Says what a canary found, or why it did not pass.
+fn canary_result(canary: &RunRecord, expected: &str) -> String {
+    if canary.result != RunResult::Pass {
+        return format!("{}: {}", words::result(canary.result), canary.why);
     }
+
+    let finding = words::finding(canary);
+    let target = words::target_in_full(&canary.target);
+    let opinion = if is_confirmed(canary) { "; confirmed by brute force" } else { "" };
+    format!("{finding} on {target}, as predicted ({expected}){opinion}")
 }
 
 fn single_result(run: &RunRecord) -> String {
@@ -323,57 +359,63 @@ fn single_result(run: &RunRecord) -> String {
 }
 
 /// The runs that decided the result of the suite.
-fn failing(suite: &SuiteRecord) -> Vec<&RunRecord> {
-    suite.runs.iter().filter(|run| run.result == suite.result).collect()
+pub(super) fn failing(suite: &SuiteRecord) -> Vec<&RunRecord> {
+    with_result(suite, suite.result)
+}
+
+fn with_result(suite: &SuiteRecord, result: RunResult) -> Vec<&RunRecord> {
+    suite.runs.iter().filter(|run| run.result == result).collect()
 }
 
 /// Returns the sentences of the verdict.
 fn sentences(suite: &SuiteRecord) -> Vec<String> {
-    let failing = failing(suite);
-    let all = units::counted(suite.runs.len() as u64, "run");
     if words::was_stopped(suite) {
         return vec![suite.exit_reason.clone()];
     }
-    let mut sentences = match suite.result {
+
+    let failing = failing(suite);
+    let share = format!("{} of {}", failing.len(), units::counted(suite.runs.len() as u64, "run"));
+    let headline = match suite.result {
         RunResult::Pass => return proven(suite),
         RunResult::Fail => {
-            let others: Vec<&RunRecord> =
-                suite.runs.iter().filter(|run| run.result == RunResult::Undecided).collect();
-            let mut sentences = vec![format!("{} of {all} failed.", failing.len())];
-            if !others.is_empty() {
-                let verb = if others.len() == 1 { "has" } else { "have" };
-                sentences
-                    .push(format!("{} more {verb} too little evidence to pass:", others.len()));
-            }
-            sentences.extend(others.iter().map(|run| format!("{}: {}", run.name, run.why)));
-            let missing: Vec<&RunRecord> =
-                suite.runs.iter().filter(|run| run.result == RunResult::Environment).collect();
-            if !missing.is_empty() {
-                sentences.push(format!("{} more could not take place:", missing.len()));
-            }
-            sentences.extend(missing.iter().map(|run| format!("{}: {}", run.name, run.why)));
-            return sentences;
+            return [vec![format!("{share} failed.")], without_verdict(suite)].concat();
         }
-        RunResult::Undecided => vec![format!(
-            "{} of {all} {} too little evidence to pass:",
-            failing.len(),
-            if failing.len() == 1 { "has" } else { "have" }
-        )],
+        _ if failing.is_empty() => return vec![suite.exit_reason.clone()],
+        RunResult::Undecided => {
+            format!("{share} {} too little evidence to pass:", has_or_have(failing.len()))
+        }
         RunResult::Environment => {
-            vec![format!(
-                "{} of {all} could not take place, so the store was not tested:",
-                failing.len()
-            )]
+            format!("{share} could not take place, so the store was not tested:")
         }
-        RunResult::HarnessBug => {
-            vec![format!("{} of {all} stopped by a bug in Splitbrain:", failing.len())]
-        }
+        RunResult::HarnessBug => format!("{share} stopped by a bug in Splitbrain:"),
     };
-    if failing.is_empty() {
-        return vec![suite.exit_reason.clone()];
-    }
-    sentences.extend(failing.iter().map(|run| format!("{}: {}", run.name, run.why)));
+
+    let mut sentences = vec![headline];
+    sentences.extend(failing.into_iter().map(name_and_reason));
     sentences
+}
+
+/// Returns the sentences on the runs of a failed suite that were undecided or did not take place.
+fn without_verdict(suite: &SuiteRecord) -> Vec<String> {
+    let mut sentences = Vec::new();
+
+    let undecided = with_result(suite, RunResult::Undecided);
+    if !undecided.is_empty() {
+        let verb = has_or_have(undecided.len());
+        sentences.push(format!("{} more {verb} too little evidence to pass:", undecided.len()));
+        sentences.extend(undecided.into_iter().map(name_and_reason));
+    }
+
+    let aborted = with_result(suite, RunResult::Environment);
+    if !aborted.is_empty() {
+        sentences.push(format!("{} more could not take place:", aborted.len()));
+        sentences.extend(aborted.into_iter().map(name_and_reason));
+    }
+    sentences
+}
+
+fn has_or_have(count: usize) -> &'static str {
+    if count == 1 { "has" } else { "have" }
 }
 
 /// Returns the summary sentences of a suite that passed. The losses of its canaries are in the
@@ -386,6 +428,7 @@ fn proven(suite: &SuiteRecord) -> Vec<String> {
         1 => "1 canary showed its anomaly and its control passed".to_string(),
         _ => format!("{canaries} canaries showed their anomalies and their controls passed"),
     };
+
     match (&tests[..], canaries) {
         ([], 0) => vec![suite.exit_reason.clone()],
         (_, 0) => vec![tests_passed(&tests)],

@@ -22,6 +22,7 @@ pub(super) fn blank(
     if width <= page::width() {
         return lines;
     }
+
     let widest = cells.iter().map(|row| row[shrink].chars().count()).max().unwrap_or(0);
     let room = widest.saturating_sub(width - page::width()).max(8);
     for row in &mut cells {
@@ -35,47 +36,76 @@ pub(super) fn fits(header: &[&str], rows: &[Vec<String>]) -> bool {
     width(&layout(&with_header(header, rows), &[])) <= page::width()
 }
 
+/// Removes the column at `index` from the header and from every row.
+pub(super) fn remove_column(header: &mut Vec<&str>, rows: &mut [Vec<String>], index: usize) {
+    header.remove(index);
+    for row in rows {
+        row.remove(index);
+    }
+}
+
 fn with_header(header: &[&str], rows: &[Vec<String>]) -> Vec<Vec<String>> {
     let header = header.iter().map(ToString::to_string).collect();
     std::iter::once(header).chain(rows.iter().cloned()).collect()
 }
 
-fn width(lines: &[String]) -> usize {
-    lines.iter().map(|line| line.chars().count()).max().unwrap_or(0)
+/// Returns the columns of the longest line.
+pub(super) fn width(lines: &[String]) -> usize {
+    longest(lines.iter().map(String::as_str))
+}
+
+fn longest<'a>(texts: impl Iterator<Item = &'a str>) -> usize {
+    texts.map(|text| text.chars().count()).max().unwrap_or(0)
 }
 
 /// Lays out a table whose long cells are wrapped within their columns.
 pub(super) fn folded(header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     let cells = with_header(header, rows);
-    let column = |index: usize| cells.iter().map(move |row| row[index].as_str());
-    let longest = |texts: &mut dyn Iterator<Item = &str>| {
-        texts.map(|text| text.chars().count()).max().unwrap_or(0)
-    };
-    let indices = 0..header.len();
-    let mut widths: Vec<usize> = indices.clone().map(|index| longest(&mut column(index))).collect();
-    // A column is as wide as its header and its longest word at least.
-    let least: Vec<usize> = indices
-        .clone()
-        .map(|index| {
-            longest(&mut column(index).flat_map(str::split_whitespace).chain([header[index]]))
-        })
-        .collect();
+    let widths = column_widths(header, &cells);
+    let lines: Vec<Vec<String>> = cells.iter().flat_map(|row| fold_row(row, &widths)).collect();
+    layout(&lines, &[])
+}
+
+/// Chooses the widths of the columns, by narrowing the widest one until the table fits the page.
+fn column_widths(header: &[&str], cells: &[Vec<String>]) -> Vec<usize> {
+    let mut widths = Vec::new();
+    let mut min_widths = Vec::new();
+    for (index, name) in header.iter().enumerate() {
+        let column = || cells.iter().map(move |row| row[index].as_str());
+        widths.push(longest(column()));
+        // A column is as wide as its header and its longest word at least.
+        min_widths.push(longest(column().flat_map(str::split_whitespace).chain([*name])));
+    }
+
     while widths.iter().map(|width| width + GAP).sum::<usize>() > page::width() {
-        let can_shrink = indices.clone().filter(|index| widths[*index] > least[*index]);
+        let can_shrink = (0..header.len()).filter(|index| widths[*index] > min_widths[*index]);
         let Some(widest) = can_shrink.max_by_key(|index| widths[*index]) else { break };
         widths[widest] -= 1;
     }
-    let mut lines = Vec::new();
-    for row in &cells {
-        let folded: Vec<Vec<String>> =
-            row.iter().zip(&widths).map(|(cell, width)| wrapped_to("", cell, *width)).collect();
-        for line in 0..folded.iter().map(Vec::len).max().unwrap_or(0) {
-            lines.push(
-                folded.iter().map(|cell| cell.get(line).cloned().unwrap_or_default()).collect(),
-            );
-        }
+    widths
+}
+
+/// Wraps each cell to the width of its column, and returns the rows of one line that result.
+fn fold_row(row: &[String], widths: &[usize]) -> Vec<Vec<String>> {
+    let cells: Vec<Vec<String>> =
+        row.iter().zip(widths).map(|(cell, width)| wrapped_to("", cell, *width)).collect();
+    let height = cells.iter().map(Vec::len).max().unwrap_or(0);
+
+    let mut lines: Vec<Vec<String>> = Vec::new();
+    for line in 0..height {
+        lines.push(cells.iter().map(|cell| cell.get(line).cloned().unwrap_or_default()).collect());
     }
-    layout(&lines, &[])
+    lines
+}
+
+/// Renders a [`folded`] table below an empty line and a title. Empty if there are no rows.
+pub(super) fn folded_section(title: &str, header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
+    if rows.is_empty() { Vec::new() } else { titled(title, folded(header, rows)) }
+}
+
+/// Puts an empty line and a title above `body`. Empty if `body` is.
+pub(super) fn titled(title: &str, body: Vec<String>) -> Vec<String> {
+    if body.is_empty() { body } else { [vec![String::new(), title.to_string()], body].concat() }
 }
 
 /// The spaces before each column.
@@ -96,6 +126,11 @@ pub fn wrapped(first: &str, text: &str) -> Vec<String> {
     wrapped_to(first, text, page::width())
 }
 
+/// Like [`wrapped`], after an empty line.
+pub(super) fn paragraph(first: &str, text: &str) -> Vec<String> {
+    [vec![String::new()], wrapped(first, text)].concat()
+}
+
 fn wrapped_to(first: &str, text: &str, width: usize) -> Vec<String> {
     let indent = " ".repeat(first.chars().count());
     let options = textwrap::Options::new(width)
@@ -113,6 +148,7 @@ fn layout(cells: &[Vec<String>], right: &[usize]) -> Vec<String> {
         builder.push_record(row);
     }
     let mut table = builder.build();
+
     // The blank style sets columns one blank apart; the padding adds the second.
     table.with(Style::blank()).with(Padding::new(0, 1, 0, 0));
     for column in right {

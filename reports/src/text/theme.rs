@@ -129,31 +129,43 @@ const WORDS: [(&str, &str); 10] = [
 
 /// Colors the verdict words of a line, and its title when it is one.
 fn paint(line: &str) -> String {
-    let mut painted = String::new();
-    let mut rest = line;
-    let mut at_word_start = true;
-    while let Some(glyph) = rest.chars().next() {
-        let word = WORDS.iter().find(|(word, _)| {
-            let after = rest.strip_prefix(word).map(|after| after.chars().next());
-            at_word_start && after.is_some_and(|next| next.is_none_or(|c| !c.is_alphanumeric()))
-        });
-        if let Some((word, color)) = word {
-            painted.push_str(&format!("{color}{word}{PLAIN}"));
-            rest = &rest[word.len()..];
-            at_word_start = false;
-            continue;
-        }
-        painted.push(glyph);
-        rest = &rest[glyph.len_utf8()..];
-        // A hyphen does not end a word: `not-PASS` may be the name of a run.
-        at_word_start = !(glyph.is_alphanumeric() || glyph == '-' || glyph == '_');
-    }
+    let painted = paint_words(line);
+
+    // A title is in capitals, and ends at the first two blanks.
     let title = line.split("  ").next().unwrap_or_default();
     let is_title = title.len() > 2 && title.chars().all(|c| c.is_ascii_uppercase() || c == ' ');
     if is_title && !WORDS.iter().any(|(word, _)| *word == title) {
         return format!("{TITLE}{title}{PLAIN}{}", &painted[title.len()..]);
     }
     painted
+}
+
+/// Colors each of [`WORDS`] where it occurs as a whole word.
+fn paint_words(line: &str) -> String {
+    let mut painted = String::new();
+    let mut rest = line;
+    let mut at_word_start = true;
+    while let Some(glyph) = rest.chars().next() {
+        if at_word_start
+            && let Some((word, color)) = WORDS.iter().find(|(word, _)| starts_with_word(rest, word))
+        {
+            painted.push_str(&format!("{color}{word}{PLAIN}"));
+            rest = &rest[word.len()..];
+            at_word_start = false;
+            continue;
+        }
+
+        painted.push(glyph);
+        rest = &rest[glyph.len_utf8()..];
+        // A hyphen does not end a word: `not-PASS` may be the name of a run.
+        at_word_start = !(glyph.is_alphanumeric() || glyph == '-' || glyph == '_');
+    }
+    painted
+}
+
+/// Whether `text` begins with `word`, and no letter or digit follows it.
+fn starts_with_word(text: &str, word: &str) -> bool {
+    text.strip_prefix(word).is_some_and(|after| !after.starts_with(char::is_alphanumeric))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use splitbrain_workloads::history::{Micros, OperationId};
+use splitbrain_workloads::history::{Micros, Operation};
 use splitbrain_workloads::verdict::AnomalyKind;
 
 use super::{RunDetail, page, table, theme, words};
@@ -12,7 +12,7 @@ use crate::measure::cluster::NodeState;
 use crate::measure::group_timeline::{GroupRow, GroupState};
 use crate::measure::groups::Groups;
 use crate::measure::timeline::{Difference, Span, Timeline};
-use crate::record::{Convergence, RunRecord};
+use crate::record::{Convergence, GroupId, RunRecord};
 use crate::units;
 
 /// Columns for the scales at the right.
@@ -25,7 +25,7 @@ const TICK: usize = 10;
 const GROUPS_MAX: usize = 6;
 
 /// Like [`section`], with the name of the run in the title.
-pub(super) fn section_of(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+pub(super) fn named_section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     render(run, detail, &format!("{}; ", run.name))
 }
 
@@ -34,26 +34,29 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     render(run, detail, "")
 }
 
-fn render(run: &RunRecord, detail: &RunDetail, of: &str) -> Vec<String> {
+fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String> {
     let columns = page::width() - 3 - LABEL - SCALE;
     let timeline = Timeline::of(&detail.history, &detail.events, &run.faults, window(run), columns);
     if timeline.columns.is_empty() {
         return Vec::new();
     }
-    let mut lines = vec![String::new()];
-    lines.extend(title(&timeline, of));
+
+    let mut lines = title(&timeline, title_prefix);
     lines.extend(axis(&timeline));
+
+    // The faults, and the state of the cluster.
     lines.extend(fault_rows(&timeline));
     for (node, states) in &timeline.nodes {
         let glyphs: String = states.iter().map(|state| theme::node(*state).0).collect();
         lines.push(row(&node.to_string(), &glyphs));
     }
     lines.extend(group_rows(run, detail, &timeline));
-    lines.extend(
-        marks("keys moved", &timeline.moves)
-            .map(|marks| noted(marks, Some(units::count(timeline.moves.len() as u64)))),
-    );
+    if let Some(moves) = marks("keys moved", &timeline.moves) {
+        lines.push(with_note(moves, &units::count(timeline.moves.len() as u64)));
+    }
     lines.extend(differences(&timeline));
+
+    // What the clients saw.
     lines.push(throughput(&timeline));
     lines.extend(latency(&timeline));
     lines.extend(anomalies(run, detail, &timeline));
@@ -80,29 +83,44 @@ fn row(label: &str, columns: &str) -> String {
     format!("  {:LABEL$} {columns}", table::shortened(label, LABEL))
 }
 
-/// Renders the title with the length of a column and the legend.
-fn title(timeline: &Timeline, of: &str) -> Vec<String> {
-    let mut states: Vec<NodeState> =
-        timeline.nodes.iter().flat_map(|(_, states)| states).copied().collect();
-    states.sort_unstable();
-    states.dedup();
-    let shown = states.into_iter().rev().filter(|state| *state != NodeState::Unknown);
-    let legend = shown.map(theme::node).map(|(glyph, meaning)| format!("{glyph} {meaning}"));
-    let mut legend: Vec<String> = legend.collect();
-    if timeline.differences.contains(&Difference::None) {
-        legend.push(format!("{} all nodes agree", theme::EQUAL));
-    }
-    let mut legend = legend.join(", ");
+/// Renders an empty line and the title, with the length of a column and the legend.
+fn title(timeline: &Timeline, prefix: &str) -> Vec<String> {
+    let mut legend = node_legend(timeline);
     if !timeline.groups.is_empty() {
-        let states: BTreeSet<_> = timeline.groups.iter().flat_map(|row| &row.states).collect();
-        let others = states.into_iter().filter(|state| !matches!(state, GroupState::Led(_)));
-        legend.push_str("; in a group: 1 led by n1");
-        for (glyph, meaning) in others.map(|state| theme::group(*state)) {
-            legend.push_str(&format!(", {glyph} {meaning}"));
-        }
+        legend.push_str(&group_legend(timeline));
     }
+
     let column = timeline.column.as_secs_f64();
-    table::wrapped("TIMELINE  ", &format!("{of}one column = {column} s; {legend}"))
+    table::paragraph("TIMELINE  ", &format!("{prefix}one column = {column} s; {legend}"))
+}
+
+/// Explains the glyphs that occur in the rows of the nodes and of their differences.
+fn node_legend(timeline: &Timeline) -> String {
+    let states: BTreeSet<NodeState> =
+        timeline.nodes.iter().flat_map(|(_, states)| states).copied().collect();
+
+    let mut entries = Vec::new();
+    for state in states.into_iter().rev().filter(|state| *state != NodeState::Unknown) {
+        let (glyph, meaning) = theme::node(state);
+        entries.push(format!("{glyph} {meaning}"));
+    }
+    if timeline.differences.contains(&Difference::None) {
+        entries.push(format!("{} all nodes agree", theme::EQUAL));
+    }
+    entries.join(", ")
+}
+
+/// Explains the glyphs that occur in the rows of the groups. One example stands for all leaders.
+fn group_legend(timeline: &Timeline) -> String {
+    let states: BTreeSet<GroupState> =
+        timeline.groups.iter().flat_map(|row| &row.states).copied().collect();
+
+    let mut legend = "; in a group: 1 led by n1".to_string();
+    for state in states.into_iter().filter(|state| !matches!(state, GroupState::Led(_))) {
+        let (glyph, meaning) = theme::group(state);
+        legend.push_str(&format!(", {glyph} {meaning}"));
+    }
+    legend
 }
 
 fn axis(timeline: &Timeline) -> Vec<String> {
@@ -114,6 +132,7 @@ fn axis(timeline: &Timeline) -> Vec<String> {
             5 => '+',
             _ => '-',
         });
+
         if column % TICK == 0 {
             let time = timeline.window_of(column).from.as_secs_f64();
             let blanks = column.saturating_sub(times.chars().count());
@@ -121,68 +140,117 @@ fn axis(timeline: &Timeline) -> Vec<String> {
             times.push_str(&time.to_string());
         }
     }
+
     vec![row("seconds", &times), row("", &ticks)]
 }
 
 /// Renders one row for each kind of fault, or more if faults of a kind overlap. The digits are the
 /// fault numbers.
 fn fault_rows(timeline: &Timeline) -> Vec<String> {
-    let mut rows: Vec<(&str, Vec<&Span>)> = Vec::new();
+    // Each fault goes into the first row of its kind in which all faults ended before it began.
+    let mut rows: Vec<Vec<&Span>> = Vec::new();
     for span in &timeline.faults {
-        let free = rows.iter_mut().find(|(kind, spans)| {
-            *kind == span.kind && spans.iter().all(|other| other.last < span.first)
-        });
-        match free {
-            Some((_, spans)) => spans.push(span),
-            None => rows.push((&span.kind, vec![span])),
+        let can_precede = |other: &&Span| other.kind == span.kind && other.last < span.first;
+        match rows.iter_mut().find(|spans| spans.iter().all(can_precede)) {
+            Some(spans) => spans.push(span),
+            None => rows.push(vec![span]),
         }
     }
-    let drawn = rows.into_iter().map(|(kind, spans)| {
+
+    let mut lines = Vec::new();
+    for spans in rows {
         let mut columns = vec!['.'; timeline.columns.len()];
-        for span in spans {
+        for span in &spans {
             columns[span.first..=span.last].fill(theme::fault(span.fault));
         }
-        row(kind, &columns.into_iter().collect::<String>())
-    });
-    drawn.collect()
+        lines.push(row(&spans[0].kind, &columns.into_iter().collect::<String>()));
+    }
+    lines
 }
 
 /// Renders a row for each group. Of many groups it shows those with anomalies, those that faults chose,
 /// and those that changed most.
 fn group_rows(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
-    let groups = Groups::of(&detail.events);
-    let culprits =
-        run.judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
-    let culprits = culprits.filter_map(|id| detail.history.operations.get(id.0 as usize));
-    let anomalous: BTreeSet<_> =
-        culprits.flat_map(|culprit| groups.of_operation(culprit)).collect();
-    let mut rows: Vec<&GroupRow> = timeline.groups.iter().collect();
-    rows.sort_by_key(|row| {
-        let is_chosen = run.faults.iter().any(|fault| fault.group == Some(row.group));
-        let failing =
-            row.states.iter().filter(|state| !matches!(state, GroupState::Led(_) | GroupState::Up));
-        Reverse((anomalous.contains(&row.group), is_chosen, failing.count(), row.changes()))
-    });
-    let hidden = rows.split_off(rows.len().min(GROUPS_MAX));
-    rows.sort_by_key(|row| row.group);
-    let drawn = rows.into_iter().map(|GroupRow { group, nodes, states }| {
-        let glyphs: String = states.iter().map(|state| theme::group(*state).0).collect();
-        let on = match nodes.len() == timeline.nodes.len() {
-            true => "all nodes".to_string(),
-            false => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
-        };
-        // A group may be named by a number or after a node.
-        let label = format!("group {group}");
-        let label = if label.chars().count() > LABEL { group.to_string() } else { label };
-        noted(row(&label, &glyphs), Some(format!("on {on}")))
-    });
-    let mut lines: Vec<String> = drawn.collect();
+    let anomalous = groups_with_anomalies(run, detail);
+    let mut shown: Vec<&GroupRow> = timeline.groups.iter().collect();
+    shown.sort_by_key(|row| Reverse(GroupPriority::new(row, run, &anomalous)));
+    let hidden = shown.split_off(shown.len().min(GROUPS_MAX));
+
+    shown.sort_by_key(|row| row.group);
+    let mut lines: Vec<String> = shown.into_iter().map(|row| group_row(row, timeline)).collect();
+
     if !hidden.is_empty() {
         let changed = hidden.iter().filter(|row| row.changes() > 0).count();
         let more = units::counted(hidden.len() as u64, "more group");
         lines.push(row("", &format!("{more}, {changed} with changes")));
     }
     lines
+}
+
+/// Decides which groups get a row. Greater is more important, and earlier fields weigh more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct GroupPriority {
+    has_anomaly: bool,
+    is_chosen_by_fault: bool,
+    /// The columns in which it had no leader, several leaders, or only failing writes.
+    unhealthy_columns: usize,
+    /// The number of changes of its state.
+    changes: usize,
+}
+
+impl GroupPriority {
+    fn new(row: &GroupRow, run: &RunRecord, anomalous: &BTreeSet<GroupId>) -> GroupPriority {
+        let unhealthy =
+            row.states.iter().filter(|state| !matches!(state, GroupState::Led(_) | GroupState::Up));
+        GroupPriority {
+            has_anomaly: anomalous.contains(&row.group),
+            is_chosen_by_fault: run.faults.iter().any(|fault| fault.group == Some(row.group)),
+            unhealthy_columns: unhealthy.count(),
+            changes: row.changes(),
+        }
+    }
+}
+
+fn groups_with_anomalies(run: &RunRecord, detail: &RunDetail) -> BTreeSet<GroupId> {
+    let groups = Groups::of(&detail.events);
+    let culprits = culprits(run, detail, |_| true);
+    culprits.into_iter().flat_map(|culprit| groups.of_operation(culprit)).collect()
+}
+
+/// Returns the anomalous operations of the kinds that `is_wanted` accepts.
+fn culprits<'d>(
+    run: &RunRecord,
+    detail: &'d RunDetail,
+    is_wanted: fn(AnomalyKind) -> bool,
+) -> Vec<&'d Operation> {
+    let by_kind = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
+    let ids = by_kind.filter(|(kind, _)| is_wanted(**kind)).flat_map(|(_, ids)| ids);
+    ids.filter_map(|id| detail.history.operations.get(id.0 as usize)).collect()
+}
+
+/// Returns the column in which each anomalous operation of the wanted kinds was invoked.
+pub(crate) fn anomaly_columns(
+    run: &RunRecord,
+    detail: &RunDetail,
+    timeline: &Timeline,
+    is_wanted: fn(AnomalyKind) -> bool,
+) -> Vec<usize> {
+    let culprits = culprits(run, detail, is_wanted);
+    culprits.into_iter().filter_map(|culprit| timeline.column_of(culprit.invoked.at)).collect()
+}
+
+fn group_row(GroupRow { group, nodes, states }: &GroupRow, timeline: &Timeline) -> String {
+    // A group may be named by a number or after a node.
+    let long_label = format!("group {group}");
+    let label = if long_label.chars().count() > LABEL { group.to_string() } else { long_label };
+
+    let glyphs: String = states.iter().map(|state| theme::group(*state).0).collect();
+    let members = if nodes.len() == timeline.nodes.len() {
+        "all nodes".to_string()
+    } else {
+        nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    };
+    with_note(row(&label, &glyphs), &format!("on {members}"))
 }
 
 /// Renders a row with `^` in these columns; `None` if there are none.
@@ -194,10 +262,10 @@ fn marks(label: &str, columns: &[usize]) -> Option<String> {
     Some(row(label, &marks.into_iter().collect::<String>()))
 }
 
-/// Appends a note to a row, if it fits.
-fn noted(row: String, note: Option<String>) -> String {
-    let noted = note.map(|note| format!("{row}  {note}"));
-    noted.filter(|line| line.chars().count() <= page::width()).unwrap_or(row)
+/// Appends a note to a row, if there is one and it fits.
+fn with_note(row: String, note: &str) -> String {
+    let line = format!("{row}  {note}");
+    if note.is_empty() || line.chars().count() > page::width() { row } else { line }
 }
 
 /// Renders the share of the compared keys on which the nodes differed.
@@ -207,13 +275,16 @@ fn differences(timeline: &Timeline) -> Option<String> {
         _ => 0.0,
     });
     let most = shares.reduce(f64::max)?;
-    let glyph = |difference: &Difference| match difference {
-        Difference::NotCompared => theme::NOTHING,
-        Difference::None => theme::EQUAL,
-        Difference::Unknown => theme::node(NodeState::Silent).0,
-        Difference::Share(share) => level(share / most),
-    };
-    let glyphs: String = timeline.differences.iter().map(glyph).collect();
+
+    let mut glyphs = String::new();
+    for difference in &timeline.differences {
+        glyphs.push(match difference {
+            Difference::NotCompared => theme::NOTHING,
+            Difference::None => theme::EQUAL,
+            Difference::Unknown => theme::node(NodeState::Silent).0,
+            Difference::Share(share) => level(share / most),
+        });
+    }
     Some(row("keys differ", &format!("{glyphs}  0 .. {:.0} %", (most * 100.0).ceil())))
 }
 
@@ -234,19 +305,20 @@ fn throughput(timeline: &Timeline) -> String {
 /// Renders the p99 on a logarithmic scale, because an outage is a thousand times a normal latency.
 fn latency(timeline: &Timeline) -> Option<String> {
     let known: Vec<Micros> = timeline.columns.iter().filter_map(|column| column.p99).collect();
-    let (least, most) = (*known.iter().min()?, *known.iter().max()?);
-    let span = ((most.0.max(1) as f64) / (least.0.max(1) as f64)).ln();
-    let glyphs: String = timeline
-        .columns
-        .iter()
-        .map(|column| match column.p99 {
+    let least = *known.iter().min()?;
+    let most = *known.iter().max()?;
+
+    let log_above_least = |time: Micros| (time.0.max(1) as f64 / least.0.max(1) as f64).ln();
+    let range = log_above_least(most);
+    let mut glyphs = String::new();
+    for column in &timeline.columns {
+        glyphs.push(match column.p99 {
             None => theme::NOTHING,
-            Some(p99) if span > 0.0 => {
-                level((p99.0.max(1) as f64 / least.0.max(1) as f64).ln() / span)
-            }
+            Some(p99) if range > 0.0 => level(log_above_least(p99) / range),
             Some(_) => level(0.0),
-        })
-        .collect();
+        });
+    }
+
     let scale = format!("{} .. {}", units::duration(least), units::duration(most));
     Some(row("p99 (log)", &format!("{glyphs}  {scale}")))
 }
@@ -260,23 +332,19 @@ fn level(share: f64) -> char {
 /// Marks each column in which an anomalous operation was invoked. Lost writes get their own row.
 fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
     let mut found = words::found(&run.judgements);
-    let lost = found.remove(&AnomalyKind::LostWrite).map(units::count);
-    let rows = [
-        ("lost writes", true, lost),
-        ("anomalies", false, Some(words::all(&found)).filter(|found| !found.is_empty())),
-    ];
-    let rows = rows.into_iter().filter_map(|(label, are_lost, found)| {
-        let of = |kind: &AnomalyKind| (*kind == AnomalyKind::LostWrite) == are_lost;
-        let culprits = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
-        let culprits = culprits.filter(|(kind, _)| of(kind)).flat_map(|(_, culprits)| culprits);
-        let began = |culprit: &OperationId| {
-            let culprit = detail.history.operations.get(culprit.0 as usize)?;
-            timeline.column_of(culprit.invoked.at)
-        };
-        let columns: Vec<usize> = culprits.filter_map(began).collect();
-        Some(noted(marks(label, &columns)?, found))
-    });
-    rows.collect()
+    let lost_count = found.remove(&AnomalyKind::LostWrite).map(units::count).unwrap_or_default();
+    let mut lines = Vec::new();
+
+    let lost = anomaly_columns(run, detail, timeline, |kind| kind == AnomalyKind::LostWrite);
+    if let Some(row) = marks("lost writes", &lost) {
+        lines.push(with_note(row, &lost_count));
+    }
+
+    let others = anomaly_columns(run, detail, timeline, |kind| kind != AnomalyKind::LostWrite);
+    if let Some(row) = marks("anomalies", &others) {
+        lines.push(with_note(row, &words::all(&found)));
+    }
+    lines
 }
 
 #[cfg(test)]

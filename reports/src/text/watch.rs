@@ -3,46 +3,52 @@
 use splitbrain_workloads::operation::NodeId;
 
 use super::{table, words};
-use crate::record::{Effect, GateOutcome, RunRecord, RunResult};
+use crate::record::{EarlyViolation, GateOutcome, RunRecord, RunResult, StopRecord};
 use crate::units;
 
 /// Renders the lines about the live check. Empty if there is nothing to report.
 pub(super) fn about(run: &RunRecord) -> Vec<String> {
     let watch = &run.live_check;
     let mut sentences = Vec::new();
+
     if let Some(stopped) = &watch.stopped {
-        let (at, kind) = (units::moment(stopped.at), stopped.kind);
-        sentences.push(format!("stopped early at {at}: {kind} was proven by then"));
-        let planned = run.faults.len() as u64;
-        let not_begun = |effect: &Effect| matches!(effect, Effect::Skipped(_));
-        match run.faults.iter().filter(|fault| not_begun(&fault.effect)).count() as u64 {
-            0 => {}
-            left => sentences.push(format!(
-                "{left} of {} did not happen",
-                units::counted(planned, "planned fault")
-            )),
-        }
-        let gates = run.gates.iter().filter(|gate| gate.outcome == GateOutcome::NotMeasured);
-        let gates: Vec<&str> = gates.map(|gate| gate.name.as_str()).collect();
-        if !gates.is_empty() {
-            sentences.push(format!("not measured: {}", gates.join(", ")));
-        }
-        sentences.extend(frozen_copies(&stopped.frozen, &stopped.cluster, run));
-        if let Some(why) = &stopped.not_frozen {
-            sentences.push(format!("some data could not be kept: {why}"));
-        }
-    } else if let Some(violation) = watch.violation.as_ref().filter(|_| is_reported(run)) {
-        let at = units::moment(violation.at);
-        let (kind, what) = (violation.kind, &violation.what);
+        sentences.extend(describe_stop(stopped, run));
+    } else if is_reported(run)
+        && let Some(EarlyViolation { at, kind, what, .. }) = &watch.violation
+    {
+        let at = units::moment(*at);
         sentences.push(format!("found during the run, at {at}: {kind}: {what}"));
     }
     if let Some(why) = &watch.failure {
         sentences.push(format!("the check during the run was incomplete: {why}"));
     }
-    match sentences.is_empty() {
-        true => Vec::new(),
-        false => table::wrapped("  watch     ", &sentences.join("; ")),
+
+    if sentences.is_empty() {
+        return Vec::new();
     }
+    table::wrapped("  watch     ", &sentences.join("; "))
+}
+
+/// Says why a run was stopped early, what it left out therefore, and where its data is.
+fn describe_stop(stopped: &StopRecord, run: &RunRecord) -> Vec<String> {
+    let at = units::moment(stopped.at);
+    let mut sentences = vec![format!("stopped early at {at}: {} was proven by then", stopped.kind)];
+
+    let skipped = words::faults_skipped(run);
+    if skipped > 0 {
+        let planned = units::counted(run.faults.len() as u64, "planned fault");
+        sentences.push(format!("{skipped} of {planned} did not happen"));
+    }
+    let gates = words::gate_names(run, GateOutcome::NotMeasured);
+    if !gates.is_empty() {
+        sentences.push(format!("not measured: {}", gates.join(", ")));
+    }
+
+    sentences.extend(frozen_copies(&stopped.frozen, &stopped.cluster, run));
+    if let Some(why) = &stopped.not_frozen {
+        sentences.push(format!("some data could not be kept: {why}"));
+    }
+    sentences
 }
 
 /// A canary that passed was expected to have a violation.
@@ -54,7 +60,7 @@ fn is_reported(run: &RunRecord) -> bool {
 fn frozen_copies(nodes: &[NodeId], cluster: &str, run: &RunRecord) -> Option<String> {
     let folders = match nodes {
         [] => return None,
-        [one] => format!("{}/nodes/{one}/frozen", run.directory),
+        [node] => format!("{}/nodes/{node}/frozen", run.directory),
         _ => format!("{}/nodes/n*/frozen", run.directory),
     };
     let nodes = words::nodes(nodes);
@@ -68,7 +74,7 @@ mod tests {
     use splitbrain_workloads::verdict::AnomalyKind;
 
     use super::*;
-    use crate::record::{EarlyViolation, LiveCheckRecord, StopRecord};
+    use crate::record::{Effect, LiveCheckRecord};
     use crate::samples;
 
     fn run(watch: LiveCheckRecord) -> RunRecord {

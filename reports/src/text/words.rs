@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::{AnomalyKind, Verdict};
 
@@ -75,14 +76,15 @@ pub(crate) fn target(target: &TargetRecord) -> String {
 /// Like [`target`], with the names of the changed settings that differ among `runs`: `store raft,
 /// bug`.
 pub(super) fn target_and_settings(of: &TargetRecord, runs: &[RunRecord]) -> String {
-    let in_all = |name: &str| {
-        let value = of.settings.get(name);
-        runs.len() > 1 && runs.iter().all(|run| run.target.settings.get(name) == value)
-    };
-    let names =
-        of.changed().map(|(name, _)| name).filter(|name| *name != "profile" && !in_all(name));
-    let names = names.fold(target(of), |text, name| format!("{text}, {name}"));
-    super::table::shortened(&names, TARGET_MAX)
+    let mut text = target(of);
+    for (name, value) in of.changed() {
+        let is_shared =
+            runs.len() > 1 && runs.iter().all(|run| run.target.settings.get(name) == Some(value));
+        if name != "profile" && !is_shared {
+            text.push_str(&format!(", {name}"));
+        }
+    }
+    super::table::shortened(&text, TARGET_MAX)
 }
 
 /// The targets of runs, each once and with all changed settings.
@@ -98,14 +100,28 @@ pub(super) fn targets(runs: &[&RunRecord]) -> String {
 
 /// A target with all changed settings: `store raft with bug elect-by-half`.
 pub(super) fn target_in_full(of: &TargetRecord) -> String {
-    let settings = of.changed().filter(|(name, _)| *name != "profile");
-    let settings = settings.map(|(name, value)| format!("{name} {value}"));
-    let nodes = of.unusual_nodes().map(|nodes| units::counted(nodes.into(), "node"));
-    let settings: Vec<String> = nodes.into_iter().chain(settings).collect();
-    match &settings[..] {
-        [] => target(of),
-        _ => format!("{} with {}", target(of), row(&settings)),
+    let mut settings = Vec::new();
+    if let Some(nodes) = of.unusual_nodes() {
+        settings.push(units::counted(nodes.into(), "node"));
     }
+    for (name, value) in of.changed().filter(|(name, _)| *name != "profile") {
+        settings.push(format!("{name} {value}"));
+    }
+
+    if settings.is_empty() { target(of) } else { format!("{} with {}", target(of), row(&settings)) }
+}
+
+/// Returns `first` with only the settings that all `runs` share. If they differ in the number of
+/// nodes, it has the usual number, which is not named.
+pub(super) fn common_target(first: &TargetRecord, runs: &[&RunRecord]) -> TargetRecord {
+    let mut common = first.clone();
+    for RunRecord { target, .. } in runs {
+        common.settings.retain(|name, value| target.settings.get(name) == Some(value));
+        if target.nodes != common.nodes {
+            common.nodes = TargetRecord::USUAL_NODES;
+        }
+    }
+    common
 }
 
 /// The control of a canary.
@@ -115,20 +131,23 @@ pub(crate) fn control<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<
     suite.runs.iter().find(is_its)
 }
 
-/// Formats the settings in which a canary and its control differ: `wait 0` and `wait 1`.
-pub(super) fn contrast(canary: &TargetRecord, control: &TargetRecord) -> (String, String) {
-    let describe = |from: &TargetRecord, to: &TargetRecord| {
-        let describe = differing(from, to).into_iter().map(|(name, value)| match value {
+/// Formats what tells `shown` from `other`, such as a canary from its control: `wait 0`.
+pub(super) fn contrast(shown: &TargetRecord, other: &TargetRecord) -> String {
+    let mut settings = Vec::new();
+    for (name, value) in differing(other, shown) {
+        settings.push(match value {
             Some(value) => format!("{name} {value}"),
             None => format!("no {name}"),
         });
-        match &describe.collect::<Vec<_>>()[..] {
-            [] if from.nodes != to.nodes => units::counted(to.nodes.into(), "node"),
-            [] => target(to),
-            describe => row(describe),
-        }
-    };
-    (describe(control, canary), describe(canary, control))
+    }
+
+    if !settings.is_empty() {
+        row(&settings)
+    } else if other.nodes != shown.nodes {
+        units::counted(shown.nodes.into(), "node")
+    } else {
+        target(shown)
+    }
 }
 
 /// Returns the settings in which `of` differs from `from`, with their values in `of`.
@@ -150,6 +169,36 @@ pub(super) fn anomaly(kind: AnomalyKind) -> String {
     anomalies(1, kind).replacen("1 ", "", 1)
 }
 
+/// The smallest and the largest count of an anomaly over the repetitions of a run.
+#[derive(Clone, Copy)]
+pub(crate) struct CountRange {
+    least: u64,
+    most: u64,
+}
+
+impl CountRange {
+    /// Returns the range of a single run.
+    pub(crate) fn new(count: u64) -> CountRange {
+        CountRange { least: count, most: count }
+    }
+
+    /// Returns the smallest range that contains both.
+    pub(crate) fn union(self, other: CountRange) -> CountRange {
+        CountRange { least: self.least.min(other.least), most: self.most.max(other.most) }
+    }
+
+    /// Whether all repetitions had the same count.
+    pub(crate) fn is_constant(self) -> bool {
+        self.least == self.most
+    }
+
+    /// Formats the range: `3 lost writes`, or `3 to 57 lost writes`.
+    pub(crate) fn describe(self, kind: AnomalyKind) -> String {
+        let most = anomalies(self.most, kind);
+        if self.is_constant() { most } else { format!("{} to {most}", units::count(self.least)) }
+    }
+}
+
 /// Anomalies by kind as a row of words, most of them first: `57 lost writes and 3 stale reads`.
 pub(super) fn all(found: &BTreeMap<AnomalyKind, u64>) -> String {
     let mut found: Vec<_> = found.iter().filter(|(_, number)| **number > 0).collect();
@@ -164,24 +213,35 @@ pub(crate) fn finding(run: &RunRecord) -> String {
     found.sort_by_key(|(kind, number)| {
         (*kind != AnomalyKind::LostWrite, std::cmp::Reverse(*number))
     });
-    if let (Some(check), []) = (failed_check(run), &found[..]) {
-        return check;
-    }
-    match (run.verdict, &found[..]) {
-        (Verdict::Unknown, []) => "undecided".to_string(),
-        (_, []) => match run.gates.iter().find(|gate| gate.outcome == GateOutcome::Broken) {
-            Some(gate) if run.result == RunResult::Fail => format!("broken gate {}", gate.name),
-            _ => "nothing".to_string(),
-        },
-        (_, [(kind, number)]) => anomalies(*number, *kind),
-        (_, [(kind, number), others @ ..]) => {
-            format!(
-                "{}, {}",
-                anomalies(*number, *kind),
-                units::counted(others.len() as u64, "more kind")
-            )
+
+    match &found[..] {
+        [] => finding_without_anomaly(run),
+        [(kind, number)] => anomalies(*number, *kind),
+        [(kind, number), others @ ..] => {
+            let others = units::counted(others.len() as u64, "more kind");
+            format!("{}, {others}", anomalies(*number, *kind))
         }
     }
+}
+
+fn finding_without_anomaly(run: &RunRecord) -> String {
+    if let Some(check) = failed_check(run) {
+        return check;
+    }
+    if run.verdict == Verdict::Unknown {
+        return "undecided".to_string();
+    }
+
+    match gate_names(run, GateOutcome::Broken).first() {
+        Some(gate) if run.result == RunResult::Fail => format!("broken gate {gate}"),
+        _ => "nothing".to_string(),
+    }
+}
+
+/// The names of the gates of a run that had this outcome.
+pub(crate) fn gate_names(run: &RunRecord, outcome: GateOutcome) -> Vec<&str> {
+    let gates = run.gates.iter().filter(|gate| gate.outcome == outcome);
+    gates.map(|gate| gate.name.as_str()).collect()
 }
 
 /// Names a user's check that failed: the expected one, or else the first.
@@ -208,28 +268,40 @@ pub(super) fn faults_seen(run: &RunRecord) -> (u64, u64) {
     (seen as u64, run.faults.len() as u64)
 }
 
+/// Formats [`faults_seen`] for a table: `2 of 3`, or `none`.
+pub(super) fn faults_cell(run: &RunRecord) -> String {
+    let (seen, planned) = faults_seen(run);
+    if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") }
+}
+
+/// The number of faults of a run that were skipped.
+pub(super) fn faults_skipped(run: &RunRecord) -> usize {
+    run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Skipped(_))).count()
+}
+
 /// Describes the faults that did not take effect, with their reasons if they are few.
 pub(super) fn missed(run: &RunRecord) -> Option<String> {
-    let missed: Vec<String> = run
-        .faults
-        .iter()
-        .filter_map(|of| match &of.effect {
-            Effect::Seen(_) => None,
-            // A skipped fault has no victims, so name it by its parameters.
-            Effect::Skipped(why) => {
-                Some(format!("fault {} ({}: {}) skipped: {why}", of.id.0, of.kind, of.description))
-            }
-            Effect::None(why) => Some(format!("{} without effect: {why}", fault(of))),
-        })
-        .collect();
+    let missed: Vec<String> = run.faults.iter().filter_map(why_missed).collect();
     match missed.len() {
         0 => None,
         1..=MISSED_MAX => Some(missed.join(", ")),
         _ => {
-            let skipped = |of: &&FaultRecord| matches!(of.effect, Effect::Skipped(_));
-            let skipped = run.faults.iter().filter(skipped).count();
+            let skipped = faults_skipped(run);
             Some(format!("{skipped} skipped, {} without effect", missed.len() - skipped))
         }
+    }
+}
+
+/// Names a fault with the reason why it did not take effect; `None` if it did.
+fn why_missed(record: &FaultRecord) -> Option<String> {
+    let FaultRecord { id, kind, description, .. } = record;
+    match &record.effect {
+        Effect::Seen(_) => None,
+        // A skipped fault has no victims, so name it by its parameters.
+        Effect::Skipped(why) => {
+            Some(format!("fault {} ({kind}: {description}) skipped: {why}", id.0))
+        }
+        Effect::None(why) => Some(format!("{} without effect: {why}", fault(record))),
     }
 }
 
@@ -238,16 +310,27 @@ const MISSED_MAX: usize = 3;
 
 /// Formats the victims of a fault: `n1 (leader), n3`.
 pub(super) fn victims(fault: &FaultRecord) -> String {
-    let named = fault.victims.iter().map(|node| match fault.leaders.contains(node) {
-        true => match fault.led.get(node).filter(|_| fault.victims.len() == 1).map(Vec::as_slice) {
-            Some([group]) => format!("{node} (leads {group})"),
-            Some(groups) => format!("{node} ({} groups)", groups.len()),
-            None => format!("{node} (leader)"),
-        },
-        false => process_name(&fault.sidecars, *node),
-    });
-    let named: Vec<String> = named.collect();
+    let named: Vec<String> = fault.victims.iter().map(|node| victim(fault, *node)).collect();
     if named.is_empty() { "-".to_string() } else { named.join(", ") }
+}
+
+/// Names a victim with its role. The groups that it led are given only if it is the only victim.
+fn victim(fault: &FaultRecord, node: NodeId) -> String {
+    if !fault.leaders.contains(&node) {
+        return process_name(&fault.sidecars, node);
+    }
+
+    let is_alone = fault.victims.len() == 1;
+    match fault.led.get(&node).map(Vec::as_slice) {
+        Some([group]) if is_alone => format!("{node} (leads {group})"),
+        Some(groups) if is_alone => format!("{node} ({} groups)", groups.len()),
+        _ => format!("{node} (leader)"),
+    }
+}
+
+/// Formats a duration for a table, or `-` if there is none.
+pub(super) fn duration_cell(time: Option<Micros>) -> String {
+    time.map_or("-".to_string(), units::duration)
 }
 
 /// Formats a list of nodes: `n1`, `n1 and n3`, `n1, n2 and n3`.
