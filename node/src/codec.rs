@@ -23,7 +23,8 @@ pub(crate) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
 
 /// Puts its length and its CRC32C before a payload, each as a little-endian `u32`.
 pub(crate) fn frame(payload: &[u8]) -> Vec<u8> {
-    let (length, checksum) = (payload.len() as u32, crc32c::crc32c(payload));
+    let length = payload.len() as u32;
+    let checksum = crc32c::crc32c(payload);
     [&length.to_le_bytes(), &checksum.to_le_bytes(), payload].concat()
 }
 
@@ -42,7 +43,9 @@ pub(crate) fn decode_within<'de, T: Deserialize<'de>>(
     let input = BoundedInput { bytes: Slice::new(bytes), left: structure_max };
     let mut deserializer = postcard::Deserializer::from_flavor(input);
     let value = T::deserialize(&mut deserializer).ok()?;
-    deserializer.finalize().ok()?.is_empty().then_some(value)
+
+    let unread = deserializer.finalize().ok()?;
+    unread.is_empty().then_some(value)
 }
 
 /// For `#[serde(deserialize_with)]` on the recursive fields of a type: limits their depth.
@@ -56,6 +59,7 @@ where
     if depth >= DEPTH_MAX {
         return Err(D::Error::custom("nested too deeply"));
     }
+
     DEPTH.set(depth + 1);
     let value = T::deserialize(deserializer);
     DEPTH.set(depth);

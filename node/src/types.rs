@@ -90,15 +90,18 @@ impl FromStr for Gtid {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parse = || {
-            let (node, rest) = text.split_once('@')?;
-            let (epoch, index) = rest.split_once(':')?;
-            let leader_id = LeaderId { epoch: epoch.parse().ok()?, node: node.parse().ok()? };
-            let id = EntryId { leader_id, index: index.parse().ok()? };
-            (leader_id.epoch > 0 && id.index > 0).then_some(Gtid(id))
-        };
-        parse().ok_or_else(|| format!("expected a GTID such as \"n1@3:17\", got \"{text}\""))
+        parse_gtid(text)
+            .ok_or_else(|| format!("expected a GTID such as \"n1@3:17\", got \"{text}\""))
     }
+}
+
+fn parse_gtid(text: &str) -> Option<Gtid> {
+    let (node, rest) = text.split_once('@')?;
+    let (epoch, index) = rest.split_once(':')?;
+
+    let leader_id = LeaderId { epoch: epoch.parse().ok()?, node: node.parse().ok()? };
+    let id = EntryId { leader_id, index: index.parse().ok()? };
+    (leader_id.epoch > 0 && id.index > 0).then_some(Gtid(id))
 }
 
 /// Microseconds since 1970-01-01 00:00 UTC, written as RFC 3339.

@@ -5,23 +5,23 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::errno::Errno;
+use parking_lot::Mutex;
 use tracing::warn;
 
 use super::journal::Journal;
 use super::open_options;
-use super::orders::{DiskControl, Fail, NoSpaceMode};
+use super::orders::{DiskControl, Fail, NoSpaceMode, PowerCut};
 use super::pending::{DirectoryChange, Event, UnlinkedFile};
 use super::report::Report;
 use super::undo::undo;
 
 /// How often a stalled sync reads the orders again.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Returns the offset after the last byte between `from` and `to` that is not zero, or `from`. Stores
 /// preallocate large logs, and truncate them at every start.
@@ -46,11 +46,11 @@ fn end_of_data(file: &fs::File, from: u64, mut to: u64) -> io::Result<u64> {
 #[derive(Debug)]
 pub struct FaultyDisk {
     orders: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<DiskState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct DiskState {
     journal: Journal,
     report: Report,
 }
@@ -61,29 +61,24 @@ impl FaultyDisk {
         ensure!(orders.is_dir(), "expected a directory");
         fs::create_dir_all(data).with_context(|| format!("cannot create {}", data.display()))?;
         let data = std::path::absolute(data).context("no absolute path for the data")?;
-        let mut journal = Journal::open(&data)?;
-        let mut report = Report::read(orders).context("cannot read the report")?;
+
+        let journal = Journal::open(&data)?;
+        let report = Report::read(orders).context("cannot read the report")?;
+        let mut state = DiskState { journal, report };
+
         let cut = DiskControl::read(orders).context("cannot read the orders")?.power_cut;
         warn!("FAULTY DISK: the disk faults of this node are controlled by {}", orders.display());
-        if let Some(cut) = cut.filter(|cut| cut.number > report.power_cuts) {
-            let loss = undo(&mut journal, &data, cut.torn, cut.only_contents)?;
-            report.power_cuts = cut.number;
-            report.lost_bytes += loss.bytes;
-            report.lost_files = loss.files;
-            report.lost_names += loss.names;
-            report.kept_sectors += loss.kept_sectors;
-            report.write(orders).context("cannot write the report")?;
-            warn!(
-                "FAULTY DISK: simulated a power failure; {} bytes and {} names that were not \
-                 synced are lost, {} unsynced sectors had reached the disk",
-                loss.bytes, loss.names, loss.kept_sectors
-            );
+        if let Some(cut) = cut
+            && cut.number > state.report.power_cuts
+        {
+            state.simulate_power_cut(cut, orders, &data)?;
         }
-        Ok(FaultyDisk { orders: orders.to_owned(), state: Mutex::new(State { journal, report }) })
+
+        Ok(FaultyDisk { orders: orders.to_owned(), state: Mutex::new(state) })
     }
 
     /// Reads the orders, and carries out `sync-all`. The caller must not hold the lock on `state`.
-    fn orders(&self) -> io::Result<DiskControl> {
+    fn read_orders(&self) -> io::Result<DiskControl> {
         let orders = DiskControl::read(&self.orders)?;
         if orders.sync_all {
             self.sync_all_once()?;
@@ -92,7 +87,7 @@ impl FaultyDisk {
     }
 
     fn sync_all_once(&self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.report.synced_all {
             return Ok(());
         }
@@ -105,43 +100,41 @@ impl FaultyDisk {
         state.report.write(&self.orders)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder of this lock panics")
-    }
-
-    /// Updates the report.
-    fn count(&self, count: impl FnOnce(&mut Report)) -> io::Result<()> {
-        let mut state = self.state();
-        count(&mut state.report);
+    /// Changes the report and writes it to its file.
+    fn update_report(&self, update: impl FnOnce(&mut Report)) -> io::Result<()> {
+        let mut state = self.state.lock();
+        update(&mut state.report);
         state.report.write(&self.orders)
     }
 
     /// Fails with `ENOSPC` if the disk is full.
-    fn find_space(&self, orders: &DiskControl, grows: bool) -> io::Result<()> {
+    fn check_space(&self, orders: &DiskControl, grows: bool) -> io::Result<()> {
         match orders.full {
             Some(NoSpaceMode::Writes) => {}
             Some(NoSpaceMode::Growth) if grows => {}
             _ => return Ok(()),
         }
-        self.count(|report| report.refused += 1)?;
+        self.update_report(|report| report.refused += 1)?;
         Err(Errno::ENOSPC.into())
     }
 
     /// Writes to an open file and journals the bytes that it overwrites.
     pub fn write(&self, real: &fs::File, inode: u64, bytes: &[u8], at: u64) -> io::Result<()> {
-        let orders = self.orders()?;
+        let orders = self.read_orders()?;
         let end = at + bytes.len() as u64;
-        self.find_space(&orders, end > real.metadata()?.len())?;
+        self.check_space(&orders, end > real.metadata()?.len())?;
         if orders.fail == Some(Fail::Writes) {
-            self.count(|report| report.failed_writes += 1)?;
+            self.update_report(|report| report.failed_writes += 1)?;
             return Err(Errno::EIO.into());
         }
+
         // The lock is held during the write, so that a sync covers all of it or none, and no other
         // write changes the old bytes in between.
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let length = real.metadata()?.len();
         let mut before = vec![0; end.min(length).saturating_sub(at) as usize];
         real.read_exact_at(&mut before, at)?;
+
         let bytes_written = bytes.len() as u64;
         let event = Event::Writes { inode, at, bytes: bytes_written, length, before };
         state.journal.write(event)?;
@@ -150,8 +143,9 @@ impl FaultyDisk {
 
     /// Truncates or extends a file.
     pub fn set_len(&self, real: &fs::File, inode: u64, to: u64) -> io::Result<()> {
-        self.find_space(&self.orders()?, to > real.metadata()?.len())?;
-        let mut state = self.state();
+        self.check_space(&self.read_orders()?, to > real.metadata()?.len())?;
+
+        let mut state = self.state.lock();
         let length = real.metadata()?.len();
         if to < length {
             let mut tail = vec![0; (end_of_data(real, to, length)? - to) as usize];
@@ -161,6 +155,7 @@ impl FaultyDisk {
             let before = Vec::new();
             state.journal.write(Event::Writes { inode, at: to, bytes: 0, length, before })?;
         }
+
         real.set_len(to)
     }
 
@@ -168,7 +163,7 @@ impl FaultyDisk {
         let failed = Event::SyncFailed { inode };
         let upto = self.before_sync(Some(failed), || false)?;
         real()?;
-        self.state().journal.write(Event::Synced { inode, upto })
+        self.state.lock().journal.write(Event::Synced { inode, upto })
     }
 
     pub(crate) fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -176,7 +171,7 @@ impl FaultyDisk {
         let upto = self.before_sync(None, || false)?;
         fs::File::open(dir)?.sync_all()?;
         let dir = std::path::absolute(dir)?;
-        self.state().journal.write(Event::NamesSynced { dir, upto })
+        self.state.lock().journal.write(Event::NamesSynced { dir, upto })
     }
 
     /// Simulates the sync of a file or a directory (`None`) on a journaling file system, which also
@@ -186,7 +181,7 @@ impl FaultyDisk {
     pub fn sync_journal(&self, inode: Option<u64>, is_over: impl Fn() -> bool) -> io::Result<()> {
         let failed = inode.map(|inode| Event::SyncFailed { inode });
         let upto = self.before_sync(failed, is_over)?;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(inode) = inode {
             state.journal.write(Event::Synced { inode, upto })?;
         }
@@ -196,7 +191,7 @@ impl FaultyDisk {
     /// Simulates syncfs(2), which makes all earlier changes durable. Fails like [`Self::sync_journal`].
     pub fn sync_everything(&self, is_over: impl Fn() -> bool) -> io::Result<()> {
         let upto = self.before_sync(None, is_over)?;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.journal.write(Event::WrittenBack { upto })?;
         state.journal.write(Event::JournalSynced { upto })
     }
@@ -204,8 +199,8 @@ impl FaultyDisk {
     /// Simulates the kernel's periodic writeback of all directory changes and of the bytes written
     /// before event `old`. Returns the number of the next event.
     pub fn write_back(&self, old: u64) -> io::Result<u64> {
-        let is_busy = self.orders()?.stall_syncs;
-        let mut state = self.state();
+        let is_busy = self.read_orders()?.stall_syncs;
+        let mut state = self.state.lock();
         let upto = state.journal.next();
         if !is_busy && !state.journal.pending().is_empty() {
             state.journal.write(Event::WrittenBack { upto: old })?;
@@ -217,40 +212,56 @@ impl FaultyDisk {
     /// Stalls, delays or fails a sync as ordered. Returns the first event that the sync need not
     /// cover.
     fn before_sync(&self, failed: Option<Event>, is_over: impl Fn() -> bool) -> io::Result<u64> {
-        let mut orders = self.orders()?;
-        if orders.stall_syncs {
-            self.count(|report| report.stalled_syncs += 1)?;
-        }
-        while orders.stall_syncs {
-            let mut state = self.state();
-            let unsynced = state.journal.pending().bytes();
-            if state.report.unsynced_bytes != unsynced {
-                state.report.unsynced_bytes = unsynced;
-                state.report.write(&self.orders)?;
-            }
-            drop(state);
-            if is_over() {
-                return Err(Errno::EINTR.into());
-            }
-            thread::sleep(LOOK);
-            orders = self.orders()?;
-        }
+        let orders = self.wait_while_stalled(is_over)?;
+
         let delay = orders.sync_delay();
         if !delay.is_zero() {
             thread::sleep(delay);
-            self.count(|report| {
+            self.update_report(|report| {
                 report.late_syncs += 1;
                 report.late_ms += delay.as_millis() as u64;
             })?;
         }
+
         if orders.fail == Some(Fail::Syncs) {
-            self.count(|report| report.failed_syncs += 1)?;
+            self.update_report(|report| report.failed_syncs += 1)?;
             if let Some(failed) = failed {
-                self.state().journal.write(failed)?;
+                self.state.lock().journal.write(failed)?;
             }
             return Err(Errno::EIO.into());
         }
-        Ok(self.state().journal.next())
+
+        Ok(self.state.lock().journal.next())
+    }
+
+    /// Blocks while the orders stall syncs, and returns the first orders that do not. Fails with
+    /// `EINTR` if `is_over` returns true before that.
+    fn wait_while_stalled(&self, is_over: impl Fn() -> bool) -> io::Result<DiskControl> {
+        let mut orders = self.read_orders()?;
+        if orders.stall_syncs {
+            self.update_report(|report| report.stalled_syncs += 1)?;
+        }
+
+        while orders.stall_syncs {
+            self.report_unsynced_bytes()?;
+            if is_over() {
+                return Err(Errno::EINTR.into());
+            }
+            thread::sleep(POLL_INTERVAL);
+            orders = self.read_orders()?;
+        }
+        Ok(orders)
+    }
+
+    /// Writes the number of unsynced bytes to the report, if it has changed.
+    fn report_unsynced_bytes(&self) -> io::Result<()> {
+        let mut state = self.state.lock();
+        let unsynced = state.journal.pending().bytes();
+        if state.report.unsynced_bytes != unsynced {
+            state.report.unsynced_bytes = unsynced;
+            state.report.write(&self.orders)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn create(&self, path: &Path) -> io::Result<fs::File> {
@@ -262,45 +273,71 @@ impl FaultyDisk {
 
     /// Creates a file, directory or link with `make`.
     pub fn add<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-        self.find_space(&self.orders()?, true)?;
+        self.check_space(&self.read_orders()?, true)?;
         let path = std::path::absolute(path)?;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.journal.write(Event::Names(DirectoryChange::Created { path: path.clone() }))?;
         make(&path)
     }
 
     /// Renames a file or directory, and keeps what it replaces so that it can be restored.
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (std::path::absolute(from)?, std::path::absolute(to)?);
-        let mut state = self.state();
+        let from = std::path::absolute(from)?;
+        let to = std::path::absolute(to)?;
+
+        let mut state = self.state.lock();
         let replaced = state.keep(&to)?;
-        let naming = DirectoryChange::Renamed { from: from.clone(), to: to.clone(), replaced };
-        state.journal.write(Event::Names(naming))?;
+        let change = DirectoryChange::Renamed { from: from.clone(), to: to.clone(), replaced };
+        state.journal.write(Event::Names(change))?;
+
         if let Some(kept) = replaced {
-            let kept = state.journal.path_of(kept);
-            match fs::symlink_metadata(&to)?.is_dir() {
+            let kept_path = state.journal.path_of(kept);
+            if fs::symlink_metadata(&to)?.is_dir() {
                 // A directory cannot be hard-linked.
-                true => fs::rename(&to, kept)?,
-                false => fs::hard_link(&to, kept)?,
+                fs::rename(&to, kept_path)?;
+            } else {
+                fs::hard_link(&to, kept_path)?;
             }
         }
+
         fs::rename(from, to)
     }
 
     /// Removes a file or an empty directory.
     pub fn remove(&self, path: &Path) -> io::Result<()> {
         let path = std::path::absolute(path)?;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(kept) = state.keep(&path)? else {
             return Err(io::ErrorKind::NotFound.into());
         };
-        let naming = DirectoryChange::Removed { path: path.clone(), kept };
-        state.journal.write(Event::Names(naming))?;
+
+        let change = DirectoryChange::Removed { path: path.clone(), kept };
+        state.journal.write(Event::Names(change))?;
         fs::rename(path, state.journal.path_of(kept))
     }
 }
 
-impl State {
+impl DiskState {
+    /// Undoes the changes that are not durable, and adds the loss to the report.
+    fn simulate_power_cut(&mut self, cut: PowerCut, orders: &Path, data: &Path) -> Result<()> {
+        let loss = undo(&mut self.journal, data, cut.torn, cut.only_contents)?;
+
+        let report = &mut self.report;
+        report.power_cuts = cut.number;
+        report.lost_bytes += loss.bytes;
+        report.lost_files = loss.files;
+        report.lost_names += loss.names;
+        report.kept_sectors += loss.kept_sectors;
+        report.write(orders).context("cannot write the report")?;
+
+        warn!(
+            "FAULTY DISK: simulated a power failure; {} bytes and {} names that were not synced \
+             are lost, {} unsynced sectors had reached the disk",
+            loss.bytes, loss.names, loss.kept_sectors
+        );
+        Ok(())
+    }
+
     /// Reserves a number under which the file at `path`, if any, is kept for the undo.
     fn keep(&self, path: &Path) -> io::Result<Option<UnlinkedFile>> {
         match fs::symlink_metadata(path) {

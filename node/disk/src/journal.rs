@@ -51,26 +51,25 @@ pub fn kept_in(data: &Path) -> PathBuf {
 
 impl Journal {
     pub(super) fn open(data: &Path) -> Result<Journal> {
-        let (path, kept) = (path_in(data), kept_in(data));
+        let kept = kept_in(data);
         fs::create_dir_all(&kept).with_context(|| format!("cannot create {}", kept.display()))?;
+
+        let path = path_in(data);
         let context = || format!("cannot open {}", path.display());
-        let mut options = fs::File::options();
-        options.read(true).write(true).create(true).truncate(false);
-        let file = options.open(&path).with_context(context)?;
-        let file = Flock::lock(file, FlockArg::LockExclusiveNonblock)
-            .map_err(|(_, errno)| io::Error::from(errno))
-            .with_context(context)?;
+        let file = open_locked(&path).with_context(context)?;
         let bytes = fs::read(&path).with_context(context)?;
         let mut journal =
             Journal { file, kept, end: HEADER, next: 1, next_kept: 1, pending: Pending::default() };
+
+        let expected_header = [&MAGIC[..], &VERSION.to_le_bytes()].concat();
         if bytes.is_empty() {
-            let header = [&MAGIC[..], &VERSION.to_le_bytes()].concat();
-            journal.file.write_all_at(&header, 0).with_context(context)?;
+            journal.file.write_all_at(&expected_header, 0).with_context(context)?;
             return Ok(journal);
         }
+
         let header = bytes.get(..HEADER as usize).unwrap_or(&bytes);
         ensure!(
-            header == [&MAGIC[..], &VERSION.to_le_bytes()].concat(),
+            header == expected_header,
             "{}: expected an undo journal of version {VERSION}, got {header:?}",
             path.display()
         );
@@ -82,11 +81,11 @@ impl Journal {
     /// never happened.
     fn replay(&mut self, bytes: &[u8]) {
         let mut rest = &bytes[HEADER as usize..];
-        while let Some((number, event, size)) = parse(rest) {
+        while let Some(StoredEvent { number, event, size }) = parse(rest) {
             rest = &rest[size..];
             self.end += size as u64;
             self.next = number;
-            self.take(event);
+            self.apply(event);
         }
     }
 
@@ -109,22 +108,19 @@ impl Journal {
 
     /// Appends an event and applies it to the pending changes.
     pub(super) fn write(&mut self, event: Event) -> io::Result<()> {
-        let back = matches!(event, Event::WrittenBack { .. });
-        let body = postcard::to_allocvec(&(self.next, &event)).expect("plain data encodes");
-        let mut frame = Vec::with_capacity(8 + body.len());
-        frame.extend_from_slice(&(body.len() as u32).to_le_bytes());
-        frame.extend_from_slice(&crc32c::crc32c(&body).to_le_bytes());
-        frame.extend_from_slice(&body);
+        let frame = encode(self.next, &event);
         self.file.write_all_at(&frame, self.end)?;
         self.end += frame.len() as u64;
-        let gone = self.take(event);
-        for kept in gone {
+
+        let is_write_back = matches!(event, Event::WrittenBack { .. });
+        for kept in self.apply(event) {
             // An earlier process may have removed it just before it was killed.
             forget(&self.path_of(kept))?;
         }
+
         if self.pending.is_empty() {
             self.clear()
-        } else if self.end > WRITE_BACK_AT && !back {
+        } else if self.end > WRITE_BACK_AT && !is_write_back {
             self.write(Event::WrittenBack { upto: self.next })
         } else {
             Ok(())
@@ -146,18 +142,30 @@ impl Journal {
         self.file.set_len(HEADER)
     }
 
-    fn take(&mut self, event: Event) -> Vec<UnlinkedFile> {
-        if let Event::Names(naming) = &event
-            && let Some(kept) = naming.kept()
+    /// Gives an event the next number and applies it. Returns the kept files that can now be
+    /// deleted.
+    fn apply(&mut self, event: Event) -> Vec<UnlinkedFile> {
+        if let Event::Names(change) = &event
+            && let Some(kept) = change.kept()
         {
             self.next_kept = self.next_kept.max(kept.number + 1);
         }
+
         let number = self.next;
         self.next += 1;
-        self.pending.take(number, event)
+        self.pending.apply(number, event)
     }
 }
 
+/// Opens or creates a file. Fails if it is locked already.
+fn open_locked(path: &Path) -> io::Result<Flock<fs::File>> {
+    let mut options = fs::File::options();
+    options.read(true).write(true).create(true).truncate(false);
+    let file = options.open(path)?;
+    Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| io::Error::from(errno))
+}
+
+/// Deletes a kept file or directory, if it still exists.
 fn forget(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => fs::remove_dir(path),
@@ -167,12 +175,34 @@ fn forget(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Parses the first event, with its number and size. `None` at the end or if it is incomplete.
-fn parse(bytes: &[u8]) -> Option<(u64, Event, usize)> {
-    let (head, rest) = bytes.split_first_chunk::<8>()?;
-    let number = |at: usize| u32::from_le_bytes(head[at..at + 4].try_into().expect("four bytes"));
-    let body = rest.get(..number(0) as usize)?;
-    (crc32c::crc32c(body) == number(4)).then_some(())?;
+/// An event that was read from the journal.
+struct StoredEvent {
+    number: u64,
+    event: Event,
+    /// The bytes that it takes in the file.
+    size: usize,
+}
+
+/// Encodes an event with its length and checksum.
+fn encode(number: u64, event: &Event) -> Vec<u8> {
+    let body = postcard::to_allocvec(&(number, event)).expect("plain data encodes");
+
+    let mut frame = Vec::with_capacity(8 + body.len());
+    frame.extend_from_slice(&(body.len() as u32).to_le_bytes());
+    frame.extend_from_slice(&crc32c::crc32c(&body).to_le_bytes());
+    frame.extend_from_slice(&body);
+    frame
+}
+
+/// Parses the first event. `None` at the end or if it is incomplete.
+fn parse(bytes: &[u8]) -> Option<StoredEvent> {
+    let (length, rest) = bytes.split_first_chunk::<4>()?;
+    let (checksum, rest) = rest.split_first_chunk::<4>()?;
+    let body = rest.get(..u32::from_le_bytes(*length) as usize)?;
+    if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+
     let (number, event) = postcard::from_bytes(body).ok()?;
-    Some((number, event, 8 + body.len()))
+    Some(StoredEvent { number, event, size: 8 + body.len() })
 }

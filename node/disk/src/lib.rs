@@ -24,6 +24,7 @@ use anyhow::{Context, Result, ensure};
 
 mod faulty;
 mod journal;
+mod json_file;
 mod orders;
 mod pending;
 mod report;
@@ -73,13 +74,13 @@ impl Disk {
     pub fn create(&self, path: &Path) -> io::Result<File> {
         match &self.0 {
             None => open_options().create(true).truncate(true).open(path).map(File::from),
-            Some(faulty) => self.watched(faulty.create(path)?),
+            Some(faulty) => self.wrap(faulty.create(path)?),
         }
     }
 
     /// Opens an existing file for reading and writing.
     pub fn open(&self, path: &Path) -> io::Result<File> {
-        self.watched(open_options().open(path)?)
+        self.wrap(open_options().open(path)?)
     }
 
     /// Renames a file within its directory, replacing any file with the new name.
@@ -110,17 +111,20 @@ impl Disk {
     pub fn replace(&self, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
         let unfinished: PathBuf = path.with_extension("tmp");
         let file = self.create(&unfinished)?;
+
         let mut at = 0;
         for part in parts {
             file.write_all_at(part, at)?;
             at += part.len() as u64;
         }
         file.sync_all()?;
+
         self.rename(&unfinished, path)?;
         self.sync_dir(parent(path))
     }
 
-    fn watched(&self, real: fs::File) -> io::Result<File> {
+    /// Wraps an open file, so that the faults of this disk apply to it.
+    fn wrap(&self, real: fs::File) -> io::Result<File> {
         let faulty = match &self.0 {
             None => None,
             Some(faulty) => Some((Arc::clone(faulty), real.metadata()?.ino())),

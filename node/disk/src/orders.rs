@@ -8,12 +8,13 @@
 //!  "sync-delay-ms":20,"stall-syncs":true}
 //! ```
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
+
+use super::json_file;
 
 const VERSION: u32 = 1;
 
@@ -95,27 +96,14 @@ impl DiskControl {
     /// Fails with `InvalidData` if the file is malformed or has another version.
     pub(super) fn read(dir: &Path) -> io::Result<DiskControl> {
         let path = path_in(dir);
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(DiskControl::default());
-            }
-            Err(error) => return Err(error),
-        };
-        let refuse = |why: String| {
-            io::Error::new(io::ErrorKind::InvalidData, format!("{}: {why}", path.display()))
-        };
-        let orders: DiskControl =
-            serde_json::from_slice(&bytes).map_err(|error| refuse(error.to_string()))?;
-        if orders.version != VERSION {
-            return Err(refuse(format!("expected version {VERSION}, got {}", orders.version)));
-        }
+        let orders: DiskControl = json_file::read_or_default(&path)?;
+        json_file::check_version(&path, VERSION, orders.version)?;
+
         if orders.sync_delay() > SYNC_DELAY_MAX {
             let most = SYNC_DELAY_MAX.as_millis();
-            return Err(refuse(format!(
-                "sync-delay-ms: expected at most {most}, got {}",
-                orders.sync_delay_ms
-            )));
+            let why =
+                format!("sync-delay-ms: expected at most {most}, got {}", orders.sync_delay_ms);
+            return Err(json_file::invalid_data(&path, &why));
         }
         Ok(orders)
     }
@@ -127,6 +115,8 @@ fn path_in(dir: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

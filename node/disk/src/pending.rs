@@ -3,7 +3,7 @@
 //! This is a pure function of the journal's events, so the next process computes the same result.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -64,11 +64,10 @@ pub(super) struct UnlinkedFile {
 }
 
 impl DirectoryChange {
-    fn is_in(&self, dir: &std::path::Path) -> bool {
-        let (DirectoryChange::Created { path } | DirectoryChange::Removed { path, .. }) = self
-        else {
-            let DirectoryChange::Renamed { to, .. } = self else { return false };
-            return super::parent(to) == dir;
+    fn is_in(&self, dir: &Path) -> bool {
+        let path = match self {
+            DirectoryChange::Created { path } | DirectoryChange::Removed { path, .. } => path,
+            DirectoryChange::Renamed { to, .. } => to,
         };
         super::parent(path) == dir
     }
@@ -101,6 +100,17 @@ pub(super) enum Undo {
     Names(DirectoryChange),
 }
 
+impl Undo {
+    /// The file whose bytes or length it restores; `None` for a directory change.
+    pub(super) fn inode(&self) -> Option<u64> {
+        match self {
+            Undo::Bytes(bytes) => Some(bytes.inode),
+            Undo::Length { inode, .. } | Undo::Cut { inode, .. } => Some(*inode),
+            Undo::Names(_) => None,
+        }
+    }
+}
+
 /// The overwritten bytes of one page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Bytes {
@@ -115,6 +125,7 @@ pub(super) struct Bytes {
 }
 
 impl Bytes {
+    /// The inode and the number of the page in it.
     fn page(&self) -> (u64, u64) {
         (self.inode, self.at / PAGE)
     }
@@ -145,110 +156,122 @@ impl Pending {
     }
 
     /// Applies an event. Returns the kept files that can now be deleted.
-    pub(super) fn take(&mut self, number: u64, event: Event) -> Vec<UnlinkedFile> {
+    pub(super) fn apply(&mut self, number: u64, event: Event) -> Vec<UnlinkedFile> {
         match event {
+            // Changes that a power failure would undo.
             Event::Writes { inode, at, bytes, length, before } => {
-                self.writes(number, inode, at, bytes, length, &before);
-                Vec::new()
-            }
-            Event::Synced { inode, upto } => {
-                self.synced(inode, upto);
-                Vec::new()
-            }
-            Event::SyncFailed { inode } => {
-                for (_, undo) in &mut self.undo {
-                    if let Undo::Bytes(bytes) = undo
-                        && bytes.inode == inode
-                    {
-                        bytes.clean = true;
-                    }
-                }
-                Vec::new()
-            }
-            Event::Names(naming) => {
-                self.undo.push((number, Undo::Names(naming)));
-                Vec::new()
+                self.add_write(number, inode, at, bytes, length, &before);
             }
             Event::Cuts { inode, length, to, tail } => {
                 self.undo.push((number, Undo::Cut { inode, length, to, tail }));
-                Vec::new()
             }
+            Event::Names(change) => self.undo.push((number, Undo::Names(change))),
+
+            // Syncs of one file.
+            Event::Synced { inode, upto } => self.sync_file(inode, upto),
+            Event::SyncFailed { inode } => self.mark_clean(inode),
+
+            // Syncs that include directory changes. Only they can make a kept file unreachable.
             Event::NamesSynced { dir, upto } => {
-                self.names_synced(|number, naming| number < upto && naming.is_in(&dir))
+                return self.sync_names(|number, change| number < upto && change.is_in(&dir));
             }
             Event::JournalSynced { upto } => {
-                self.undo
-                    .retain(|(number, undo)| *number >= upto || !matches!(undo, Undo::Cut { .. }));
-                self.names_synced(|number, _| number < upto)
+                self.sync_truncations(upto);
+                return self.sync_names(|number, _| number < upto);
             }
             Event::WrittenBack { upto } => {
-                self.undo.retain(|(number, undo)| match undo {
-                    _ if *number >= upto => true,
-                    Undo::Bytes(bytes) => bytes.clean,
-                    Undo::Length { .. } | Undo::Cut { .. } => false,
-                    Undo::Names(_) => true,
-                });
-                self.names_synced(|number, _| number < upto)
+                self.write_back(upto);
+                return self.sync_names(|number, _| number < upto);
             }
         }
+        Vec::new()
     }
 
-    fn writes(&mut self, number: u64, inode: u64, at: u64, bytes: u64, length: u64, old: &[u8]) {
+    /// Adds the undo actions of a write: one for the old `length` if the file grows, and one for
+    /// each page. `old` are the overwritten bytes.
+    fn add_write(&mut self, number: u64, inode: u64, at: u64, bytes: u64, length: u64, old: &[u8]) {
         let end = at + bytes;
         if end > length {
             self.undo.push((number, Undo::Length { inode, length }));
         }
+
+        // `old` is shorter than the write if that goes beyond the end of the file.
+        let index_in_old = |offset: u64| old.len().min((offset - at) as usize);
         let mut from = at;
         while from < end {
             let to = end.min((from / PAGE + 1) * PAGE);
-            let old_at = |place: u64| old.len().min((place - at) as usize);
-            let before = old[old_at(from)..old_at(to)].to_vec();
-            let bytes = Bytes { inode, at: from, bytes: to - from, before, clean: false };
-            self.undo.push((number, Undo::Bytes(bytes)));
+            let before = old[index_in_old(from)..index_in_old(to)].to_vec();
+            let part = Bytes { inode, at: from, bytes: to - from, before, clean: false };
+            self.undo.push((number, Undo::Bytes(part)));
             from = to;
         }
     }
 
-    fn synced(&mut self, inode: u64, upto: u64) {
-        let written: BTreeSet<(u64, u64)> = self
-            .undo
-            .iter()
-            .filter_map(|(number, undo)| match undo {
-                Undo::Bytes(bytes) if bytes.inode == inode && !bytes.clean && *number < upto => {
-                    Some(bytes.page())
-                }
-                _ => None,
-            })
-            .collect();
-        self.undo.retain(|(number, undo)| match undo {
-            Undo::Bytes(bytes) => *number >= upto || !written.contains(&bytes.page()),
-            Undo::Length { inode: other, .. } | Undo::Cut { inode: other, .. } => {
-                *number >= upto || *other != inode
+    /// Drops the changes of a file before event `upto`, except in pages that are marked as clean.
+    fn sync_file(&mut self, inode: u64, upto: u64) {
+        // A dirty page is written whole, which also saves what a failed sync has left in it.
+        let mut dirty_pages = BTreeSet::new();
+        for (number, undo) in &self.undo {
+            if let Undo::Bytes(bytes) = undo
+                && bytes.inode == inode
+                && !bytes.clean
+                && *number < upto
+            {
+                dirty_pages.insert(bytes.page());
             }
+        }
+
+        self.undo.retain(|(number, undo)| match undo {
+            _ if *number >= upto => true,
+            Undo::Bytes(bytes) => !dirty_pages.contains(&bytes.page()),
+            Undo::Length { inode: other, .. } | Undo::Cut { inode: other, .. } => *other != inode,
+            Undo::Names(_) => true,
+        });
+    }
+
+    /// Marks the pages of a file as clean without making them durable, as a failed sync does.
+    fn mark_clean(&mut self, inode: u64) {
+        for (_, undo) in &mut self.undo {
+            if let Undo::Bytes(bytes) = undo
+                && bytes.inode == inode
+            {
+                bytes.clean = true;
+            }
+        }
+    }
+
+    /// Drops the truncations before event `upto`.
+    fn sync_truncations(&mut self, upto: u64) {
+        self.undo.retain(|(number, undo)| *number >= upto || !matches!(undo, Undo::Cut { .. }));
+    }
+
+    /// Drops the changes of all files before event `upto`, except bytes that are marked as clean.
+    fn write_back(&mut self, upto: u64) {
+        self.undo.retain(|(number, undo)| match undo {
+            _ if *number >= upto => true,
+            Undo::Bytes(bytes) => bytes.clean,
+            Undo::Length { .. } | Undo::Cut { .. } => false,
             Undo::Names(_) => true,
         });
     }
 
     /// Drops the durable directory changes, and the files that they make unreachable.
-    fn names_synced(
+    fn sync_names(
         &mut self,
-        on_disk: impl Fn(u64, &DirectoryChange) -> bool,
+        is_durable: impl Fn(u64, &DirectoryChange) -> bool,
     ) -> Vec<UnlinkedFile> {
         let mut gone = Vec::new();
         self.undo.retain(|(number, undo)| match undo {
-            Undo::Names(naming) if on_disk(*number, naming) => {
-                gone.extend(naming.kept());
+            Undo::Names(change) if is_durable(*number, change) => {
+                gone.extend(change.kept());
                 false
             }
             _ => true,
         });
-        // Their inode numbers can be reused.
-        let forgotten = |inode: u64| gone.iter().any(|kept| kept.inode == inode);
-        self.undo.retain(|(_, undo)| match undo {
-            Undo::Bytes(bytes) => !forgotten(bytes.inode),
-            Undo::Length { inode, .. } | Undo::Cut { inode, .. } => !forgotten(*inode),
-            Undo::Names(_) => true,
-        });
+
+        // Forget the changes of these files, because their inode numbers can be reused.
+        let is_gone = |inode: u64| gone.iter().any(|kept| kept.inode == inode);
+        self.undo.retain(|(_, undo)| !undo.inode().is_some_and(is_gone));
         gone
     }
 }

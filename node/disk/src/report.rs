@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::json_file;
+
 const VERSION: u32 = 1;
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
@@ -65,19 +67,8 @@ impl Report {
     /// another version.
     pub(super) fn read(dir: &Path) -> io::Result<Report> {
         let path = path_in(dir);
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Report::default()),
-            Err(error) => return Err(error),
-        };
-        let refuse = |why: String| {
-            io::Error::new(io::ErrorKind::InvalidData, format!("{}: {why}", path.display()))
-        };
-        let report: Report =
-            serde_json::from_slice(&bytes).map_err(|error| refuse(error.to_string()))?;
-        if report.version != VERSION {
-            return Err(refuse(format!("expected version {VERSION}, got {}", report.version)));
-        }
+        let report: Report = json_file::read_or_default(&path)?;
+        json_file::check_version(&path, VERSION, report.version)?;
         Ok(report)
     }
 

@@ -16,7 +16,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
 use super::journal::Journal;
-use super::pending::{Bytes, DirectoryChange, Undo};
+use super::pending::{Bytes, DirectoryChange, Pending, Undo};
 
 /// A drive writes a sector atomically.
 const SECTOR: u64 = 512;
@@ -41,47 +41,21 @@ pub(super) fn undo(
     torn: Option<u64>,
     only_contents: bool,
 ) -> Result<Loss> {
-    let mut wanted = BTreeSet::new();
-    let mut names = 0;
-    for undo in journal.pending().all() {
-        match undo {
-            Undo::Bytes(bytes) => drop(wanted.insert(bytes.inode)),
-            Undo::Length { inode, .. } | Undo::Cut { inode, .. } => drop(wanted.insert(*inode)),
-            Undo::Names(_) => names += 1,
-        }
-    }
+    let inodes: BTreeSet<u64> = journal.pending().all().filter_map(Undo::inode).collect();
     let mut paths = BTreeMap::new();
-    find(data, &wanted, &mut paths)
+    find(data, &inodes, &mut paths)
         .with_context(|| format!("cannot look through {}", data.display()))?;
+    let files = open_all(&paths)?;
 
-    let mut files = BTreeMap::new();
-    for (inode, path) in &paths {
-        let file = fs::File::options().read(true).write(true).open(path);
-        files.insert(*inode, file.with_context(|| format!("cannot open {}", path.display()))?);
-    }
-
-    let chance = torn.map(Xoshiro256PlusPlus::seed_from_u64);
-    let mut power_cut = PowerCut {
-        files,
-        chance,
-        only_contents,
-        names,
-        on_disk: 0,
-        settled: BTreeSet::new(),
-        changed: BTreeSet::new(),
-        loss: Loss::default(),
-    };
-    if let Some(chance) = &mut power_cut.chance {
-        power_cut.on_disk = if only_contents { names } else { chance.random_range(0..=names) };
-    }
+    let mut rollback = Rollback::new(journal.pending(), files, torn, only_contents);
     for undo in journal.pending().all().rev() {
-        power_cut.undo(undo, journal).context("cannot undo what was not synced")?;
+        rollback.undo(undo, journal).context("cannot undo what was not synced")?;
     }
     journal.forget_kept().context("cannot remove files without a name")?;
     journal.clear().context("cannot clear the undo journal")?;
 
-    let changed = power_cut.changed.iter().filter_map(|inode| paths[inode].strip_prefix(data).ok());
-    Ok(Loss { files: changed.map(|path| path.display().to_string()).collect(), ..power_cut.loss })
+    let changed = rollback.changed.iter().filter_map(|inode| paths[inode].strip_prefix(data).ok());
+    Ok(Loss { files: changed.map(|path| path.display().to_string()).collect(), ..rollback.loss })
 }
 
 /// Finds the files with these inode numbers, searching recursively.
@@ -98,38 +72,83 @@ fn find(dir: &Path, wanted: &BTreeSet<u64>, files: &mut BTreeMap<u64, PathBuf>) 
     Ok(())
 }
 
-struct PowerCut {
+/// Opens the files for reading and writing. Both maps are by inode.
+fn open_all(paths: &BTreeMap<u64, PathBuf>) -> Result<BTreeMap<u64, fs::File>> {
+    let mut files = BTreeMap::new();
+    for (inode, path) in paths {
+        let file = fs::File::options().read(true).write(true).open(path);
+        files.insert(*inode, file.with_context(|| format!("cannot open {}", path.display()))?);
+    }
+    Ok(files)
+}
+
+/// A part of a file that reaches the disk atomically.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum FilePart {
+    Sector { inode: u64, number: u64 },
+    Length { inode: u64 },
+}
+
+/// Visits the pending changes, newest first, and undoes those that do not survive.
+struct Rollback {
+    /// By inode.
     files: BTreeMap<u64, fs::File>,
     /// Selects the changes that survive; `None` if none do.
-    chance: Option<Xoshiro256PlusPlus>,
+    rng: Option<Xoshiro256PlusPlus>,
     /// Whether all names and lengths survive.
     only_contents: bool,
-    /// The number of directory changes that are left to visit, and of those that survive.
-    names: u64,
-    on_disk: u64,
-    /// The sectors of which a write survives, and so all earlier ones. Sector `u64::MAX` is a
-    /// file's length.
-    settled: BTreeSet<(u64, u64)>,
+    /// The number of directory changes that are left to visit.
+    names_left: u64,
+    /// The number of directory changes that survive. They are the oldest ones.
+    names_on_disk: u64,
+    /// The parts of which a write survives, and so all earlier ones.
+    settled: BTreeSet<FilePart>,
     /// The inodes whose bytes were changed back.
     changed: BTreeSet<u64>,
     loss: Loss,
 }
 
-impl PowerCut {
+impl Rollback {
+    fn new(
+        pending: &Pending,
+        files: BTreeMap<u64, fs::File>,
+        torn: Option<u64>,
+        only_contents: bool,
+    ) -> Self {
+        let mut rng = torn.map(Xoshiro256PlusPlus::seed_from_u64);
+        let names = pending.all().filter(|undo| matches!(undo, Undo::Names(_))).count() as u64;
+        let names_on_disk: u64 = match &mut rng {
+            None => 0,
+            Some(_) if only_contents => names,
+            Some(rng) => rng.random_range(0..=names),
+        };
+
+        Rollback {
+            files,
+            rng,
+            only_contents,
+            names_left: names,
+            names_on_disk,
+            settled: BTreeSet::new(),
+            changed: BTreeSet::new(),
+            loss: Loss::default(),
+        }
+    }
+
+    /// Undoes one change, unless it survives.
     fn undo(&mut self, undo: &Undo, journal: &Journal) -> io::Result<()> {
         match undo {
-            Undo::Bytes(bytes) => self.bytes(bytes),
+            Undo::Bytes(bytes) => self.undo_write(bytes)?,
             Undo::Length { inode, length } => {
-                if !self.is_on_disk((*inode, u64::MAX))
+                if !self.survives(FilePart::Length { inode: *inode })
                     && let Some(file) = self.files.get(inode)
                     && file.metadata()?.len() > *length
                 {
                     file.set_len(*length)?;
                 }
-                Ok(())
             }
             Undo::Cut { inode, length, to, tail } => {
-                if !self.is_on_disk((*inode, u64::MAX))
+                if !self.survives(FilePart::Length { inode: *inode })
                     && let Some(file) = self.files.get(inode)
                 {
                     file.set_len(*length)?;
@@ -137,47 +156,65 @@ impl PowerCut {
                     self.loss.bytes += length - to;
                     self.changed.insert(*inode);
                 }
-                Ok(())
             }
-            Undo::Names(naming) => {
-                self.names -= 1;
-                if self.names >= self.on_disk {
+            Undo::Names(change) => {
+                self.names_left -= 1;
+                if self.names_left >= self.names_on_disk {
                     self.loss.names += 1;
-                    names(naming, journal)?;
+                    undo_directory_change(change, journal)?;
                 }
-                Ok(())
             }
         }
+        Ok(())
     }
 
-    /// Whether a write survives. Must be called once per write, newest first.
-    fn is_on_disk(&mut self, sector: (u64, u64)) -> bool {
-        if self.settled.contains(&sector) || (self.only_contents && sector.1 == u64::MAX) {
+    /// Decides whether a write to this part survives. Must be called once per write, newest first.
+    fn survives(&mut self, part: FilePart) -> bool {
+        let is_length = matches!(part, FilePart::Length { .. });
+        if self.settled.contains(&part) || (self.only_contents && is_length) {
             return true;
         }
-        let on_disk = self.chance.as_mut().is_some_and(|chance| chance.random_range(0..2) == 0);
-        if on_disk {
-            self.settled.insert(sector);
+
+        let survives = self.rng.as_mut().is_some_and(|rng| rng.random_range(0..2) == 0);
+        if survives {
+            self.settled.insert(part);
         }
-        on_disk
+        survives
     }
 
-    fn bytes(&mut self, bytes: &Bytes) -> io::Result<()> {
-        let (inode, end) = (bytes.inode, bytes.at + bytes.bytes);
-        let mut from = bytes.at;
+    /// Restores the old bytes in each sector in which the write does not survive.
+    fn undo_write(&mut self, write: &Bytes) -> io::Result<()> {
+        let end = write.at + write.bytes;
+        let mut from = write.at;
         while from < end {
-            let sector = from / SECTOR;
-            let to = end.min((sector + 1) * SECTOR);
-            let settled = self.settled.contains(&(inode, sector));
-            if self.is_on_disk((inode, sector)) {
-                self.loss.kept_sectors += u64::from(!settled);
-            } else if let Some(file) = self.files.get(&inode) {
-                let old = |place: u64| bytes.before.len().min((place - bytes.at) as usize);
-                let lost = put_back(file, from, to, &bytes.before[old(from)..old(to)])?;
-                self.loss.bytes += lost;
-                self.changed.extend((lost > 0).then_some(inode));
-            }
+            let number = from / SECTOR;
+            let to = end.min((number + 1) * SECTOR);
+            self.undo_sector(write, from, to)?;
             from = to;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::undo_write`], for the offsets `from..to`, which lie in one sector.
+    fn undo_sector(&mut self, write: &Bytes, from: u64, to: u64) -> io::Result<()> {
+        let sector = FilePart::Sector { inode: write.inode, number: from / SECTOR };
+        let was_settled = self.settled.contains(&sector);
+        if self.survives(sector) {
+            if !was_settled {
+                self.loss.kept_sectors += 1;
+            }
+            return Ok(());
+        }
+
+        let Some(file) = self.files.get(&write.inode) else { return Ok(()) };
+        // `before` is shorter than the write if that went beyond the end of the file.
+        let index_in_before = |offset: u64| write.before.len().min((offset - write.at) as usize);
+        let before = &write.before[index_in_before(from)..index_in_before(to)];
+        let lost = put_back(file, from, to, before)?;
+
+        self.loss.bytes += lost;
+        if lost > 0 {
+            self.changed.insert(write.inode);
         }
         Ok(())
     }
@@ -190,6 +227,7 @@ fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u6
     let size = to.min(length).saturating_sub(from) as usize;
     let mut now = vec![0; size];
     file.read_exact_at(&mut now, from)?;
+
     let mut old = before.to_vec();
     old.resize(size, 0);
     let different = now.iter().zip(&old).filter(|(now, old)| now != old).count();
@@ -200,8 +238,8 @@ fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u6
 }
 
 /// Undoes a directory change, which the process may have only partly made.
-fn names(naming: &DirectoryChange, journal: &Journal) -> io::Result<()> {
-    match naming {
+fn undo_directory_change(change: &DirectoryChange, journal: &Journal) -> io::Result<()> {
+    match change {
         DirectoryChange::Created { path } if path.is_dir() && !path.is_symlink() => {
             fs::remove_dir(path)
         }

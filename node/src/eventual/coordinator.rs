@@ -26,14 +26,14 @@ use crate::types::Now;
 /// A request that waits for answers. It stays after its reply, for read repair and hints.
 #[derive(Debug)]
 pub(super) struct Pending {
-    call: Call,
+    request: CoordinatedRequest,
     quorum: Quorum,
     phase: Phase,
 }
 
 /// What stays the same through all phases.
 #[derive(Debug)]
-struct Call {
+struct CoordinatedRequest {
     /// `None` after the reply.
     client: Option<RequestId>,
     key: Arc<str>,
@@ -45,38 +45,51 @@ struct Call {
 
 #[derive(Debug)]
 enum Phase {
-    Read { then: Operation, found: Vec<(Place, Option<Arc<Record>>)> },
+    /// `found` holds the record of each node that has answered.
+    Read {
+        then: Operation,
+        found: Vec<(Place, Option<Arc<Record>>)>,
+    },
     Write,
-    Store { record: Arc<Record>, answer: Answer },
+    /// The client gets `answer` when enough nodes have stored the record.
+    Store {
+        record: Arc<Record>,
+        answer: Answer,
+    },
 }
 
-impl Call {
+impl Pending {
+    /// Whether its deadline has passed, or none of the nodes that it awaits is up.
+    fn is_over(&self, now: Now, up: NodeSet) -> bool {
+        let awaited = self.quorum.awaited();
+        self.request.deadline <= now || awaited.minus(up) == awaited
+    }
+}
+
+impl CoordinatedRequest {
     /// The replica to which a target must deliver what it stores, if it is a fallback.
     fn hints(&self, target: Target) -> NodeSet {
         let delivers = self.quorums.hinted_handoff && target.node != target.replica;
-        if delivers { NodeSet::of(target.replica) } else { NodeSet::EMPTY }
+        if delivers { NodeSet::single(target.replica) } else { NodeSet::EMPTY }
     }
 }
 
 impl Engine {
+    /// Starts the first phase of a request, or refuses it if too few nodes are up.
     pub(super) fn coordinate(
         &mut self,
         quorums: Leaderless,
-        (client, deadline): (RequestId, Now),
+        client: RequestId,
+        deadline: Now,
         key: Arc<str>,
         operation: Operation,
     ) {
-        let (is_write, reads) = match &operation {
-            Operation::Read(_) => (false, true),
-            // Without a context, a write would not replace the siblings that its writer lacks.
-            Operation::Write(Update::Put { context: None, .. })
-                if self.settings.conflicts == Conflicts::Siblings =>
-            {
-                (true, true)
-            }
-            Operation::Write(_) => (true, quorums.read_before_write),
-        };
-        let needed = if reads { quorums.r } else { 0 }.max(if is_write { quorums.w } else { 0 });
+        let is_write = matches!(operation, Operation::Write(_));
+        let reads = self.needs_read_phase(quorums, &operation);
+        let read_quorum = if reads { quorums.r } else { 0 };
+        let write_quorum = if is_write { quorums.w } else { 0 };
+        let needed = read_quorum.max(write_quorum);
+
         let targets = self.placement.targets(&key, self.up, quorums.sloppy_quorum);
         if targets.len() < needed.into() {
             let message = format!(
@@ -86,19 +99,38 @@ impl Engine {
             );
             return self.refuse(client, FailureKind::NotEnoughReplicas, message);
         }
-        let call = Call { client: Some(client), key, deadline, targets, quorums, is_write };
+
+        let request =
+            CoordinatedRequest { client: Some(client), key, deadline, targets, quorums, is_write };
         match operation {
-            Operation::Write(update) if !reads => self.start_write(call, update, None),
-            then => {
-                let round = self.next_round();
-                for target in &call.targets {
-                    self.send(target.node, Message::Read { round, key: Arc::clone(&call.key) });
-                }
-                let quorum = Quorum::new(&call.targets, quorums.r.into());
-                let phase = Phase::Read { then, found: Vec::new() };
-                self.pending.insert(round, Pending { call, quorum, phase });
-            }
+            Operation::Write(update) if !reads => self.start_write(request, update, None),
+            then => self.start_read(request, then),
         }
+    }
+
+    fn needs_read_phase(&self, quorums: Leaderless, operation: &Operation) -> bool {
+        match operation {
+            Operation::Read(_) => true,
+            // Without a context, a write would not replace the siblings that its writer lacks.
+            Operation::Write(Update::Put { context: None, .. })
+                if self.settings.conflicts == Conflicts::Siblings =>
+            {
+                true
+            }
+            Operation::Write(_) => quorums.read_before_write,
+        }
+    }
+
+    /// Asks all targets for their record. `then` follows when `r` of them have answered.
+    fn start_read(&mut self, request: CoordinatedRequest, then: Operation) {
+        let round = self.next_round();
+        for target in &request.targets {
+            self.send(target.node, Message::Read { round, key: Arc::clone(&request.key) });
+        }
+
+        let quorum = Quorum::new(&request.targets, request.quorums.r.into());
+        let phase = Phase::Read { then, found: Vec::new() };
+        self.pending.insert(round, Pending { request, quorum, phase });
     }
 
     fn next_round(&mut self) -> Round {
@@ -108,9 +140,9 @@ impl Engine {
 
     /// Removes the request of a round if it awaits this node, and counts the answer.
     fn take_answered(&mut self, round: Round, from: Place) -> Option<Pending> {
-        let is_awaited =
-            self.pending.get_mut(&round)?.quorum.count(from, self.me, self.settings.bugs);
-        is_awaited.then(|| self.pending.remove(&round))?
+        let pending = self.pending.get_mut(&round)?;
+        let is_awaited = pending.quorum.count(from, self.me, self.settings.bugs);
+        if is_awaited { self.pending.remove(&round) } else { None }
     }
 
     /// Ends a request if all nodes have answered, and otherwise lets it wait.
@@ -122,36 +154,43 @@ impl Engine {
         }
     }
 
-    fn answer(&mut self, call: &mut Call, answer: Answer) {
-        if let Some(client) = call.client.take() {
+    fn answer(&mut self, request: &mut CoordinatedRequest, answer: Answer) {
+        if let Some(client) = request.client.take() {
             self.reply(client, Outcome::Answered(answer));
         }
     }
 
+    /// Handles an answer of the read phase. The one that completes the quorum ends that phase.
     pub(super) fn on_found(&mut self, from: Place, round: Round, record: Option<Arc<Record>>) {
         let Some(mut pending) = self.take_answered(round, from) else { return };
         let Phase::Read { then, found } = &mut pending.phase else { return self.end(pending) };
         found.push((from, record));
-        if pending.quorum.is_reached() && pending.call.client.is_some() {
-            let (merged, holders) = self.merge_found(found);
-            match (&*then, merged) {
-                (Operation::Write(update), merged) => {
-                    return self.start_write(pending.call, update.clone(), merged);
-                }
-                (&Operation::Read(view), Some(merged))
-                    if pending.call.quorums.read_repair == ReadRepair::Blocking
-                        && holders.len() < pending.call.quorums.w.into() =>
-                {
-                    let answer = view.of(&pending.call.key, Some(&merged));
-                    self.counts.read_repairs += 1;
-                    return self.start_store(pending.call, merged, holders, answer);
-                }
-                (&Operation::Read(view), merged) => {
-                    let answer = view.of(&pending.call.key, merged.as_deref());
-                    self.answer(&mut pending.call, answer);
-                }
-            }
+
+        // Answers after the reply serve only for read repair.
+        let is_replied = pending.request.client.is_none();
+        if is_replied || !pending.quorum.is_reached() {
+            return self.wait_or_end(round, pending);
         }
+
+        let (merged, holders) = self.merge_found(found);
+        let answer = match &*then {
+            Operation::Read(view) => view.answer(&pending.request.key, merged.as_deref()),
+            Operation::Write(update) => {
+                return self.start_write(pending.request, update.clone(), merged);
+            }
+        };
+
+        // With blocking repair, a read returns a record only when `w` nodes hold it.
+        let quorums = pending.request.quorums;
+        if quorums.read_repair == ReadRepair::Blocking
+            && holders.len() < usize::from(quorums.w)
+            && let Some(merged) = merged
+        {
+            self.counts.read_repairs += 1;
+            return self.start_store(pending.request, merged, holders, answer);
+        }
+
+        self.answer(&mut pending.request, answer);
         self.wait_or_end(round, pending);
     }
 
@@ -160,26 +199,39 @@ impl Engine {
         &self,
         found: &[(Place, Option<Arc<Record>>)],
     ) -> (Option<Arc<Record>>, NodeSet) {
-        let merged = found.iter().fold(None, |merged, (_, record)| {
-            Record::merge_optional(merged.as_ref(), record.as_ref(), self.settings.bugs)
-        });
-        let holders = found.iter().filter(|(_, record)| *record == merged).map(|(node, _)| *node);
-        let holders = holders.collect();
+        let mut merged: Option<Arc<Record>> = None;
+        for (_, record) in found {
+            merged = Record::merge_optional(merged.as_ref(), record.as_ref(), self.settings.bugs);
+        }
+
+        let up_to_date = found.iter().filter(|(_, record)| *record == merged);
+        let holders: NodeSet = up_to_date.map(|(node, _)| *node).collect();
         (merged, holders)
     }
 
-    fn start_write(&mut self, call: Call, update: Update, read: Option<Arc<Record>>) {
+    /// Turns an update into a record: here for a plain value with last-writer-wins, and otherwise
+    /// at one of the targets, if possible this node. `read` is the result of the read phase.
+    fn start_write(
+        &mut self,
+        request: CoordinatedRequest,
+        update: Update,
+        read: Option<Arc<Record>>,
+    ) {
         let is_register = self.settings.conflicts == Conflicts::LastWriterWins;
         if is_register && matches!(update, Update::Put { .. }) {
-            let result = self.write(&call.key, &update, read.as_ref());
-            return self.store_written(call, result);
+            let result = self.write(&request.key, &update, read.as_ref());
+            return self.store_written(request, result);
         }
+
         let own = Target { node: self.me, replica: self.me };
-        let writer = if call.targets.contains(&own) { own } else { call.targets[0] };
-        let (round, key, hints) = (self.next_round(), Arc::clone(&call.key), call.hints(writer));
+        let writer = if request.targets.contains(&own) { own } else { request.targets[0] };
+        let round = self.next_round();
+        let key = Arc::clone(&request.key);
+        let hints = request.hints(writer);
         self.send(writer.node, Message::Write { round, key, update, read, hints });
+
         let quorum = Quorum::new(&[writer], 1);
-        self.pending.insert(round, Pending { call, quorum, phase: Phase::Write });
+        self.pending.insert(round, Pending { request, quorum, phase: Phase::Write });
     }
 
     pub(super) fn on_written(
@@ -189,12 +241,16 @@ impl Engine {
         result: Result<Arc<Record>, Refusal>,
     ) {
         let phase = self.pending.get(&round).map(|pending| &pending.phase);
-        if let (Some(Phase::Store { .. }), Err(refusal)) = (phase, &result) {
-            return self.on_store_refused(from, round, *refusal);
+        if matches!(phase, Some(Phase::Store { .. }))
+            && let Err(refusal) = result
+        {
+            return self.on_store_refused(from, round, refusal);
         }
 
         match self.take_answered(round, from) {
-            Some(Pending { call, phase: Phase::Write, .. }) => self.store_written(call, result),
+            Some(Pending { request, phase: Phase::Write, .. }) => {
+                self.store_written(request, result)
+            }
             Some(other) => self.end(other),
             None => {}
         }
@@ -205,54 +261,67 @@ impl Engine {
         let Some(mut pending) = self.pending.remove(&round) else { return };
         pending.quorum.count_refusal(from);
 
-        if pending.quorum.refusals() == usize::from(pending.call.quorums.n) {
-            self.answer(&mut pending.call, Answer::Refused(refusal));
+        if pending.quorum.refusals() == usize::from(pending.request.quorums.n) {
+            self.answer(&mut pending.request, Answer::Refused(refusal));
         }
         self.wait_or_end(round, pending);
     }
 
-    fn store_written(&mut self, mut call: Call, result: Result<Arc<Record>, Refusal>) {
+    fn store_written(
+        &mut self,
+        mut request: CoordinatedRequest,
+        result: Result<Arc<Record>, Refusal>,
+    ) {
         match result {
-            Ok(record) => self.start_store(call, record, NodeSet::EMPTY, Answer::Written),
-            Err(refusal) => self.answer(&mut call, Answer::Refused(refusal)),
+            Ok(record) => self.start_store(request, record, NodeSet::EMPTY, Answer::Written),
+            Err(refusal) => self.answer(&mut request, Answer::Refused(refusal)),
         }
     }
 
     /// Sends a record to all targets except `holders`, which count towards `w`.
     fn start_store(
         &mut self,
-        mut call: Call,
+        mut request: CoordinatedRequest,
         record: Arc<Record>,
         holders: NodeSet,
         answer: Answer,
     ) {
         let round = self.next_round();
-        let covered = call.targets.iter().map(|target| target.replica).collect();
-        self.store_hint(&call, &record, self.placement.replicas(&call.key).minus(covered));
-        call.targets.retain(|target| !holders.contains(target.node));
-        for &target in &call.targets {
-            self.send_store(&call, target, Some(round), &record);
+
+        // A replica that is down and has no fallback misses the write.
+        let covered = request.targets.iter().map(|target| target.replica).collect();
+        let missed = self.placement.replicas(&request.key).minus(covered);
+        self.store_hint(&request, &record, missed);
+
+        request.targets.retain(|target| !holders.contains(target.node));
+        for &target in &request.targets {
+            self.send_store(&request, target, Some(round), &record);
         }
-        let quorum = Quorum::new(&call.targets, usize::from(call.quorums.w) - holders.len());
-        self.wait_or_end(round, Pending { call, quorum, phase: Phase::Store { record, answer } });
+
+        let needed = usize::from(request.quorums.w) - holders.len();
+        let quorum = Quorum::new(&request.targets, needed);
+        let phase = Phase::Store { record, answer };
+        self.wait_or_end(round, Pending { request, quorum, phase });
     }
 
     fn send_store(
         &mut self,
-        call: &Call,
+        request: &CoordinatedRequest,
         target: Target,
         round: Option<Round>,
         record: &Arc<Record>,
     ) {
-        let (key, record, hints) = (Arc::clone(&call.key), Arc::clone(record), call.hints(target));
+        let key = Arc::clone(&request.key);
+        let record = Arc::clone(record);
+        let hints = request.hints(target);
         self.send(target.node, Message::Store { round, key, record, hints });
     }
 
     /// Keeps a write for replicas that missed it. As in Cassandra, this does not count towards `w`.
-    fn store_hint(&mut self, call: &Call, record: &Arc<Record>, missed: NodeSet) {
-        let missed = missed.minus(NodeSet::of(self.me));
-        if call.is_write && call.quorums.hinted_handoff && !missed.is_empty() {
-            self.merge(Arc::clone(&call.key), record, missed, None);
+    fn store_hint(&mut self, request: &CoordinatedRequest, record: &Arc<Record>, missed: NodeSet) {
+        let missed = missed.minus(NodeSet::single(self.me));
+        if request.is_write && request.quorums.hinted_handoff && !missed.is_empty() {
+            self.merge(Arc::clone(&request.key), record, missed, None);
         }
     }
 
@@ -260,48 +329,59 @@ impl Engine {
         let Some(mut pending) = self.take_answered(round, from) else { return };
         let Phase::Store { answer, .. } = &pending.phase else { return self.end(pending) };
         if pending.quorum.is_reached() {
-            self.answer(&mut pending.call, answer.clone());
+            self.answer(&mut pending.request, answer.clone());
         }
         self.wait_or_end(round, pending);
     }
 
     /// Ends the requests whose deadline has passed, or that wait only for nodes that are down.
     pub(super) fn expire_requests(&mut self) {
-        let is_over = |pending: &Pending| {
-            let awaited = pending.quorum.awaited();
-            pending.call.deadline <= self.now || awaited.minus(self.up) == awaited
-        };
-        let over = self.pending.iter().filter(|(_, pending)| is_over(pending));
-        let over: Vec<Round> = over.map(|(round, _)| *round).collect();
-        for round in over {
+        let over = self.pending.iter().filter(|(_, pending)| pending.is_over(self.now, self.up));
+        let rounds: Vec<Round> = over.map(|(round, _)| *round).collect();
+        for round in rounds {
             let pending = self.pending.remove(&round).expect("it was just found");
             self.end(pending);
         }
     }
 
     /// Repairs or notes the replicas that are behind, and fails the request if it has no reply yet.
-    fn end(&mut self, Pending { call, quorum, phase }: Pending) {
+    fn end(&mut self, Pending { request, quorum, phase }: Pending) {
         match &phase {
-            Phase::Read { found, .. } if call.quorums.read_repair != ReadRepair::Off => {
-                if let (Some(merged), holders) = self.merge_found(found) {
-                    let skipped = holders.union(quorum.awaited());
-                    for &target in call.targets.iter().filter(|one| !skipped.contains(one.node)) {
-                        self.counts.read_repairs += 1;
-                        self.send_store(&call, target, None, &merged);
-                    }
-                }
+            Phase::Read { found, .. } if request.quorums.read_repair != ReadRepair::Off => {
+                self.repair_stale_replicas(&request, found, quorum.awaited());
             }
             Phase::Store { record, .. } => {
-                let silent = call.targets.iter().filter(|one| quorum.awaited().contains(one.node));
-                self.store_hint(&call, record, silent.map(|target| target.replica).collect());
+                let awaited = quorum.awaited();
+                let silent = request.targets.iter().filter(|target| awaited.contains(target.node));
+                self.store_hint(&request, record, silent.map(|target| target.replica).collect());
             }
             Phase::Read { .. } | Phase::Write => {}
         }
-        if let Some(client) = call.client {
+
+        if let Some(client) = request.client {
             // The replicas that have stored a write keep it.
-            let definite = !call.is_write || matches!(phase, Phase::Read { .. });
+            let definite = !request.is_write || matches!(phase, Phase::Read { .. });
             let failure = Failure::definite(FailureKind::QuorumMissed, "too few replicas answered");
             self.reply(client, Outcome::Failed(Failure { definite, ..failure }));
+        }
+    }
+
+    /// Read repair: sends the merge of all answers to the targets that have answered with another
+    /// record.
+    fn repair_stale_replicas(
+        &mut self,
+        request: &CoordinatedRequest,
+        found: &[(Place, Option<Arc<Record>>)],
+        silent: NodeSet,
+    ) {
+        let (Some(merged), holders) = self.merge_found(found) else { return };
+        let skipped = holders.union(silent);
+
+        for &target in &request.targets {
+            if !skipped.contains(target.node) {
+                self.counts.read_repairs += 1;
+                self.send_store(request, target, None, &merged);
+            }
         }
     }
 }

@@ -66,32 +66,7 @@ pub(super) struct Disk {
 impl Disk {
     /// Decodes the snapshot and the log.
     pub(super) fn recover(startup: &Startup, settings: &EventualSettings) -> Result<(Disk, Store)> {
-        const HELP: &str = "help: start the node with the settings and the version of splitbrain \
-                            that wrote it, or with an empty data directory";
-        ensure!(
-            !startup.purged || startup.snapshot.is_some(),
-            "expected a snapshot, because the start of the log was deleted; help: restore it, or \
-             start with an empty data directory"
-        );
-        let mut store = Store::default();
-        if let Some(image) = &startup.snapshot {
-            let entries = decode_image(image).with_context(|| {
-                format!("expected an intact snapshot of leaders=many or none; {HELP}")
-            })?;
-            entries.into_iter().for_each(|(key, entry)| store.insert(key, entry));
-        }
-        for (at, record) in startup.records.iter().enumerate() {
-            let change =
-                postcard::from_bytes(&record.payload).ok().filter(|_| record.kind == FORMAT);
-            let (key, entry) = change.with_context(|| {
-                format!("record {at}: expected a change of leaders=many or none; {HELP}")
-            })?;
-            store.insert(key, entry);
-        }
-        ensure!(
-            store.entries().iter().all(|(_, entry)| entry.record.fits(settings)),
-            "the data was written with another value of `conflicts`; {HELP}"
-        );
+        let store = recover_store(startup, settings)?;
         let disk = Disk {
             settings: *settings,
             gathered: Vec::new(),
@@ -139,7 +114,10 @@ impl Disk {
 
     /// Removes an action that no longer has to wait.
     pub(super) fn next_due(&mut self) -> Option<AfterSync> {
-        self.held.front().filter(|(needs, _)| *needs <= self.durable)?;
+        let (needs, _) = self.held.front()?;
+        if *needs > self.durable {
+            return None;
+        }
         self.held.pop_front().map(|(_, action)| action)
     }
 
@@ -153,23 +131,69 @@ impl Disk {
         if self.gathered.is_empty() {
             return;
         }
+
         self.batch_ends.push_back((store.sequence(), self.written.bytes));
         let records = std::mem::take(&mut self.gathered);
         effects.push(Effect::Persist { records, token: Token(store.sequence()) });
 
-        // The interval grows with the data, so that much data is not saved all the time.
-        let entries = store.entries();
-        let records_max = self.settings.snapshot_entries.max(entries.len() as u64);
-        let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * entries.bytes() as u64);
-        let is_due = self.written.records - self.snapshot.records >= records_max
-            || self.written.bytes - self.snapshot.bytes >= bytes_max;
-        if is_due && !self.is_saving {
-            (self.snapshot, self.is_saving) = (self.written, true);
-            let (number, entries) = (self.written.records, entries.clone());
+        if !self.is_saving && self.is_snapshot_due(store.entries()) {
+            self.snapshot = self.written;
+            self.is_saving = true;
+
+            let number = self.written.records;
+            let entries = store.entries().clone();
             let image = Job::new(move || encode_image(&entries));
             effects.push(Effect::Save { number, image, stands_alone: true, blocks_log: false });
         }
     }
+
+    /// The interval grows with the data, so that much data is not saved all the time.
+    fn is_snapshot_due(&self, entries: &Entries) -> bool {
+        let records_max = self.settings.snapshot_entries.max(entries.len() as u64);
+        let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * entries.bytes() as u64);
+        self.written.records - self.snapshot.records >= records_max
+            || self.written.bytes - self.snapshot.bytes >= bytes_max
+    }
+}
+
+/// Inserts the entries of the snapshot into a new store, and then those of the log.
+fn recover_store(startup: &Startup, settings: &EventualSettings) -> Result<Store> {
+    const HELP: &str = "help: start the node with the settings and the version of splitbrain \
+                        that wrote it, or with an empty data directory";
+
+    ensure!(
+        !startup.purged || startup.snapshot.is_some(),
+        "expected a snapshot, because the start of the log was deleted; help: restore it, or \
+         start with an empty data directory"
+    );
+
+    let mut store = Store::default();
+    if let Some(image) = &startup.snapshot {
+        let entries = decode_image(image).with_context(|| {
+            format!("expected an intact snapshot of leaders=many or none; {HELP}")
+        })?;
+        entries.into_iter().for_each(|(key, entry)| store.insert(key, entry));
+    }
+
+    for (at, record) in startup.records.iter().enumerate() {
+        let (key, entry) = decode_change(record).with_context(|| {
+            format!("record {at}: expected a change of leaders=many or none; {HELP}")
+        })?;
+        store.insert(key, entry);
+    }
+
+    ensure!(
+        store.entries().iter().all(|(_, entry)| entry.record.fits(settings)),
+        "the data was written with another value of `conflicts`; {HELP}"
+    );
+    Ok(store)
+}
+
+fn decode_change(record: &wal::Record) -> Option<(Arc<str>, Entry)> {
+    if record.kind != FORMAT {
+        return None;
+    }
+    postcard::from_bytes(&record.payload).ok()
 }
 
 /// An image is [`FORMAT`], the CRC32C of the rest, and postcard.
@@ -180,6 +204,8 @@ fn encode_image(entries: &Entries) -> Vec<u8> {
 
 fn decode_image(image: &[u8]) -> Option<Vec<(Arc<str>, Entry)>> {
     let (checksum, body) = image.strip_prefix(&[FORMAT])?.split_first_chunk()?;
-    let is_intact = crc32c::crc32c(body) == u32::from_le_bytes(*checksum);
-    is_intact.then(|| postcard::from_bytes(body).ok())?
+    if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+    postcard::from_bytes(body).ok()
 }

@@ -20,12 +20,18 @@ pub(super) struct Outbound {
     sent: Sequence,
     /// The highest value that `sent` has had.
     sent_once: Sequence,
-    /// The end and the size of each unconfirmed batch.
-    in_flight: VecDeque<(Sequence, usize)>,
+    in_flight: VecDeque<UnconfirmedBatch>,
     /// When `confirmed` last advanced, or the first unconfirmed batch was sent.
     progressed: Now,
     /// No batch is sent before this time.
     pub(super) paused_until: Now,
+}
+
+#[derive(Debug)]
+struct UnconfirmedBatch {
+    /// Its last change.
+    upto: Sequence,
+    bytes: usize,
 }
 
 impl Outbound {
@@ -45,19 +51,25 @@ impl Outbound {
     /// Whether there are changes up to `last` to send, and room for them.
     pub(super) fn wants_to_send(&self, last: Sequence) -> bool {
         self.sent < last
-            && self.in_flight.iter().map(|(_, bytes)| bytes).sum::<usize>() < WINDOW_BYTES
+            && self.in_flight.iter().map(|batch| batch.bytes).sum::<usize>() < WINDOW_BYTES
     }
 
     pub(super) fn on_sent(&mut self, now: Now, upto: Sequence, bytes: usize) {
         if self.in_flight.is_empty() {
             self.progressed = now;
         }
+
         // Small batches share an item, so that the queue stays short.
         match self.in_flight.back_mut() {
-            Some(last) if last.1 + bytes < WINDOW_BYTES / 16 => *last = (upto, last.1 + bytes),
-            _ => self.in_flight.push_back((upto, bytes)),
+            Some(last) if last.bytes + bytes < WINDOW_BYTES / 16 => {
+                last.upto = upto;
+                last.bytes += bytes;
+            }
+            _ => self.in_flight.push_back(UnconfirmedBatch { upto, bytes }),
         }
-        (self.sent, self.sent_once) = (upto, self.sent_once.max(upto));
+
+        self.sent = upto;
+        self.sent_once = self.sent_once.max(upto);
     }
 
     /// The position goes back if the receiver wants everything again.
@@ -68,7 +80,7 @@ impl Outbound {
         } else if position > before {
             self.progressed = now;
             self.sent = self.sent.max(position);
-            self.in_flight.retain(|(upto, _)| *upto > position);
+            self.in_flight.retain(|batch| batch.upto > position);
         }
     }
 

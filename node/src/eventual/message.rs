@@ -80,6 +80,7 @@ impl Message {
         let is_key = |key: &str| check_key(key).is_ok();
         let is_record =
             |record: &Record| record.fits(settings) && record.bytes() <= RECORD_BYTES_MAX;
+
         match self {
             Message::Position(_) | Message::Stored { .. } => true,
             Message::Changes { records, .. } => {
@@ -98,20 +99,20 @@ impl Message {
     /// An upper bound on its encoding.
     pub(super) fn bytes(&self) -> usize {
         let optional = |record: Option<&Record>| record.map_or(0, Record::bytes);
-        MESSAGE_BYTES
-            + match self {
-                Message::Position(_) | Message::Stored { .. } => 0,
-                Message::Changes { records, .. } => {
-                    records.iter().map(|(key, record)| key.len() + record.bytes()).sum()
-                }
-                Message::Read { key, .. } => key.len(),
-                Message::Found { record, .. } => optional(record.as_deref()),
-                Message::Write { key, update, read, .. } => {
-                    key.len() + update.bytes() + optional(read.as_deref())
-                }
-                Message::Written { result, .. } => optional(result.as_deref().ok()),
-                Message::Store { key, record, .. } => key.len() + record.bytes(),
+        let contents: usize = match self {
+            Message::Position(_) | Message::Stored { .. } => 0,
+            Message::Changes { records, .. } => {
+                records.iter().map(|(key, record)| key.len() + record.bytes()).sum()
             }
+            Message::Read { key, .. } => key.len(),
+            Message::Found { record, .. } => optional(record.as_deref()),
+            Message::Write { key, update, read, .. } => {
+                key.len() + update.bytes() + optional(read.as_deref())
+            }
+            Message::Written { result, .. } => optional(result.as_deref().ok()),
+            Message::Store { key, record, .. } => key.len() + record.bytes(),
+        };
+        MESSAGE_BYTES + contents
     }
 }
 

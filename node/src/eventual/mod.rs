@@ -41,7 +41,7 @@ use record::{RECORD_BYTES_MAX, Record};
 use status::Counts;
 use store::{Entry, Sequence, Store};
 use timestamp::Clock;
-use writer::Writer;
+use writer::{Update, Writer};
 
 /// The most requests that wait until a coordinator knows which nodes are up.
 const EARLY_MAX: usize = 4096;
@@ -65,13 +65,20 @@ pub(crate) struct Engine {
     pending: BTreeMap<Round, Pending>,
     round: Round,
     /// The requests that a coordinator got before it could know which nodes are up; `None` later.
-    early: Option<Vec<(RequestId, Request, Now)>>,
+    early: Option<Vec<EarlyRequest>>,
     /// The messages of this node to itself.
     loopback: VecDeque<Message>,
     /// The bytes that lists have read in this batch.
     listed: usize,
     effects: Vec<Effect>,
     counts: Counts,
+}
+
+#[derive(Debug)]
+struct EarlyRequest {
+    id: RequestId,
+    request: Request,
+    deadline: Now,
 }
 
 #[derive(Debug, Default)]
@@ -94,22 +101,26 @@ impl Engine {
         nodes.push(startup.me);
         nodes.sort_unstable();
         let me = nodes.partition_point(|node| *node < startup.me);
+
         let (disk, store) = Disk::recover(startup, settings)?;
         let mut clock = Clock::default();
         store.entries().iter().for_each(|(_, entry)| clock.observe(entry.record.timestamp()));
+
         let mut random = Xoshiro256PlusPlus::seed_from_u64(startup.seed);
         let mut peers: Vec<Peer> = nodes.iter().map(|&id| Peer { id, ..Peer::default() }).collect();
         peers[me].boot = BootId(random.next_u64());
+
         let (copies, early) = match settings.leaders {
             Leaders::Many(_) => (nodes.len(), None),
             Leaders::None(quorums) => (quorums.n.into(), Some(Vec::new())),
         };
         let found = format!("{} has {} keys on disk", startup.me, store.entries().len());
+
         Ok(Engine {
             settings: *settings,
             me,
             peers,
-            up: NodeSet::of(me),
+            up: NodeSet::single(me),
             placement: Placement { nodes: nodes.len(), copies },
             now: Now::ZERO,
             next_heartbeat: Now::ZERO,
@@ -167,11 +178,14 @@ impl Engine {
             None if self.has_expired(incoming) => return Some(0),
             None => Arc::clone(incoming),
         };
+
         if record.bytes() > RECORD_BYTES_MAX {
             self.reject(format_args!("a record that would give {key} too many siblings"));
             return None;
         }
-        let source = source.filter(|_| record == *incoming);
+
+        // If the merge has added something, the sender must get the record back.
+        let source = if record == *incoming { source } else { None };
         let entry = Entry { record, hints, sequence: 0, source };
         self.disk.write(&key, &entry);
         self.store.insert(key, entry);
@@ -225,32 +239,40 @@ impl Engine {
     }
 
     fn send_frame(&mut self, to: Place) {
-        let (from, clock) = (self.peers[self.me].boot, self.clock.latest());
+        let from = self.peers[self.me].boot;
         let peer = &mut self.peers[to];
-        if !peer.outbox.is_empty() {
-            let mut frame =
-                Frame { from, to: peer.boot, clock, messages: std::mem::take(&mut peer.outbox) };
-            let payload = frame.encode();
-            frame.messages.clear();
-            (peer.outbox, peer.outbox_bytes) = (frame.messages, 0);
-            self.effects.push(Effect::Send {
-                to: peer.id,
-                payload,
-                replaceable: false,
-                receipt: None,
-            });
+        if peer.outbox.is_empty() {
+            return;
         }
+
+        let messages = std::mem::take(&mut peer.outbox);
+        let frame = Frame { from, to: peer.boot, clock: self.clock.latest(), messages };
+        let payload = frame.encode();
+        self.effects.push(Effect::Send { to: peer.id, payload, replaceable: false, receipt: None });
+
+        // The next frame reuses the memory.
+        peer.outbox = frame.messages;
+        peer.outbox.clear();
+        peer.outbox_bytes = 0;
     }
 
     fn on_frame(&mut self, sender: NodeId, payload: &[u8]) {
-        let (Some(from), Some(frame)) =
-            (self.place_of(sender), Frame::decode(payload, &self.settings))
-        else {
-            return self.reject(format_args!(
+        if let Some(from) = self.place_of(sender)
+            && let Some(frame) = Frame::decode(payload, &self.settings)
+        {
+            self.on_valid_frame(from, frame);
+        } else {
+            self.reject(format_args!(
                 "a frame of {sender}, which is no member or has other settings"
             ));
-        };
+        }
+    }
+
+    /// Notes whether the sender has restarted or is up again, and handles its messages.
+    fn on_valid_frame(&mut self, from: Place, frame: Frame) {
+        let sender = self.peers[from].id;
         self.clock.observe(frame.clock);
+
         if frame.from != self.peers[from].boot {
             // Positions and queued messages were meant for its previous process.
             self.mark_down(from);
@@ -258,14 +280,17 @@ impl Engine {
             self.send_position(from);
         }
         if frame.to != self.peers[self.me].boot {
+            // The sender has not heard of this process yet.
             return;
         }
+
         self.peers[from].heard = self.now;
         if !self.up.contains(from) {
-            self.up = self.up.union(NodeSet::of(from));
+            self.up = self.up.union(NodeSet::single(from));
             self.effects.push(Effect::Log(Severity::Info, format!("{sender} is up")));
             self.send_position(from);
         }
+
         frame.messages.into_iter().for_each(|message| self.on_message(from, message));
     }
 
@@ -278,37 +303,59 @@ impl Engine {
             // The other messages add to what waits for the disk. Dropping one is like losing it.
             _ if self.disk.is_overloaded() => {}
             Message::Changes { after, upto, records } => {
-                self.on_changes(from, (after, upto), records)
+                self.on_changes(from, after, upto, records)
             }
-            Message::Read { round, key } => {
-                let entry = self.store.get(&key);
-                let found =
-                    Message::Found { round, record: entry.map(|entry| Arc::clone(&entry.record)) };
-                self.after_sync(
-                    entry.map_or(0, |entry| entry.sequence),
-                    AfterSync::Send(from, found),
-                );
-            }
+            Message::Read { round, key } => self.on_read(from, round, &key),
             Message::Write { round, key, update, read, hints } => {
-                let result = self.write(&key, &update, read.as_ref()).and_then(|record| {
-                    self.merge(key, &record, hints, None)
-                        .map(|_| record)
-                        .ok_or(Refusal::TooManySiblings)
-                });
+                let result = self.write_and_merge(key, &update, read.as_ref(), hints);
                 self.send(from, Message::Written { round, result });
             }
-            Message::Store { round: Some(round), key, record, .. }
-                if self.is_wrong_type(&key, &record) =>
-            {
-                self.send(from, Message::Written { round, result: Err(Refusal::WrongType) });
-            }
             Message::Store { round, key, record, hints } => {
-                if let (Some(sequence), Some(round)) =
-                    (self.merge(key, &record, hints, None), round)
-                {
-                    self.after_sync(sequence, AfterSync::Send(from, Message::Stored { round }));
-                }
+                self.on_store(from, round, key, &record, hints);
             }
+        }
+    }
+
+    /// Sends a coordinator the record of a key, once that is on disk.
+    fn on_read(&mut self, from: Place, round: Round, key: &str) {
+        let entry = self.store.get(key);
+        let needs = entry.map_or(0, |entry| entry.sequence);
+        let record = entry.map(|entry| Arc::clone(&entry.record));
+        self.after_sync(needs, AfterSync::Send(from, Message::Found { round, record }));
+    }
+
+    /// Acts as the writer of a coordinator's update. Returns the record that the update has
+    /// produced.
+    fn write_and_merge(
+        &mut self,
+        key: Arc<str>,
+        update: &Update,
+        read: Option<&Arc<Record>>,
+        hints: NodeSet,
+    ) -> Result<Arc<Record>, Refusal> {
+        let record = self.write(&key, update, read)?;
+        self.merge(key, &record, hints, None).ok_or(Refusal::TooManySiblings)?;
+        Ok(record)
+    }
+
+    /// Merges a coordinator's record. With a round, it is confirmed once it is on disk.
+    fn on_store(
+        &mut self,
+        from: Place,
+        round: Option<Round>,
+        key: Arc<str>,
+        record: &Arc<Record>,
+        hints: NodeSet,
+    ) {
+        if let Some(round) = round
+            && self.is_wrong_type(&key, record)
+        {
+            return self.send(from, Message::Written { round, result: Err(Refusal::WrongType) });
+        }
+
+        let Some(sequence) = self.merge(key, record, hints, None) else { return };
+        if let Some(round) = round {
+            self.after_sync(sequence, AfterSync::Send(from, Message::Stored { round }));
         }
     }
 
@@ -319,15 +366,16 @@ impl Engine {
 
     fn mark_down(&mut self, node: Place) {
         if self.up.contains(node) {
-            self.up = self.up.minus(NodeSet::of(node));
+            self.up = self.up.minus(NodeSet::single(node));
             self.peers[node].outbound.rewind();
-            self.effects
-                .push(Effect::Log(Severity::Info, format!("{} is down", self.peers[node].id)));
+            let line = format!("{} is down", self.peers[node].id);
+            self.effects.push(Effect::Log(Severity::Info, line));
         }
     }
 
     fn heartbeat(&mut self) {
         self.next_heartbeat = self.now + self.settings.heartbeat;
+
         let overdue = self.now.saturating_sub(self.settings.failure_timeout);
         for node in self.others() {
             if self.peers[node].heard < overdue {
@@ -337,6 +385,7 @@ impl Engine {
             }
             self.send_position(node);
         }
+
         self.expire_requests();
         self.drop_expired_tombstones();
     }
@@ -349,7 +398,9 @@ impl Replica for Engine {
             Input::Clock(wall) => self.clock.wall = wall,
             Input::Frame { from, payload } => self.on_frame(from, &payload),
             Input::Request { id, request, deadline } => match &mut self.early {
-                Some(early) if early.len() < EARLY_MAX => early.push((id, request, deadline)),
+                Some(early) if early.len() < EARLY_MAX => {
+                    early.push(EarlyRequest { id, request, deadline })
+                }
                 _ => self.on_request(id, request, deadline),
             },
             Input::Flushed(token) => {
@@ -360,7 +411,9 @@ impl Replica for Engine {
             }
             Input::Saved { .. } => self.effects.push(self.disk.on_saved()),
             Input::LinkLost(node) | Input::Closed(node) => {
-                self.place_of(node).into_iter().for_each(|place| self.mark_down(place));
+                if let Some(place) = self.place_of(node) {
+                    self.mark_down(place);
+                }
             }
             Input::Tick if now >= self.next_heartbeat => self.heartbeat(),
             Input::Tick | Input::Computed { .. } | Input::Lock { .. } | Input::Unsent(_) => {}
@@ -369,10 +422,14 @@ impl Replica for Engine {
 
     fn finish(&mut self, now: Now) -> Vec<Effect> {
         self.now = now;
+
         let knows_peers = self.up.len() == self.peers.len() || now >= self.settings.failure_timeout;
-        for (id, request, deadline) in self.early.take_if(|_| knows_peers).unwrap_or_default() {
-            self.on_request(id, request, deadline);
+        if knows_peers && let Some(early) = self.early.take() {
+            for EarlyRequest { id, request, deadline } in early {
+                self.on_request(id, request, deadline);
+            }
         }
+
         while let Some(message) = self.loopback.pop_front() {
             self.on_message(self.me, message);
         }
@@ -380,6 +437,7 @@ impl Replica for Engine {
             self.send_changes(node);
             self.send_frame(node);
         }
+
         self.listed = 0;
         self.disk.finish(&self.store, &mut self.effects);
         std::mem::take(&mut self.effects)

@@ -19,7 +19,7 @@ const _: () = assert!(MEMBERS_MAX <= u32::BITS as usize);
 impl NodeSet {
     pub(super) const EMPTY: NodeSet = NodeSet(0);
 
-    pub(super) fn of(node: Place) -> Self {
+    pub(super) fn single(node: Place) -> Self {
         NodeSet(1 << node)
     }
 
@@ -46,7 +46,7 @@ impl NodeSet {
 
 impl FromIterator<Place> for NodeSet {
     fn from_iter<I: IntoIterator<Item = Place>>(nodes: I) -> Self {
-        nodes.into_iter().map(NodeSet::of).fold(NodeSet::EMPTY, NodeSet::union)
+        nodes.into_iter().map(NodeSet::single).fold(NodeSet::EMPTY, NodeSet::union)
     }
 }
 
@@ -79,9 +79,14 @@ impl Placement {
     pub(super) fn targets(self, key: &str, up: NodeSet, sloppy: bool) -> Vec<Target> {
         let list = self.preference_list(key);
         let replicas = list.clone().take(self.copies);
-        let present = replicas.clone().filter(|node| up.contains(*node)).map(|node| (node, node));
-        let fallbacks = list.skip(self.copies).filter(|node| sloppy && up.contains(*node));
-        let replaced = fallbacks.zip(replicas.filter(|node| !up.contains(*node)));
-        present.chain(replaced).map(|(node, replica)| Target { node, replica }).collect()
+        let present = replicas.clone().filter(|node| up.contains(*node));
+        let mut targets: Vec<Target> = present.map(|node| Target { node, replica: node }).collect();
+
+        if sloppy {
+            let fallbacks = list.skip(self.copies).filter(|node| up.contains(*node));
+            let absent = replicas.filter(|node| !up.contains(*node));
+            targets.extend(fallbacks.zip(absent).map(|(node, replica)| Target { node, replica }));
+        }
+        targets
     }
 }

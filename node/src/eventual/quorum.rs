@@ -25,7 +25,7 @@ impl Quorum {
             return false;
         }
         let weight = if from == me && bugs.has(Bug::CountAnswerTwice) { 2 } else { 1 };
-        self.answered = self.answered.union(NodeSet::of(from));
+        self.answered = self.answered.union(NodeSet::single(from));
         self.missing = self.missing.saturating_sub(weight);
         true
     }
@@ -33,8 +33,8 @@ impl Quorum {
     /// Notes an answer that does not count towards the quorum.
     pub(super) fn count_refusal(&mut self, from: Place) {
         if self.awaited().contains(from) {
-            self.answered = self.answered.union(NodeSet::of(from));
-            self.refused = self.refused.union(NodeSet::of(from));
+            self.answered = self.answered.union(NodeSet::single(from));
+            self.refused = self.refused.union(NodeSet::single(from));
         }
     }
 

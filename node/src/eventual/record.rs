@@ -70,6 +70,12 @@ pub(super) enum Record {
     Sequence(i64),
 }
 
+impl Version {
+    fn bytes(&self) -> usize {
+        ITEM_BYTES + self.value.as_deref().map_or(0, str::len)
+    }
+}
+
 impl VersionVector {
     pub(super) fn get(&self, writer: WriterId) -> u64 {
         self.0.get(&writer).copied().unwrap_or_default()
@@ -116,13 +122,14 @@ impl Record {
     /// Returns the record that a node holds after `incoming` has reached it. It shares the memory
     /// of an argument where that is cheap to find out.
     pub(super) fn merge(own: &Arc<Record>, incoming: &Arc<Record>, bugs: Bugs) -> Arc<Record> {
-        let later = |is_incoming| Arc::clone(if is_incoming { incoming } else { own });
+        let choose = |incoming_wins| Arc::clone(if incoming_wins { incoming } else { own });
+
         match (&**own, &**incoming) {
             _ if own == incoming => Arc::clone(own),
             (Record::Register(ours), Record::Register(theirs)) => {
-                later((theirs.timestamp, theirs.dot) > (ours.timestamp, ours.dot))
+                choose((theirs.timestamp, theirs.dot) > (ours.timestamp, ours.dot))
             }
-            (Record::Sequence(ours), Record::Sequence(theirs)) => later(theirs > ours),
+            (Record::Sequence(ours), Record::Sequence(theirs)) => choose(theirs > ours),
             (Record::Arrivals(ours), Record::Arrivals(theirs)) => {
                 Arc::new(merge_arrivals(ours, theirs))
             }
@@ -131,15 +138,10 @@ impl Record {
                 Record::Siblings { versions: theirs, seen: they_saw },
             ) => Arc::new(merge_siblings((ours, we_saw), (theirs, they_saw), bugs)),
             (Record::Counter(ours), Record::Counter(theirs)) => {
-                let mut shares = ours.clone();
-                for (writer, share) in theirs {
-                    let known = shares.entry(*writer).or_insert(*share);
-                    *known = *share.max(known);
-                }
-                Arc::new(Record::Counter(shares))
+                Arc::new(merge_counters(ours, theirs))
             }
             // Clients have used one key for two types. All nodes must keep the same one.
-            _ => later(incoming.rank() > own.rank()),
+            _ => choose(incoming.rank() > own.rank()),
         }
     }
 
@@ -155,6 +157,7 @@ impl Record {
         }
     }
 
+    /// Of two records of different types, the one with the higher rank survives a merge.
     fn rank(&self) -> u8 {
         match self {
             Record::Register(_) => 0,
@@ -189,7 +192,8 @@ impl Record {
         match self {
             Record::Register(_) | Record::Arrivals(_) => self.versions().last()?.value.clone(),
             Record::Siblings { versions, .. } => {
-                let rank = |one: &&Version| (one.value.is_some(), one.timestamp, one.dot);
+                let rank =
+                    |version: &&Version| (version.value.is_some(), version.timestamp, version.dot);
                 versions.iter().max_by_key(rank)?.value.clone()
             }
             Record::Counter(shares) => {
@@ -204,7 +208,7 @@ impl Record {
     pub(super) fn siblings(&self, key: &str) -> (Vec<Arc<str>>, Arc<str>) {
         match self {
             Record::Siblings { versions, seen } => (
-                versions.iter().filter_map(|one| one.value.clone()).collect(),
+                versions.iter().filter_map(|version| version.value.clone()).collect(),
                 seen.to_context(key),
             ),
             _ => (self.value().into_iter().collect(), Arc::default()),
@@ -229,14 +233,13 @@ impl Record {
 
     /// An estimate of its memory, and an upper bound on its encoding.
     pub(super) fn bytes(&self) -> usize {
-        let value = |version: &Version| version.value.as_ref().map_or(0, |value| value.len());
-        let versions: usize = self.versions().iter().map(|one| ITEM_BYTES + value(one)).sum();
-        versions
-            + match self {
-                Record::Siblings { seen, .. } => ITEM_BYTES + seen.bytes(),
-                Record::Counter(shares) => ITEM_BYTES * (1 + shares.len()),
-                _ => ITEM_BYTES,
-            }
+        let versions: usize = self.versions().iter().map(Version::bytes).sum();
+        let rest = match self {
+            Record::Siblings { seen, .. } => ITEM_BYTES + seen.bytes(),
+            Record::Counter(shares) => ITEM_BYTES * (1 + shares.len()),
+            _ => ITEM_BYTES,
+        };
+        versions + rest
     }
 }
 
@@ -247,16 +250,28 @@ fn merge_siblings(
     bugs: Bugs,
 ) -> Record {
     let they_have = |dot| theirs.binary_search_by_key(&dot, |version| version.dot).is_ok();
-    let kept = ours.iter().filter(|one| !they_saw.covers(one.dot) || they_have(one.dot));
-    let new = theirs.iter().filter(|one| !we_saw.covers(one.dot));
+    let kept = ours.iter().filter(|our| !they_saw.covers(our.dot) || they_have(our.dot));
+    let new = theirs.iter().filter(|their| !we_saw.covers(their.dot));
+
     let mut versions: Vec<Version> = kept.chain(new).cloned().collect();
     versions.sort_by_key(|version| version.dot);
     if bugs.has(Bug::MergeDropsSibling) {
         versions.truncate(2);
     }
+
     let mut seen = we_saw.clone();
     seen.merge(they_saw);
     Record::Siblings { versions, seen }
+}
+
+/// Keeps the later share of each writer.
+fn merge_counters(ours: &BTreeMap<WriterId, Share>, theirs: &BTreeMap<WriterId, Share>) -> Record {
+    let mut shares = ours.clone();
+    for (&writer, &share) in theirs {
+        let known = shares.entry(writer).or_insert(share);
+        *known = share.max(*known);
+    }
+    Record::Counter(shares)
 }
 
 /// Applies every write that has not arrived before.

@@ -20,31 +20,50 @@ use crate::types::Now;
 /// for which clients wait.
 const STEP_MAX: usize = 4096;
 
+/// The part of a feed that travels in one message.
+struct Batch {
+    records: Vec<(Arc<str>, Arc<Record>)>,
+    /// The size of these keys and records.
+    bytes: usize,
+    /// The last change that it covers.
+    upto: Sequence,
+}
+
 impl Engine {
     /// Whether this node has a feed to another.
     pub(super) fn feeds(&self, to: Place) -> bool {
-        to != self.me
-            && match self.settings.leaders {
-                Leaders::Many(own) => match own.feeds {
-                    Feeds::All => true,
-                    Feeds::Star => self.me == 0 || to == 0,
-                    Feeds::Ring => to == (self.me + 1) % self.peers.len(),
-                },
-                Leaders::None(own) => own.anti_entropy || own.hinted_handoff,
-            }
+        if to == self.me {
+            return false;
+        }
+        match self.settings.leaders {
+            Leaders::Many(multi_leader) => match multi_leader.feeds {
+                Feeds::All => true,
+                Feeds::Star => self.me == 0 || to == 0,
+                Feeds::Ring => to == (self.me + 1) % self.peers.len(),
+            },
+            Leaders::None(leaderless) => leaderless.anti_entropy || leaderless.hinted_handoff,
+        }
     }
 
     fn belongs_in_feed(&self, to: Place, key: &str, entry: &Entry) -> bool {
+        if entry.hints.contains(to) {
+            return true;
+        }
+
+        // A record does not go back to the process that it came from, unless the feed is repeated.
         let peer = &self.peers[to];
-        let is_shared = || match self.settings.leaders {
-            Leaders::Many(_) => true,
-            Leaders::None(own) => {
-                let replicas = self.placement.replicas(key);
-                own.anti_entropy && replicas.contains(to) && replicas.contains(self.me)
-            }
-        };
         let is_echo = entry.source == Some(peer.boot) && peer.outbound.is_new(entry.sequence);
-        entry.hints.contains(to) || (!is_echo && is_shared())
+        if is_echo {
+            return false;
+        }
+
+        match self.settings.leaders {
+            Leaders::Many(_) => true,
+            Leaders::None(leaderless) => {
+                let replicas = self.placement.replicas(key);
+                leaderless.anti_entropy && replicas.contains(to) && replicas.contains(self.me)
+            }
+        }
     }
 
     /// When the feed to a node sends its next batch; `None` while it waits for something else.
@@ -60,33 +79,44 @@ impl Engine {
         if self.next_batch_at(to).is_none_or(|time| time > self.now) {
             return;
         }
-        let (after, last) = (self.peers[to].outbound.sent(), self.store.sequence());
-        let (mut records, mut bytes, mut upto) = (Vec::new(), 0, last);
-        for (count, (key, entry)) in self.store.changed_after(after).enumerate() {
-            if self.belongs_in_feed(to, key, entry) {
-                bytes += key.len() + entry.record.bytes();
-                records.push((Arc::clone(key), Arc::clone(&entry.record)));
-            }
-            if bytes >= BATCH_BYTES || count >= STEP_MAX {
-                upto = entry.sequence;
-                break;
-            }
-        }
+
+        let after = self.peers[to].outbound.sent();
+        let Batch { records, bytes, upto } = self.collect_batch(to, after);
+
         let outbound = &mut self.peers[to].outbound;
         outbound.on_sent(self.now, upto, bytes);
-        if upto == last {
+        if upto == self.store.sequence() {
             outbound.paused_until = self.now + self.settings.feed_interval;
         }
+
         self.send(to, Message::Changes { after, upto, records });
         if self.settings.bugs.has(Bug::DropHintEarly) {
             self.drop_hints(to, after, upto);
         }
     }
 
+    /// The changes after `after` that belong in the feed to a node, up to the limits of one batch.
+    fn collect_batch(&self, to: Place, after: Sequence) -> Batch {
+        let mut batch = Batch { records: Vec::new(), bytes: 0, upto: self.store.sequence() };
+        for (count, (key, entry)) in self.store.changed_after(after).enumerate() {
+            if self.belongs_in_feed(to, key, entry) {
+                batch.bytes += key.len() + entry.record.bytes();
+                batch.records.push((Arc::clone(key), Arc::clone(&entry.record)));
+            }
+            if batch.bytes >= BATCH_BYTES || count >= STEP_MAX {
+                batch.upto = entry.sequence;
+                break;
+            }
+        }
+        batch
+    }
+
+    /// Merges a batch of another node's feed, and confirms it once it is on disk.
     pub(super) fn on_changes(
         &mut self,
         from: Place,
-        (after, upto): (Sequence, Sequence),
+        after: Sequence,
+        upto: Sequence,
         records: Vec<(Arc<str>, Arc<Record>)>,
     ) {
         let boot = self.peers[from].boot;
@@ -95,6 +125,7 @@ impl Engine {
                 return;
             }
         }
+
         let position = self.peers[from].inbound.receive(after, upto, self.settings.bugs);
         self.after_sync(self.store.sequence(), AfterSync::Confirm(from, boot, position));
     }
@@ -110,7 +141,7 @@ impl Engine {
     /// Drops the hints for a replica among these changes, and the records that were kept only for it.
     fn drop_hints(&mut self, replica: Place, after: Sequence, upto: Sequence) {
         for key in self.store.hinted_between(after, upto) {
-            let remaining = self.store.remove_hints(&key, NodeSet::of(replica));
+            let remaining = self.store.remove_hints(&key, NodeSet::single(replica));
             if remaining.is_empty() && !self.is_replica(&key) {
                 self.remove(&key);
             }
@@ -135,6 +166,7 @@ impl Engine {
         for _ in 0..STEP_MAX {
             let key = self.store.deleted_before(self.clock.ago(grace));
             let Some(entry) = key.and_then(|key| self.remove(&key)) else { return };
+
             // A node that may have missed the delete now differs in a way that no feed shows. A
             // comparison of Merkle trees would find that, and so does asking for its feed again.
             for peer in &mut self.peers {

@@ -35,7 +35,7 @@ pub(super) enum View {
 }
 
 impl View {
-    pub(super) fn of(self, key: &str, record: Option<&Record>) -> Answer {
+    pub(super) fn answer(self, key: &str, record: Option<&Record>) -> Answer {
         match self {
             View::Value => Answer::Value(record.and_then(Record::value)),
             View::Siblings => {
@@ -54,53 +54,34 @@ impl Engine {
                 "too much is waiting for the disk or for other nodes; help: try again later";
             return self.refuse(id, FailureKind::Overloaded, message);
         }
+
         let is_multi_leader = matches!(self.settings.leaders, Leaders::Many(_));
-        let put = |value, context| Operation::Write(Update::Put { value, context });
-        let (key, operation) = match request {
-            Request::ReadLocal(Query::Get { key }) => {
-                return self.read_locally(id, &key, View::Value);
+        match request {
+            Request::ReadLocal(Query::Get { key }) => self.read_locally(id, &key, View::Value),
+            Request::Mergeable(MergeableRequest::ReadSiblings { key, local: true }) => {
+                self.read_locally(id, &key, View::Siblings);
             }
-            Request::Read(Query::Get { key }) => (key, Operation::Read(View::Value)),
             Request::Read(Query::List { prefix }) | Request::ReadLocal(Query::List { prefix })
                 if is_multi_leader =>
             {
-                return self.list(id, &prefix);
+                self.list(id, &prefix);
             }
-            Request::Write(Change { command, key: None }) => match command {
-                Command::Put { key, value } => (key, put(Some(value), None)),
-                Command::Delete { key } => (key, put(None, None)),
-                Command::Increment { key, by } if is_multi_leader && by > 0 => {
-                    (key, Operation::Write(Update::Increment(by)))
-                }
-                command => return self.refuse_unsupported(id, &Request::Write(command.into())),
+            request => match to_operation(request, is_multi_leader) {
+                Ok((key, operation)) => self.execute(id, deadline, key, operation),
+                Err(failure) => self.reply(id, Outcome::Failed(failure)),
             },
-            Request::Mergeable(MergeableRequest::ReadSiblings { key, local: true }) => {
-                return self.read_locally(id, &key, View::Siblings);
-            }
-            Request::Mergeable(MergeableRequest::ReadSiblings { key, local: false }) => {
-                (key, Operation::Read(View::Siblings))
-            }
-            Request::Mergeable(MergeableRequest::Add { key, by }) => {
-                (key, Operation::Write(Update::Add(by)))
-            }
-            Request::Mergeable(MergeableRequest::WriteSiblings { key, value, context }) => {
-                let context = VersionVector::from_context(&context, &key);
-                let update =
-                    context.map(|seen| Update::Put { value: Some(value), context: Some(seen) });
-                let Some(update) = update.filter(Update::is_valid) else {
-                    let message = "context: expected the context of a read of this key, or null";
-                    return self.refuse(id, FailureKind::BadRequest, message);
-                };
-                (key, Operation::Write(update))
-            }
-            request => return self.refuse_unsupported(id, &request),
-        };
-        if self.store.entries().bytes() >= QUOTA_BYTES && self.may_add_data(&key, &operation) {
-            return self.reply(id, Outcome::Answered(Answer::Refused(Refusal::QuotaExceeded)));
         }
+    }
+
+    /// A leader executes an operation alone; a leaderless node coordinates it.
+    fn execute(&mut self, id: RequestId, deadline: Now, key: Arc<str>, operation: Operation) {
+        if self.store.entries().bytes() >= QUOTA_BYTES && self.may_add_data(&key, &operation) {
+            return self.answer_refused(id, Refusal::QuotaExceeded);
+        }
+
         match (self.settings.leaders, operation) {
             (Leaders::None(quorums), operation) => {
-                self.coordinate(quorums, (id, deadline), key, operation)
+                self.coordinate(quorums, id, deadline, key, operation);
             }
             (Leaders::Many(_), Operation::Read(view)) => self.read_locally(id, &key, view),
             (Leaders::Many(_), Operation::Write(update)) => self.write_locally(id, key, &update),
@@ -117,18 +98,23 @@ impl Engine {
     }
 
     fn write_locally(&mut self, id: RequestId, key: Arc<str>, update: &Update) {
-        let stored = self.write(&key, update, None).and_then(|record| {
-            let answer = match update {
-                Update::Increment(_) => Answer::Value(record.value()),
-                Update::Put { .. } | Update::Add(_) => Answer::Written,
-            };
-            let sequence = self.merge(key, &record, NodeSet::EMPTY, None);
-            Ok((sequence.ok_or(Refusal::TooManySiblings)?, answer))
-        });
-        match stored {
-            Ok((sequence, answer)) => self.after_sync(sequence, AfterSync::Reply(id, answer)),
-            Err(refusal) => self.reply(id, Outcome::Answered(Answer::Refused(refusal))),
-        }
+        let record = match self.write(&key, update, None) {
+            Ok(record) => record,
+            Err(refusal) => return self.answer_refused(id, refusal),
+        };
+        let Some(sequence) = self.merge(key, &record, NodeSet::EMPTY, None) else {
+            return self.answer_refused(id, Refusal::TooManySiblings);
+        };
+
+        let answer = match update {
+            Update::Increment(_) => Answer::Value(record.value()),
+            Update::Put { .. } | Update::Add(_) => Answer::Written,
+        };
+        self.after_sync(sequence, AfterSync::Reply(id, answer));
+    }
+
+    fn answer_refused(&mut self, id: RequestId, refusal: Refusal) {
+        self.reply(id, Outcome::Answered(Answer::Refused(refusal)));
     }
 
     /// The answer waits until the record is on disk, so that no client sees what a crash can undo.
@@ -139,8 +125,9 @@ impl Engine {
                 format!("this node is no replica of the key; help: ask one of {replicas}");
             return self.refuse(id, FailureKind::NoReplica, message);
         }
+
         let entry = self.store.get(key);
-        let answer = view.of(key, entry.map(|entry| &*entry.record));
+        let answer = view.answer(key, entry.map(|entry| &*entry.record));
         self.after_sync(entry.map_or(0, |entry| entry.sequence), AfterSync::Reply(id, answer));
     }
 
@@ -150,13 +137,13 @@ impl Engine {
             return self.refuse(id, FailureKind::Overloaded, message);
         }
 
-        let mut bytes = 0;
+        // One more than the limit is enough to know that the list is too long.
         let entries: Vec<_> = (self.store.entries().iter_from(prefix))
             .take_while(|(key, _)| key.starts_with(&**prefix))
             .filter_map(|(key, entry)| Some((Arc::clone(key), entry.record.value()?)))
-            .inspect(|(key, value)| bytes += key.len() + value.len())
             .take(LIST_ENTRIES_MAX + 1)
             .collect();
+        let bytes: usize = entries.iter().map(|(key, value)| key.len() + value.len()).sum();
         self.listed += bytes;
 
         if entries.len() > LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
@@ -169,38 +156,80 @@ impl Engine {
         self.after_sync(self.store.sequence(), AfterSync::Reply(id, Answer::Entries(entries)));
     }
 
-    fn refuse_unsupported(&mut self, id: RequestId, request: &Request) {
-        let (what, leaders) = match request {
-            Request::Write(Change { key: Some(_), .. }) => ("an idempotency key", "one"),
-            Request::Write(Change { command, .. }) => match command {
-                Command::Increment { by: 1.., .. } => ("increment", "one or many"),
-                Command::Increment { .. } => ("an increment by less than 1", "one"),
-                Command::CompareAndSet { .. } => ("compare-and-set", "one"),
-                Command::Append { .. } => ("append", "one"),
-                Command::Transaction(_) => ("a transaction", "one"),
-                Command::Lock(_) | Command::Resource(_) => ("a lock or resource", "one"),
-                _ => ("a statement", "one"),
-            },
-            Request::Read(Query::List { .. }) | Request::ReadLocal(Query::List { .. }) => {
-                ("a list of keys", "one or many")
-            }
-            Request::Read(Query::Changes { .. }) | Request::ReadLocal(Query::Changes { .. }) => {
-                ("a watch", "one")
-            }
-            Request::ReadBounded { .. } | Request::ReadAfter { .. } => {
-                ("a bounded or session read", "one")
-            }
-            Request::Promote => ("promotion", "one"),
-            Request::Configure(_) => ("a change of members", "one"),
-            _ => ("a lock or resource", "one"),
-        };
-        let message = format!(
-            "{what} needs leaders={leaders}; help: this node offers /kv/KEY, /siblings/KEY and /add/KEY"
-        );
-        self.refuse(id, FailureKind::Unsupported, message);
-    }
-
     pub(super) fn refuse(&mut self, id: RequestId, kind: FailureKind, message: impl AsRef<str>) {
         self.reply(id, Outcome::Failed(Failure::definite(kind, message)));
     }
+}
+
+/// Translates a request into its key and the operation on that key. Fails if the model does not
+/// offer the request, or if its context is invalid.
+fn to_operation(request: Request, is_multi_leader: bool) -> Result<(Arc<str>, Operation), Failure> {
+    let put = |value| Operation::Write(Update::Put { value, context: None });
+
+    Ok(match request {
+        Request::Read(Query::Get { key }) => (key, Operation::Read(View::Value)),
+        Request::Write(Change { command, key: None }) => match command {
+            Command::Put { key, value } => (key, put(Some(value))),
+            Command::Delete { key } => (key, put(None)),
+            Command::Increment { key, by } if is_multi_leader && by > 0 => {
+                (key, Operation::Write(Update::Increment(by)))
+            }
+            command => return Err(unsupported(&Request::Write(command.into()))),
+        },
+        Request::Mergeable(MergeableRequest::ReadSiblings { key, .. }) => {
+            (key, Operation::Read(View::Siblings))
+        }
+        Request::Mergeable(MergeableRequest::Add { key, by }) => {
+            (key, Operation::Write(Update::Add(by)))
+        }
+        Request::Mergeable(MergeableRequest::WriteSiblings { key, value, context }) => {
+            let update = put_with_context(&key, value, &context)?;
+            (key, Operation::Write(update))
+        }
+        request => return Err(unsupported(&request)),
+    })
+}
+
+/// The update that replaces the siblings in a client's context.
+fn put_with_context(key: &str, value: Arc<str>, context: &str) -> Result<Update, Failure> {
+    let seen = VersionVector::from_context(context, key);
+    let update = seen.map(|seen| Update::Put { value: Some(value), context: Some(seen) });
+
+    let message = "context: expected the context of a read of this key, or null";
+    update
+        .filter(Update::is_valid)
+        .ok_or_else(|| Failure::definite(FailureKind::BadRequest, message))
+}
+
+/// The failure of a request that this model does not offer. It names the models that do.
+fn unsupported(request: &Request) -> Failure {
+    let (what, leaders) = match request {
+        Request::Write(Change { key: Some(_), .. }) => ("an idempotency key", "one"),
+        Request::Write(Change { command, .. }) => match command {
+            Command::Increment { by: 1.., .. } => ("increment", "one or many"),
+            Command::Increment { .. } => ("an increment by less than 1", "one"),
+            Command::CompareAndSet { .. } => ("compare-and-set", "one"),
+            Command::Append { .. } => ("append", "one"),
+            Command::Transaction(_) => ("a transaction", "one"),
+            Command::Lock(_) | Command::Resource(_) => ("a lock or resource", "one"),
+            _ => ("a statement", "one"),
+        },
+        Request::Read(Query::List { .. }) | Request::ReadLocal(Query::List { .. }) => {
+            ("a list of keys", "one or many")
+        }
+        Request::Read(Query::Changes { .. }) | Request::ReadLocal(Query::Changes { .. }) => {
+            ("a watch", "one")
+        }
+        Request::ReadBounded { .. } | Request::ReadAfter { .. } => {
+            ("a bounded or session read", "one")
+        }
+        Request::Promote => ("promotion", "one"),
+        Request::Configure(_) => ("a change of members", "one"),
+        _ => ("a lock or resource", "one"),
+    };
+
+    let message = format!(
+        "{what} needs leaders={leaders}; help: this node offers /kv/KEY, /siblings/KEY and /add/KEY"
+    );
+    Failure::definite(FailureKind::Unsupported, message)
 }

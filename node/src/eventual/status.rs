@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::Engine;
 use super::placement::NodeSet;
 use crate::replica::{Metric, Status};
+use crate::types::NodeId;
 
-/// Counted since the start of the process. [`Engine::describe`] explains each.
+/// Counted since the start of the process. [`Engine::metrics`] explains each.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub(super) read_repairs: u64,
@@ -20,14 +21,10 @@ impl Engine {
     }
 
     pub(super) fn describe(&self) -> Status {
-        let (store, counts) = (&self.store, &self.counts);
+        let store = &self.store;
         let members = self.names((0..self.peers.len()).collect());
-        let feeds = || {
-            let peers = self.peers.iter().enumerate().filter(|(place, _)| self.feeds(*place));
-            peers.map(|(_, peer)| (peer.id, store.sequence() - peer.outbound.confirmed()))
-        };
         let feed = |(node, lag)| json!({ "node": format!("{node}"), "lag_changes": lag });
-        let keys = store.entries().len() - store.tombstones();
+
         Status {
             members: json!({
                 "members": members.iter().map(|node| json!({ "node": node })).collect::<Value>(),
@@ -35,33 +32,50 @@ impl Engine {
             fields: json!({
                 "members": members,
                 "up": self.names(self.up),
-                "keys": keys,
+                "keys": self.keys_with_value(),
                 "tombstones": store.tombstones(),
                 "hints": store.hints(),
                 "changes": store.sequence(),
-                "feeds": feeds().map(feed).collect::<Value>(),
+                "feeds": self.feed_lags().map(feed).collect::<Value>(),
             }),
-            metrics: vec![
-                Metric::single("keys", "keys that have a value on this node", keys),
-                Metric::single("tombstones", "deleted keys that it remembers", store.tombstones()),
-                Metric::single("hints", "keys that it must deliver to a replica", store.hints()),
-                Metric::single("changes_total", "changes of its records", store.sequence()),
-                Metric::single(
-                    "read_repairs_total",
-                    "repairs that its reads started",
-                    counts.read_repairs,
-                ),
-                Metric::single(
-                    "messages_rejected_total",
-                    "invalid frames and records",
-                    counts.rejected,
-                ),
-                Metric::per_peer(
-                    "feed_lag_changes",
-                    "changes that a peer has not confirmed",
-                    feeds(),
-                ),
-            ],
+            metrics: self.metrics(),
         }
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        let Engine { store, counts, .. } = self;
+        vec![
+            Metric::single("keys", "keys that have a value on this node", self.keys_with_value()),
+            Metric::single("tombstones", "deleted keys that it remembers", store.tombstones()),
+            Metric::single("hints", "keys that it must deliver to a replica", store.hints()),
+            Metric::single("changes_total", "changes of its records", store.sequence()),
+            Metric::single(
+                "read_repairs_total",
+                "repairs that its reads started",
+                counts.read_repairs,
+            ),
+            Metric::single(
+                "messages_rejected_total",
+                "invalid frames and records",
+                counts.rejected,
+            ),
+            Metric::per_peer(
+                "feed_lag_changes",
+                "changes that a peer has not confirmed",
+                self.feed_lags(),
+            ),
+        ]
+    }
+
+    fn keys_with_value(&self) -> usize {
+        self.store.entries().len() - self.store.tombstones()
+    }
+
+    /// The nodes to which this one has a feed, each with the number of changes that it has not
+    /// confirmed.
+    fn feed_lags(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        let last = self.store.sequence();
+        let peers = self.peers.iter().enumerate().filter(move |(place, _)| self.feeds(*place));
+        peers.map(move |(_, peer)| (peer.id, last - peer.outbound.confirmed()))
     }
 }

@@ -77,6 +77,8 @@ impl Store {
         if !entry.hints.is_empty() {
             self.hinted.insert(entry.sequence);
         }
+
+        // The old entry leaves the indexes first, because its tombstone may have the same time.
         let deleted_at = entry.record.deleted_at();
         if let Some(old) = self.entries.insert(Arc::clone(&key), entry) {
             self.unindex(&key, &old);
@@ -111,8 +113,8 @@ impl Store {
     /// The keys with hints whose last change is after `after` and at most `upto`.
     pub(super) fn hinted_between(&self, after: Sequence, upto: Sequence) -> Vec<Arc<str>> {
         let changes = self.hinted.range((Excluded(after), Unbounded));
-        let changes = changes.take_while(|sequence| **sequence <= upto);
-        changes.filter_map(|sequence| self.changes.get(sequence).cloned()).collect()
+        let between = changes.take_while(|sequence| **sequence <= upto);
+        between.filter_map(|sequence| self.changes.get(sequence).cloned()).collect()
     }
 
     /// Removes hints of a key, which is no change for the feed. Returns the remaining ones.

@@ -15,7 +15,7 @@ const STEPS_PER_MICROSECOND: u64 = 1024;
 pub(super) struct Timestamp(#[serde(with = "postcard::fixint::le")] pub(super) u64);
 
 impl Timestamp {
-    fn of(wall: WallTime) -> Self {
+    fn from_wall(wall: WallTime) -> Self {
         Timestamp(wall.0.saturating_mul(STEPS_PER_MICROSECOND))
     }
 
@@ -43,7 +43,7 @@ impl Clock {
 
     /// Returns the timestamp of a new write, which is at least `least`.
     pub(super) fn issue(&mut self, timestamps: Timestamps, least: Timestamp) -> Timestamp {
-        let wall = Timestamp::of(self.wall).max(least);
+        let wall = Timestamp::from_wall(self.wall).max(least);
         let timestamp = match timestamps {
             Timestamps::Wall => wall,
             Timestamps::Hybrid => wall.max(self.latest.next()),
@@ -55,6 +55,6 @@ impl Clock {
     /// The timestamp that the wall clock had this long ago.
     pub(super) fn ago(&self, age: Duration) -> Timestamp {
         let micros = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
-        Timestamp::of(WallTime(self.wall.0.saturating_sub(micros)))
+        Timestamp::from_wall(WallTime(self.wall.0.saturating_sub(micros)))
     }
 }

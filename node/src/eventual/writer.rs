@@ -50,14 +50,16 @@ impl Writer {
     pub(super) fn new(me: NodeId, bugs: Bugs, random: Xoshiro256PlusPlus) -> Self {
         let none = WriterId(0);
         let mut writer = Writer { own: none, fallback: none, writes: 0, me, bugs, random };
-        (writer.own, writer.fallback) = (writer.new_id(), writer.new_id());
+        writer.own = writer.new_id();
+        writer.fallback = writer.new_id();
         writer
     }
 
     fn new_id(&mut self) -> WriterId {
-        match self.bugs.has(Bug::ReuseWriterId) {
-            true => WriterId(self.me.0.into()),
-            false => WriterId(self.random.next_u64()),
+        if self.bugs.has(Bug::ReuseWriterId) {
+            WriterId(self.me.0.into())
+        } else {
+            WriterId(self.random.next_u64())
         }
     }
 
@@ -77,29 +79,33 @@ impl Engine {
         read: Option<&Arc<Record>>,
     ) -> Result<Arc<Record>, Refusal> {
         let own = self.store.get(key).map(|entry| &entry.record);
-        let base = Record::merge_optional(own, read, self.settings.bugs);
-        let base = base.as_deref();
+        let merged = Record::merge_optional(own, read, self.settings.bugs);
+        let base = merged.as_deref();
         let id = if self.is_replica(key) { self.writer.own } else { self.writer.fallback };
         let least = read.map(|record| record.timestamp().next()).unwrap_or_default();
+
         let record = match update {
             Update::Put { value, context } => {
                 self.put(id, base, value.clone(), context.as_ref(), least)?
             }
-            Update::Add(by) if self.settings.counters == Counters::Crdt => add(id, base, *by)?,
+            Update::Add(by) if self.settings.counters == Counters::Crdt => {
+                add_to_share(id, base, *by)?
+            }
             Update::Add(by) => {
-                let total = base.and_then(Record::value).map_or(Ok(0), |text| text.parse::<i64>());
-                let total = total.map_err(|_| Refusal::NotANumber)?;
-                let sum = total.checked_add(*by).ok_or(Refusal::Overflow)?;
+                let sum = add_to_value(base, *by)?;
                 self.put(id, base, Some(sum.to_string().into()), None, least)?
             }
             Update::Increment(by) => self.increment(base, *by)?,
         };
+
         if record.bytes() > WRITTEN_BYTES_MAX {
             return Err(Refusal::TooManySiblings);
         }
         Ok(Arc::new(record))
     }
 
+    /// The record of a new value, or of a delete, on top of `base`. Its timestamp is at least
+    /// `least`.
     fn put(
         &mut self,
         writer: WriterId,
@@ -111,27 +117,16 @@ impl Engine {
         if base.is_some_and(Record::is_number) {
             return Err(Refusal::WrongType);
         }
+
         self.writer.writes += 1;
         let dot = Dot { writer, counter: self.writer.writes };
         let timestamp = self.clock.issue(self.settings.timestamps, least);
-        let mut version = Version { dot, timestamp, value };
+        let version = Version { dot, timestamp, value };
+
         Ok(match self.settings.conflicts {
             Conflicts::LastWriterWins => Record::Register(version),
             Conflicts::Arrival => Record::Arrivals(vec![version]),
-            Conflicts::Siblings => {
-                let (mut versions, mut seen) = match base {
-                    Some(Record::Siblings { versions, seen }) => (versions.clone(), seen.clone()),
-                    _ => Default::default(),
-                };
-                versions.retain(|old| context.is_some_and(|context| !context.covers(old.dot)));
-                context.into_iter().for_each(|context| seen.merge(context));
-                // A client can invent a context.
-                version.dot.counter = dot.counter.max(seen.get(writer).saturating_add(1));
-                seen.add(version.dot);
-                versions.push(version);
-                versions.sort_by_key(|version| version.dot);
-                Record::Siblings { versions, seen }
-            }
+            Conflicts::Siblings => replace_siblings(base, version, context),
         })
     }
 
@@ -142,6 +137,7 @@ impl Engine {
             Some(other) if other.deleted_at().is_none() => return Err(Refusal::WrongType),
             _ => 0,
         };
+
         let mut next = i128::from(highest) + i128::from(by);
         if matches!(self.settings.leaders, Leaders::Many(own) if own.auto_increment_offset) {
             next += (self.me as i128 + 1 - next).rem_euclid(self.peers.len() as i128);
@@ -150,12 +146,52 @@ impl Engine {
     }
 }
 
-fn add(writer: WriterId, base: Option<&Record>, by: i64) -> Result<Record, Refusal> {
+/// Adds a version to the siblings of `base`. It replaces those in `context`; without one, all of
+/// them.
+fn replace_siblings(
+    base: Option<&Record>,
+    mut version: Version,
+    context: Option<&VersionVector>,
+) -> Record {
+    let (mut versions, mut seen) = match base {
+        Some(Record::Siblings { versions, seen }) => (versions.clone(), seen.clone()),
+        _ => (Vec::new(), VersionVector::default()),
+    };
+
+    if let Some(context) = context {
+        versions.retain(|old| !context.covers(old.dot));
+        seen.merge(context);
+    } else {
+        versions.clear();
+    }
+
+    // A client can invent a context that already covers the new dot.
+    let first_unseen = seen.get(version.dot.writer).saturating_add(1);
+    version.dot.counter = version.dot.counter.max(first_unseen);
+    seen.add(version.dot);
+
+    versions.push(version);
+    versions.sort_by_key(|version| version.dot);
+    Record::Siblings { versions, seen }
+}
+
+/// The sum of a plain value and `by`. A key without a value counts as 0.
+fn add_to_value(base: Option<&Record>, by: i64) -> Result<i64, Refusal> {
+    let total = match base.and_then(Record::value) {
+        Some(text) => text.parse::<i64>().map_err(|_| Refusal::NotANumber)?,
+        None => 0,
+    };
+    total.checked_add(by).ok_or(Refusal::Overflow)
+}
+
+/// Adds to a writer's share of a counter, with `counters=crdt`.
+fn add_to_share(writer: WriterId, base: Option<&Record>, by: i64) -> Result<Record, Refusal> {
     let mut shares = match base {
         Some(Record::Counter(shares)) => shares.clone(),
         Some(other) if other.deleted_at().is_none() => return Err(Refusal::WrongType),
         _ => Default::default(),
     };
+
     let Share { additions, total } = shares.entry(writer).or_default();
     *additions = additions.saturating_add(1);
     *total = total.checked_add(by).ok_or(Refusal::Overflow)?;

@@ -1,7 +1,7 @@
 //! The command line of a node, for `splitbrain-node` and for `splitbrain node`.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -12,9 +12,9 @@ use reqwest::Url;
 use crate::eventual;
 use crate::replica::{Replica, Startup};
 use crate::server::identity::NodeIdentity;
-use crate::server::lock_service::Kind;
+use crate::server::lock_service::LockServiceKind;
 use crate::server::recording;
-use crate::server::runtime::{NodeConfig, cluster_hash, serve};
+use crate::server::runtime::{LockServiceConfig, NodeConfig, cluster_hash, serve};
 use crate::settings::{Bug, Election, Model, describe, prediction};
 use crate::sharded::Sharded;
 use crate::single_leader::{self, Point, SingleLeader};
@@ -97,7 +97,7 @@ pub struct NodeArgs {
 
     /// Kind of the lock service: store (a cluster of this store) or etcd
     #[arg(long, value_name = "KIND", default_value = "store", requires = "lock_service")]
-    lock_service_kind: Kind,
+    lock_service_kind: LockServiceKind,
 
     /// Record all inputs and effects of the replication protocol, to replay them later; every start
     /// of the node writes a new file in DATA_DIR/recordings
@@ -176,39 +176,38 @@ pub fn run(args: NodeArgs) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if let Some(nodes) = args.predict {
-        return predicted(&args, nodes);
+        return print_prediction(&args, nodes);
     }
+
     log_to_stderr();
     if let Some(path) = &args.replay_inputs {
-        return replayed(path);
+        return print_replay(recording::replay(path, open).map(|counts| counts.to_string()));
     }
     if let Some(point) = args.replay_to {
-        return match args.replay(point) {
-            Ok(report) => {
-                print(&format!("{report:#}"));
-                ExitCode::SUCCESS
-            }
-            Err(error) => {
-                tracing::error!("cannot replay: {error:#}");
-                ExitCode::FAILURE
-            }
-        };
+        return print_replay(args.replay(point).map(|report| format!("{report:#}")));
     }
-    let config = match args.check() {
+
+    run_node(args)
+}
+
+/// Checks the arguments, and runs the node until it stops.
+fn run_node(args: NodeArgs) -> ExitCode {
+    let config = match args.into_config() {
         Ok(config) => config,
         Err(error) => {
             tracing::error!("refused to start: {error:#}");
             return ExitCode::from(2);
         }
     };
+
     match run_to_end(config) {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is::<disk::Failed>() => {
+            let help = "free space or replace the disk, then start the node again";
+            tracing::error!("stopped: {error:#}; help: {help}");
+            ExitCode::from(EXIT_DISK_FAILED)
+        }
         Err(error) => {
-            if error.is::<disk::Failed>() {
-                let help = "free space or replace the disk, then start the node again";
-                tracing::error!("stopped: {error:#}; help: {help}");
-                return ExitCode::from(EXIT_DISK_FAILED);
-            }
             tracing::error!("stopped: {error:#}");
             ExitCode::FAILURE
         }
@@ -217,7 +216,7 @@ pub fn run(args: NodeArgs) -> ExitCode {
 
 /// Prints the prediction as JSON, or the plain reason why the settings are refused.
 #[expect(clippy::print_stderr, reason = "this is the command's output")]
-fn predicted(args: &NodeArgs, nodes: u16) -> ExitCode {
+fn print_prediction(args: &NodeArgs, nodes: u16) -> ExitCode {
     match prediction(&args.profile, &args.overrides, &args.bugs, nodes) {
         Ok(prediction) => {
             print(&format!("{prediction:#}"));
@@ -236,10 +235,11 @@ fn print(line: &str) {
     writeln!(std::io::stdout().lock(), "{line}").ok();
 }
 
-fn replayed(path: &Path) -> ExitCode {
-    match recording::replay(path, open) {
-        Ok(replayed) => {
-            print(&replayed.to_string());
+/// Prints the report of a replay, or logs why it failed.
+fn print_replay(outcome: Result<String>) -> ExitCode {
+    match outcome {
+        Ok(report) => {
+            print(&report);
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -276,85 +276,36 @@ fn log_to_stderr() {
 }
 
 impl NodeArgs {
-    fn replay(self, point: Point) -> Result<serde_json::Value> {
-        let id = self.id.context("--id: expected a node such as n1, got nothing")?;
-        let data_dir = self.data_dir.context("--data-dir: expected a directory, got nothing")?;
+    /// Carries out `--replay-to`, and returns its report.
+    fn replay(&self, point: Point) -> Result<serde_json::Value> {
+        let id = self.required_id()?;
+        let data_dir = self.required_data_dir()?;
         let identity = Identity { cluster: cluster_hash(&self.cluster), node: id.0 };
         single_leader::restore(&data_dir, identity, point, self.into.as_deref())
     }
 
-    fn check(self) -> Result<NodeConfig> {
-        let model = Model::resolve(&self.profile, &self.overrides, &self.bugs)?;
-        ensure!(
-            !self.join || model.single_leader().is_some(),
-            "--join: members can change only with leaders=one and without shards; help: give every \
-             node all others with --peer"
-        );
-        let id = self.id.context("--id: expected a node such as n1, got nothing")?;
-        let data_dir = self.data_dir.context("--data-dir: expected a directory, got nothing")?;
+    /// Checks the arguments against each other, and against the identity in the data directory.
+    fn into_config(self) -> Result<NodeConfig> {
+        let model = self.resolve_model()?;
+        let id = self.required_id()?;
+        let data_dir = self.required_data_dir()?;
         let client_listen =
             self.client_listen.context("--client-listen: expected an address, got nothing")?;
-        let peers: Vec<Peer> = self.peers.into_iter().map(|PeerArg(peer)| peer).collect();
-        let peer_listen = match self.peer_listen {
-            Some(address) => address,
-            // A cluster of one node gets no connections.
-            None if peers.is_empty() && !self.join => SocketAddr::from(([127, 0, 0, 1], 0)),
-            None => {
-                bail!("--peer-listen: expected an address, because the cluster has other nodes")
-            }
-        };
-        ensure!(
-            peers.len() < MEMBERS_MAX,
-            "--peer: expected at most {} peers, got {}",
-            MEMBERS_MAX - 1,
-            peers.len()
-        );
-        for (at, peer) in peers.iter().enumerate() {
-            let node = peer.node;
-            ensure!(node != id, "--peer: {node} is this node; help: give only the other nodes");
-            let twice = peers[..at].iter().any(|other| other.node == node);
-            ensure!(!twice, "--peer: {node} is given twice");
-        }
-        let nodes: Vec<u16> = peers.iter().map(|peer| peer.node.0).chain([id.0]).collect();
-        if !self.join {
-            model.check_cluster(&nodes)?;
-        }
-        let dial: Vec<Peer> = self.dial.into_iter().map(|PeerArg(peer)| peer).collect();
+        let peer_listen = self.peer_listen_address()?;
         let peer_advertise = self.peer_advertise.unwrap_or(peer_listen);
-        let addresses = peers.iter().chain(&dial).map(|peer| peer.address);
-        for address in addresses.chain([client_listen, peer_listen, peer_advertise]) {
-            ensure!(
-                self.allow_remote || address.ip().is_loopback(),
-                "{address}: expected a loopback address, because there is no encryption and no \
-                 authentication; help: to allow other addresses, add --allow-remote"
-            );
-        }
-        let leases =
-            model.single_leader().is_some_and(|settings| settings.election == Election::Lease);
-        ensure!(
-            !leases || !self.lock_service.is_empty(),
-            "--lock-service: expected an address, because election=lease needs a lock service"
-        );
-        ensure!(
-            leases || self.lock_service.is_empty(),
-            "--lock-service: has no effect without election=lease; help: add --set election=lease"
-        );
-        for url in &self.lock_service {
-            let usable = url.scheme() == "http" && url.host_str().is_some();
-            ensure!(
-                usable,
-                "--lock-service {url}: expected an address such as http://127.0.0.1:7001"
-            );
-            ensure!(
-                self.allow_remote || is_loopback(url),
-                "--lock-service {url}: expected a loopback address, because there is no encryption \
-                 and no authentication; help: to allow other addresses, add --allow-remote"
-            );
-        }
-        let lock_service = leases.then_some((self.lock_service_kind, self.lock_service));
 
-        let initial_peers: Option<Vec<NodeId>> =
-            (!self.join).then(|| peers.iter().map(|peer| peer.node).collect());
+        let peers: Vec<Peer> = self.peers.iter().map(|arg| arg.0).collect();
+        check_peers(id, &peers)?;
+        let initial_peers = self.initial_peers(id, &peers, &model)?;
+
+        let dial: Vec<Peer> = self.dial.iter().map(|arg| arg.0).collect();
+        let peer_addresses = peers.iter().chain(&dial).map(|peer| peer.address);
+        for address in peer_addresses.chain([client_listen, peer_listen, peer_advertise]) {
+            self.check_address(address)?;
+        }
+
+        let lock_service = self.lock_service_config(&model)?;
+
         let identity = NodeIdentity::new(id, &self.cluster, initial_peers.as_deref(), &model);
         identity.check(&data_dir, &model)?;
 
@@ -379,6 +330,116 @@ impl NodeArgs {
             disk_faults: self.disk_faults,
         })
     }
+
+    fn resolve_model(&self) -> Result<Model> {
+        let model = Model::resolve(&self.profile, &self.overrides, &self.bugs)?;
+        ensure!(
+            !self.join || model.single_leader().is_some(),
+            "--join: members can change only with leaders=one and without shards; help: give every \
+             node all others with --peer"
+        );
+        Ok(model)
+    }
+
+    fn required_id(&self) -> Result<NodeId> {
+        self.id.context("--id: expected a node such as n1, got nothing")
+    }
+
+    fn required_data_dir(&self) -> Result<PathBuf> {
+        self.data_dir.clone().context("--data-dir: expected a directory, got nothing")
+    }
+
+    fn peer_listen_address(&self) -> Result<SocketAddr> {
+        match self.peer_listen {
+            Some(address) => Ok(address),
+            // A cluster of one node gets no connections.
+            None if self.peers.is_empty() && !self.join => {
+                Ok(SocketAddr::from(([127, 0, 0, 1], 0)))
+            }
+            None => {
+                bail!("--peer-listen: expected an address, because the cluster has other nodes")
+            }
+        }
+    }
+
+    /// The other initial members; `None` with `--join`. Fails if the settings do not fit them.
+    fn initial_peers(
+        &self,
+        id: NodeId,
+        peers: &[Peer],
+        model: &Model,
+    ) -> Result<Option<Vec<NodeId>>> {
+        if self.join {
+            return Ok(None);
+        }
+
+        let nodes: Vec<u16> = peers.iter().map(|peer| peer.node.0).chain([id.0]).collect();
+        model.check_cluster(&nodes)?;
+        Ok(Some(peers.iter().map(|peer| peer.node).collect()))
+    }
+
+    fn check_address(&self, address: SocketAddr) -> Result<()> {
+        ensure!(
+            self.allow_remote || address.ip().is_loopback(),
+            "{address}: expected a loopback address, because there is no encryption and no \
+             authentication; help: to allow other addresses, add --allow-remote"
+        );
+        Ok(())
+    }
+
+    /// A lock service must be given with `election=lease`, and only then.
+    fn lock_service_config(&self, model: &Model) -> Result<Option<LockServiceConfig>> {
+        let elects_by_lease =
+            model.single_leader().is_some_and(|settings| settings.election == Election::Lease);
+        if !elects_by_lease {
+            ensure!(
+                self.lock_service.is_empty(),
+                "--lock-service: has no effect without election=lease; help: add --set \
+                 election=lease"
+            );
+            return Ok(None);
+        }
+
+        ensure!(
+            !self.lock_service.is_empty(),
+            "--lock-service: expected an address, because election=lease needs a lock service"
+        );
+        for url in &self.lock_service {
+            self.check_lock_service_url(url)?;
+        }
+
+        let urls = self.lock_service.clone();
+        Ok(Some(LockServiceConfig { kind: self.lock_service_kind, urls }))
+    }
+
+    fn check_lock_service_url(&self, url: &Url) -> Result<()> {
+        let usable = url.scheme() == "http" && url.host_str().is_some();
+        ensure!(usable, "--lock-service {url}: expected an address such as http://127.0.0.1:7001");
+        ensure!(
+            self.allow_remote || is_loopback(url),
+            "--lock-service {url}: expected a loopback address, because there is no encryption and \
+             no authentication; help: to allow other addresses, add --allow-remote"
+        );
+        Ok(())
+    }
+}
+
+/// Checks that the peers are not too many, and differ from each other and from this node.
+fn check_peers(id: NodeId, peers: &[Peer]) -> Result<()> {
+    ensure!(
+        peers.len() < MEMBERS_MAX,
+        "--peer: expected at most {} peers, got {}",
+        MEMBERS_MAX - 1,
+        peers.len()
+    );
+
+    for (at, peer) in peers.iter().enumerate() {
+        let node = peer.node;
+        ensure!(node != id, "--peer: {node} is this node; help: give only the other nodes");
+        let twice = peers[..at].iter().any(|other| other.node == node);
+        ensure!(!twice, "--peer: {node} is given twice");
+    }
+    Ok(())
 }
 
 fn is_loopback(url: &Url) -> bool {

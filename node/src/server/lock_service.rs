@@ -24,20 +24,20 @@ use crate::replica::{LockRequest, LockResponse};
 
 /// The API of a lock service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum LockServiceKind {
     /// A cluster of this store.
     Store,
     /// etcd 3.4 or later.
     Etcd,
 }
 
-impl FromStr for Kind {
+impl FromStr for LockServiceKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
-            "store" => Ok(Kind::Store),
-            "etcd" => Ok(Kind::Etcd),
+            "store" => Ok(LockServiceKind::Store),
+            "etcd" => Ok(LockServiceKind::Etcd),
             other => Err(format!("expected store or etcd, got \"{other}\"")),
         }
     }
@@ -46,7 +46,7 @@ impl FromStr for Kind {
 /// The client of one process of one node.
 #[derive(Debug)]
 pub(crate) struct LockService {
-    kind: Kind,
+    kind: LockServiceKind,
     bases: Vec<Url>,
     /// The index of the address that responded last.
     preferred: Cell<usize>,
@@ -61,52 +61,40 @@ pub(crate) struct LockService {
 impl LockService {
     /// `holder` must be unique to this process.
     pub(crate) fn new(
-        kind: Kind,
+        kind: LockServiceKind,
         bases: Vec<Url>,
         cluster: &str,
         holder: String,
         ttl: Duration,
     ) -> Result<Self> {
         ensure!(!bases.is_empty(), "a lock service needs an address");
+
         // A renewal is due every third of the time to live, which leaves time to try two addresses.
-        let limit = (ttl / 6).max(Duration::from_millis(50));
-        // reqwest needs a TLS provider even for plain HTTP.
-        #[expect(deprecated, reason = "ring needs only a C compiler to build")]
-        rustls::crypto::ring::default_provider().install_default().ok();
-        let client = Client::builder()
-            // Do not load the root certificates of the system, which a container may lack.
-            .tls_certs_only([])
-            .redirect(Policy::none())
-            .no_proxy()
-            .http1_only()
-            .tcp_nodelay(true)
-            .timeout(limit)
-            .build()
-            .context("cannot make an HTTP client")?;
-        let (cluster, leases) = (cluster.to_string(), RefCell::default());
+        let timeout = (ttl / 6).max(Duration::from_millis(50));
         Ok(LockService {
             kind,
             bases,
             preferred: Cell::new(0),
-            cluster,
+            cluster: cluster.to_string(),
             holder,
             ttl,
-            client,
-            leases,
+            client: http_client(timeout)?,
+            leases: RefCell::default(),
         })
     }
 
     /// Returns the first response from any address.
-    pub(crate) async fn ask(&self, ask: LockRequest) -> LockResponse {
+    pub(crate) async fn ask(&self, request: LockRequest) -> LockResponse {
         let first = self.preferred.get();
         let mut failed = Vec::new();
         for turn in 0..self.bases.len() {
             let at = (first + turn) % self.bases.len();
             let base = &self.bases[at];
             let answer = match self.kind {
-                Kind::Store => self.ask_store(base, ask).await,
-                Kind::Etcd => self.ask_etcd(base, ask).await,
+                LockServiceKind::Store => self.ask_store(base, request).await,
+                LockServiceKind::Etcd => self.ask_etcd(base, request).await,
             };
+
             match answer {
                 Ok(answer) => {
                     self.preferred.set(at);
@@ -115,15 +103,18 @@ impl LockService {
                 Err(error) => failed.push(format!("{base}: {error:#}")),
             }
         }
-        warn!("the lock service refused {ask:?}: {}", failed.join("; "));
+
+        warn!("the lock service refused {request:?}: {}", failed.join("; "));
         LockResponse::Unknown
     }
 
-    async fn ask_store(&self, base: &Url, ask: LockRequest) -> Result<LockResponse> {
+    async fn ask_store(&self, base: &Url, request: LockRequest) -> Result<LockResponse> {
         let mut url = path(base, &["lock", &self.cluster, "leader"])?;
         let holder = &self.holder;
         let ttl_ms = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
-        let (method, body, done) = match ask {
+
+        // `done_field` is the field of the answer that says whether the request succeeded.
+        let (method, body, done_field) = match request {
             LockRequest::Acquire => {
                 (Method::POST, json!({"holder": holder, "ttl_ms": ttl_ms}), "acquired")
             }
@@ -137,25 +128,25 @@ impl LockService {
                 (Method::DELETE, Value::Null, "released")
             }
         };
+
         let answer = self.send(method, url, &body).await?;
-        let done = answer[done].as_bool().context("expected an answer about a lock")?;
+        let done = answer[done_field].as_bool().context("expected an answer about a lock")?;
         Ok(held_if(done, answer["token"].as_u64()))
     }
 
-    async fn ask_etcd(&self, base: &Url, ask: LockRequest) -> Result<LockResponse> {
-        match ask {
+    async fn ask_etcd(&self, base: &Url, request: LockRequest) -> Result<LockResponse> {
+        match request {
             LockRequest::Acquire => self.acquire_from_etcd(base).await,
             LockRequest::Renew { token } => {
                 let lease = self.leases.borrow().get(&token).cloned();
-                match lease {
-                    Some(lease) => Ok(held_if(self.keep_alive(base, &lease).await?, Some(token))),
-                    None => Ok(LockResponse::NotHeld),
-                }
+                let Some(lease) = lease else { return Ok(LockResponse::NotHeld) };
+                let is_alive = self.keep_alive(base, &lease).await?;
+                Ok(held_if(is_alive, Some(token)))
             }
             LockRequest::Release { token } => {
                 let lease = self.leases.borrow_mut().remove(&token);
                 if let Some(lease) = lease {
-                    self.etcd(base, &["lease", "revoke"], json!({"ID": lease})).await?;
+                    self.revoke_lease(base, &lease).await?;
                 }
                 Ok(LockResponse::NotHeld)
             }
@@ -163,11 +154,9 @@ impl LockService {
     }
 
     async fn acquire_from_etcd(&self, base: &Url) -> Result<LockResponse> {
-        // etcd counts whole seconds. Rounding up is safe.
-        let seconds = self.ttl.as_millis().div_ceil(1000);
-        let granted =
-            self.etcd(base, &["lease", "grant"], json!({"TTL": seconds.to_string()})).await?;
-        let lease = granted["ID"].as_str().context("expected a lease with an ID")?.to_string();
+        let lease = self.grant_lease(base).await?;
+
+        // Create the key if it is absent, and otherwise read it.
         let key = BASE64_STANDARD.encode(format!("{}/leader", self.cluster));
         let value = BASE64_STANDARD.encode(&self.holder);
         let transaction = json!({
@@ -175,39 +164,61 @@ impl LockService {
             "success": [{"request_put": {"key": key, "value": value, "lease": lease}}],
             "failure": [{"request_range": {"key": key}}],
         });
-        let answer = self.etcd(base, &["kv", "txn"], transaction).await?;
+        let answer = self.post_to_etcd(base, &["kv", "txn"], transaction).await?;
         if answer["succeeded"] == true {
-            let token = number(&answer["header"]["revision"])?;
+            let token = parse_number(&answer["header"]["revision"])?;
             self.leases.borrow_mut().insert(token, lease);
             return Ok(LockResponse::Held { token });
         }
-        self.etcd(base, &["lease", "revoke"], json!({"ID": lease})).await?;
+
+        // The key exists already, so the new lease is not needed.
+        self.revoke_lease(base, &lease).await?;
         let held = &answer["responses"][0]["response_range"]["kvs"][0];
         if held["value"] != value {
             return Ok(LockResponse::NotHeld);
         }
+
         // An earlier request got the lock, and its response was lost.
-        let lease = held["lease"].as_str().context("expected a key under a lease")?;
-        let token = number(&held["create_revision"])?;
-        self.leases.borrow_mut().insert(token, lease.to_string());
-        Ok(held_if(self.keep_alive(base, lease).await?, Some(token)))
+        let earlier_lease = held["lease"].as_str().context("expected a key under a lease")?;
+        let token = parse_number(&held["create_revision"])?;
+        self.leases.borrow_mut().insert(token, earlier_lease.to_string());
+        let is_alive = self.keep_alive(base, earlier_lease).await?;
+        Ok(held_if(is_alive, Some(token)))
+    }
+
+    /// Returns the id of a new lease.
+    async fn grant_lease(&self, base: &Url) -> Result<String> {
+        // etcd counts whole seconds. Rounding up is safe.
+        let seconds = self.ttl.as_millis().div_ceil(1000);
+        let granted = self
+            .post_to_etcd(base, &["lease", "grant"], json!({"TTL": seconds.to_string()}))
+            .await?;
+        Ok(granted["ID"].as_str().context("expected a lease with an ID")?.to_string())
+    }
+
+    async fn revoke_lease(&self, base: &Url, lease: &str) -> Result<()> {
+        self.post_to_etcd(base, &["lease", "revoke"], json!({"ID": lease})).await?;
+        Ok(())
     }
 
     /// Returns whether the lease still existed.
     async fn keep_alive(&self, base: &Url, lease: &str) -> Result<bool> {
-        let answer = self.etcd(base, &["lease", "keepalive"], json!({"ID": lease})).await?;
+        let answer = self.post_to_etcd(base, &["lease", "keepalive"], json!({"ID": lease})).await?;
         // etcd omits a time to live of zero.
-        Ok(number(&answer["result"]["TTL"]).is_ok_and(|seconds| seconds > 0))
+        Ok(parse_number(&answer["result"]["TTL"]).is_ok_and(|seconds| seconds > 0))
     }
 
-    async fn etcd(&self, base: &Url, what: &[&str], body: Value) -> Result<Value> {
+    async fn post_to_etcd(&self, base: &Url, what: &[&str], body: Value) -> Result<Value> {
         let segments: Vec<&str> = ["v3"].iter().chain(what).copied().collect();
         self.send(Method::POST, path(base, &segments)?, &body).await
     }
 
     async fn send(&self, method: Method, url: Url, body: &Value) -> Result<Value> {
-        let request = self.client.request(method, url);
-        let request = if body.is_null() { request } else { request.json(body) };
+        let mut request = self.client.request(method, url);
+        if !body.is_null() {
+            request = request.json(body);
+        }
+
         let response = request.send().await?;
         let status = response.status();
         let answer: Value = response.json().await?;
@@ -216,6 +227,24 @@ impl LockService {
     }
 }
 
+fn http_client(timeout: Duration) -> Result<Client> {
+    // reqwest needs a TLS provider even for plain HTTP.
+    #[expect(deprecated, reason = "ring needs only a C compiler to build")]
+    rustls::crypto::ring::default_provider().install_default().ok();
+
+    Client::builder()
+        // Do not load the root certificates of the system, which a container may lack.
+        .tls_certs_only([])
+        .redirect(Policy::none())
+        .no_proxy()
+        .http1_only()
+        .tcp_nodelay(true)
+        .timeout(timeout)
+        .build()
+        .context("cannot make an HTTP client")
+}
+
+/// Appends segments to the path of an address.
 fn path(base: &Url, segments: &[&str]) -> Result<Url> {
     let mut url = base.clone();
     let mut path =
@@ -233,7 +262,7 @@ fn held_if(done: bool, token: Option<u64>) -> LockResponse {
 }
 
 /// etcd's JSON gateway writes numbers as strings.
-fn number(value: &Value) -> Result<u64> {
+fn parse_number(value: &Value) -> Result<u64> {
     let text = value.as_str().context("expected a number in a string")?;
     text.parse().with_context(|| format!("expected a number, got \"{text}\""))
 }

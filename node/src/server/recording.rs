@@ -13,14 +13,14 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use crate::codec;
-use crate::replica::{Effect, Input, Open, Startup};
+use crate::replica::{Effect, Input, Open, Replica, Startup};
 use crate::settings::{Bug, Model};
 use crate::types::Now;
 
@@ -41,6 +41,24 @@ struct RecordedSettings {
     bugs: Vec<String>,
 }
 
+impl RecordedSettings {
+    fn new(profile: &str, model: &Model) -> Self {
+        let mut switches = Vec::new();
+        for (name, value) in model.values() {
+            switches.push(format!("{name}={}", value.as_str().unwrap_or_default()));
+        }
+        let bugs = model.bugs().rows().map(|row| row.name.to_string()).collect();
+
+        RecordedSettings { profile: profile.to_string(), switches, bugs }
+    }
+
+    fn resolve(&self) -> Result<Model> {
+        let parsed: Result<Vec<Bug>, _> = self.bugs.iter().map(|bug| bug.parse()).collect();
+        let bugs = parsed.map_err(anyhow::Error::msg)?;
+        Ok(Model::resolve(&self.profile, &self.switches, &bugs)?)
+    }
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Batch {
     inputs: Vec<(Now, Input)>,
@@ -56,6 +74,7 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
+    /// Starts a new recording in a directory.
     pub(crate) fn create(
         dir: &Path,
         profile: &str,
@@ -63,23 +82,14 @@ impl Recorder {
         startup: &Startup,
     ) -> Result<Self> {
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        let mut paths = (1..=FILES_MAX).map(|number| dir.join(format!("{number:04}.rec")));
-        let path = paths.find(|path| !path.exists()).with_context(|| {
-            format!("{} already has {FILES_MAX} recordings; help: delete some", dir.display())
-        })?;
-        let settings = RecordedSettings {
-            profile: profile.to_string(),
-            switches: model
-                .values()
-                .iter()
-                .map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default()))
-                .collect(),
-            bugs: model.bugs().rows().map(|row| row.name.to_string()).collect(),
-        };
-        let head = [&MAGIC[..], &VERSION.to_le_bytes()[..], &frame(&(settings, startup))?].concat();
-        let file =
-            File::create_new(&path).and_then(|mut file| file.write_all(&head).map(|()| file));
-        let file = file.with_context(|| format!("cannot write {}", path.display()))?;
+        let path = next_path(dir)?;
+
+        let start = frame(&(RecordedSettings::new(profile, model), startup))?;
+        let head = [&MAGIC[..], &VERSION.to_le_bytes()[..], &start[..]].concat();
+
+        let context = || format!("cannot write {}", path.display());
+        let mut file = File::create_new(&path).with_context(context)?;
+        file.write_all(&head).with_context(context)?;
         Ok(Recorder { file, bytes: head.len() as u64, inputs: Vec::new() })
     }
 
@@ -89,15 +99,24 @@ impl Recorder {
 
     /// Returns whether the recording goes on.
     pub(crate) fn finish_batch(&mut self, finished: Now, effects: &[Effect]) -> Result<bool> {
-        let (inputs, effects) = (std::mem::take(&mut self.inputs), codec::encode(&effects));
-        let frame = frame(&Batch { inputs, finished, effects })?;
+        let inputs = std::mem::take(&mut self.inputs);
+        let frame = frame(&Batch { inputs, finished, effects: codec::encode(&effects) })?;
         self.file.write_all(&frame).context("cannot write the recording")?;
+
         self.bytes += frame.len() as u64;
         if self.bytes > BYTES_MAX {
             warn!("the recording has reached its maximum of {} bytes and ends here", self.bytes);
         }
         Ok(self.bytes <= BYTES_MAX)
     }
+}
+
+/// The first of `0001.rec`, `0002.rec`, ... that does not exist.
+fn next_path(dir: &Path) -> Result<PathBuf> {
+    let mut paths = (1..=FILES_MAX).map(|number| dir.join(format!("{number:04}.rec")));
+    paths.find(|path| !path.exists()).with_context(|| {
+        format!("{} already has {FILES_MAX} recordings; help: delete some", dir.display())
+    })
 }
 
 fn frame(body: &impl Serialize) -> Result<Vec<u8>> {
@@ -111,7 +130,11 @@ fn take_frame<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, after) = rest.split_first_chunk::<4>()?;
     let (checksum, after) = after.split_first_chunk::<4>()?;
     let (body, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-    (crc32c::crc32c(body) == u32::from_le_bytes(*checksum)).then(|| *rest = after)?;
+    if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+
+    *rest = after;
     Some(body)
 }
 
@@ -149,50 +172,66 @@ pub(crate) fn replay(path: &Path, open: Open) -> Result<ReplayCounts> {
 }
 
 fn replay_bytes(file: &[u8], open: Open) -> Result<ReplayCounts> {
-    let rest = file.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk::<4>());
-    let (version, mut rest) =
-        rest.context("expected a recording, which begins with SPLITREC, got other bytes")?;
+    let mut rest = strip_header(file)?;
+    let start = take_frame(&mut rest)
+        .context("expected the start of a node, but the file has no complete record")?;
+    let (settings, startup): (RecordedSettings, Startup) =
+        postcard::from_bytes(start).context("the start of the node")?;
+    let mut replica = open(&startup, &settings.resolve()?)?;
+
+    let mut counts = ReplayCounts::default();
+    while let Some(body) = take_frame(&mut rest) {
+        let number = counts.batches + 1;
+        let batch: Batch = postcard::from_bytes(body).with_context(|| format!("batch {number}"))?;
+
+        counts.batches = number;
+        counts.inputs += batch.inputs.len();
+        counts.effect_bytes += batch.effects.len();
+        replay_batch(&mut *replica, batch, number)?;
+    }
+    Ok(ReplayCounts { torn_bytes: rest.len(), ..counts })
+}
+
+/// Checks the magic bytes and the version, and returns the frames behind them.
+fn strip_header(file: &[u8]) -> Result<&[u8]> {
+    let parts = file.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk::<4>());
+    let (version, frames) =
+        parts.context("expected a recording, which begins with SPLITREC, got other bytes")?;
+
     let version = u32::from_le_bytes(*version);
     ensure!(
         version == VERSION,
         "expected version {VERSION} of a recording, got {version}; \
          help: replay it with the version of splitbrain that wrote it"
     );
-    let start = take_frame(&mut rest)
-        .context("expected the start of a node, but the file has no complete record")?;
-    let (recorded, startup): (RecordedSettings, Startup) =
-        postcard::from_bytes(start).context("the start of the node")?;
-    let bugs: Result<Vec<Bug>, _> = recorded.bugs.iter().map(|bug| bug.parse()).collect();
-    let bugs = bugs.map_err(anyhow::Error::msg)?;
-    let model = Model::resolve(&recorded.profile, &recorded.switches, &bugs)?;
-    let mut replica = open(&startup, &model)?;
-    let mut replayed = ReplayCounts::default();
-    while let Some(batch) = take_frame(&mut rest) {
-        replayed.batches += 1;
-        let number = replayed.batches;
-        let batch: Batch =
-            postcard::from_bytes(batch).with_context(|| format!("batch {number}"))?;
-        replayed.inputs += batch.inputs.len();
-        batch.inputs.into_iter().for_each(|(now, input)| replica.step(now, input));
-        let effects = replica.finish(batch.finished);
-        let bytes = codec::encode(&effects);
-        ensure!(
-            bytes == batch.effects,
-            "the effects differ from the recording in batch {number} at {:.6} s: expected {} bytes \
-             of effects, got {} that differ from byte {} on: {effects:?}",
-            batch.finished.as_secs_f64(),
-            batch.effects.len(),
-            bytes.len(),
-            bytes.iter().zip(&batch.effects).take_while(|(one, other)| one == other).count(),
-        );
-        replayed.effect_bytes += bytes.len();
-        for effect in effects {
-            if let Effect::Compute { job, .. } = effect {
-                job.run();
-            }
+    Ok(frames)
+}
+
+/// Passes the inputs of a batch to the replica. Fails if the effects differ from the recorded ones.
+fn replay_batch(replica: &mut dyn Replica, batch: Batch, number: usize) -> Result<()> {
+    for (now, input) in batch.inputs {
+        replica.step(now, input);
+    }
+    let effects = replica.finish(batch.finished);
+
+    let bytes = codec::encode(&effects);
+    ensure!(
+        bytes == batch.effects,
+        "the effects differ from the recording in batch {number} at {:.6} s: expected {} bytes of \
+         effects, got {} that differ from byte {} on: {effects:?}",
+        batch.finished.as_secs_f64(),
+        batch.effects.len(),
+        bytes.len(),
+        bytes.iter().zip(&batch.effects).take_while(|(got, recorded)| got == recorded).count(),
+    );
+
+    // A later `Input::Computed` says that such a job has run.
+    for effect in effects {
+        if let Effect::Compute { job, .. } = effect {
+            job.run();
         }
     }
-    Ok(ReplayCounts { torn_bytes: rest.len(), ..replayed })
+    Ok(())
 }
 
 #[cfg(test)]

@@ -4,13 +4,15 @@
 //! Everything but disk writes and large jobs runs in one thread. All inputs that have arrived form
 //! one batch, so under load one frame and one write to the log carry many requests.
 
+use std::fs::File;
+use std::io::Read;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
@@ -23,20 +25,20 @@ use tokio::task::{LocalSet, spawn_blocking, spawn_local, yield_now};
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-use super::api::{self, Call, Shared};
+use super::api::{self, HandlerCall, Shared};
 use super::clock::Clock;
 use super::identity::NodeIdentity;
-use super::lock_service::{Kind, LockService};
+use super::lock_service::{LockService, LockServiceKind};
 use super::recording::Recorder;
 use crate::fnv::fnv1a;
-use crate::replica::{Effect, Input, Open, Replica, Severity, Startup};
+use crate::replica::{Effect, Input, Job, LockRequest, Open, Replica, Severity, Startup};
 use crate::request::{Outcome, RequestId};
 use crate::settings::{Fsync, Model};
 use crate::storage::archive::Archive;
-use crate::storage::snapshot_file::SnapshotFile;
+use crate::storage::snapshot_file::{SavedSnapshot, SnapshotFile};
 use crate::storage::wal::{self, Identity, Log, Recovered, Writer};
 use crate::transport::{
-    AddressBook, AdvertisedAddresses, Event, Hello, Links, LivenessTable, Peer, listen,
+    AddressBook, AdvertisedAddresses, Event, Hello, Inbox, Links, LivenessTable, Peer, listen,
 };
 use crate::types::{NodeId, WallTime};
 
@@ -58,11 +60,18 @@ pub(crate) struct NodeConfig {
     pub(crate) allow_remote: bool,
     pub(crate) profile: String,
     pub(crate) model: Model,
-    pub(crate) lock_service: Option<(Kind, Vec<reqwest::Url>)>,
+    pub(crate) lock_service: Option<LockServiceConfig>,
     pub(crate) disk_faults: Option<PathBuf>,
     pub(crate) record_inputs: bool,
     /// The size of new segments of the log.
     pub(crate) segment_bytes: u64,
+}
+
+/// The lock service of `election=lease`.
+#[derive(Debug)]
+pub(crate) struct LockServiceConfig {
+    pub(crate) kind: LockServiceKind,
+    pub(crate) urls: Vec<reqwest::Url>,
 }
 
 /// The most frames that wait for the replica, and the most inputs of one kind in a batch. A full
@@ -83,14 +92,17 @@ async fn serve_locally(config: NodeConfig, open: Open) -> Result<()> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot await SIGINT")?;
     // With a handler, a write beyond the file size limit returns an error instead of killing us.
     let _too_large = signal(SignalKind::from_raw(Signal::SIGXFSZ as i32));
+
     let clients = bind("client-listen", config.client_listen).await?;
     let peers = bind("peer-listen", config.peer_listen).await?;
     let node = Node::open(&config, open, peers)?;
+
     let NodeConfig { id, client_listen, profile, .. } = &config;
     info!("{id} serves clients at {client_listen} with profile {profile}");
     for row in config.model.bugs().rows() {
         warn!("SEEDED BUG {}: {}; this node is broken on purpose", row.name, row.meaning);
     }
+
     let shared = Arc::clone(&node.shared);
     let signal = tokio::select! {
         never = api::serve(clients, shared) => match never {},
@@ -111,6 +123,7 @@ async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
     })
 }
 
+/// A replica, and everything that produces its inputs and carries out its effects.
 struct Node {
     replica: Box<dyn Replica>,
     recorder: Option<Recorder>,
@@ -126,92 +139,56 @@ struct Node {
     clients: FxHashMap<RequestId, oneshot::Sender<Outcome>>,
     next_client: RequestId,
     events: mpsc::Receiver<Event>,
-    calls: mpsc::UnboundedReceiver<Call>,
+    calls: mpsc::UnboundedReceiver<HandlerCall>,
     /// The results of effects. An error ends the node. Sending fails only when it is ending.
     completions: mpsc::UnboundedReceiver<Result<Input>>,
     complete: mpsc::UnboundedSender<Result<Input>>,
 }
 
+/// The inputs that the event loop handles in one turn. The vectors are reused.
+#[derive(Default)]
+struct InputBatch {
+    events: Vec<Event>,
+    completions: Vec<Result<Input>>,
+    calls: Vec<HandlerCall>,
+}
+
 impl Node {
+    /// Recovers the replica from the data directory, and starts the tasks and threads around it.
     fn open(config: &NodeConfig, open: Open, peer_listener: TcpListener) -> Result<Node> {
-        let NodeConfig { id: me, data_dir, model, .. } = config;
-        let cluster = config.identity.cluster_id(model);
-        let identity = Identity { cluster: cluster_hash(&config.cluster), node: me.0 };
+        let NodeConfig { data_dir, model, .. } = config;
         let disk = match &config.disk_faults {
             None => Disk::sound(data_dir)?,
             Some(orders) => Disk::faulty(orders, data_dir)?,
         };
         let (complete, completions) = mpsc::unbounded_channel();
-        let (on_saved, on_flushed) = (complete.clone(), complete.clone());
-        let (snapshots, stored) = SnapshotFile::open(&disk, data_dir, identity, move |saved| {
-            let input = saved.map(|(number, bytes)| Input::Saved { number, bytes });
-            let _ = on_saved.send(input.context(Failed("save a snapshot")));
-        })?;
-        let (log, recovered) = open_log(config, &disk, identity)?;
-        let (archive, archived) = Archive::open(&disk, &data_dir.join("lost+found"))?;
-        let startup = Startup {
-            me: *me,
-            initial_peers: config.initial_peers.clone(),
-            seed: random()?,
-            snapshot: stored.image,
-            // A snapshot is always synced, so it can be ahead of an unsynced log.
-            snapshot_stands_alone: stored.stands_alone || model.fsync() != Fsync::Always,
-            records: recovered.records,
-            purged: recovered.purged,
-            archived,
-        };
+        let (storage, startup) = open_storage(config, &disk, complete.clone())?;
+
         let replica =
             open(&startup, model).with_context(|| format!("in {}", data_dir.display()))?;
         // Only now is it known that any data in the directory fits this identity.
         config.identity.store(&disk, data_dir).context(Failed("store the node's identity"))?;
-        let record =
-            || Recorder::create(&data_dir.join("recordings"), &config.profile, model, &startup);
-        let recorder = config.record_inputs.then(record).transpose()?;
+        let recorder = open_recorder(config, &startup)?;
 
         let (inbox, events) = mpsc::channel(BATCH);
-        let (advertised, liveness) =
-            (Arc::<AdvertisedAddresses>::default(), LivenessTable::default());
-        spawn_local(listen(
-            peer_listener,
-            cluster,
-            *me,
-            inbox.clone(),
-            advertised.clone(),
-            liveness.clone(),
-        ));
-        let by_node = |peers: &[Peer]| peers.iter().map(|peer| (peer.node, peer.address)).collect();
-        let addresses = AddressBook {
-            dial: by_node(&config.dial),
-            peers: by_node(&config.peers),
-            advertised: Arc::clone(&advertised),
-            allow_remote: config.allow_remote,
-        };
-        let hello = Hello::of(cluster, *me, config.client_advertise, config.peer_advertise);
-        let links = Links::new(hello, addresses, inbox, liveness);
-        let (call, calls) = mpsc::unbounded_channel();
-        let shared = Shared {
-            me: *me,
-            clock: Clock::start()?,
-            cluster: config.cluster.clone(),
-            profile: config.profile.clone(),
-            model: model.clone(),
-            links: links.states(),
-            advertised,
-            allow_remote: config.allow_remote,
-            calls: call,
-            flushes: Default::default(),
-            in_flight: Default::default(),
-            budget: Default::default(),
-        };
+        let advertised = Arc::<AdvertisedAddresses>::default();
+        let links = start_transport(config, peer_listener, inbox, &advertised);
+
+        let (call_sender, calls) = mpsc::unbounded_channel();
+        let shared = create_shared(config, &links, advertised, call_sender)?;
+
+        let on_flushed = complete.clone();
+        let writer = Writer::spawn(storage.log, move |token| {
+            let _ = on_flushed.send(Ok(Input::Flushed(token)));
+        });
+
         Ok(Node {
             replica,
             recorder,
-            snapshots,
-            writer: Writer::spawn(log, move |token| {
-                drop(on_flushed.send(Ok(Input::Flushed(token))))
-            }),
+            snapshots: storage.snapshots,
+            writer,
             unflushed: 0,
-            archive,
+            archive: storage.archive,
             links,
             lock_service: open_lock_service(config)?,
             shared: Arc::new(shared),
@@ -226,23 +203,31 @@ impl Node {
 
     /// Handles batches of inputs until the disk fails.
     async fn run(mut self) -> Result<()> {
-        let (mut events, mut completions, mut calls) = (Vec::new(), Vec::new(), Vec::new());
+        let mut batch = InputBatch::default();
         loop {
             self.busy_poll().await;
-            let timer = sleep(self.shared.clock.until(self.replica.next_timer())?);
-            // This node holds a sender of each channel, so none of them closes.
-            tokio::select! {
-                biased;
-                _ = self.events.recv_many(&mut events, BATCH) => {}
-                _ = self.completions.recv_many(&mut completions, BATCH) => {}
-                _ = self.calls.recv_many(&mut calls, BATCH) => {}
-                () = timer => {}
-            }
-            fill(&mut events, || self.events.try_recv().ok());
-            fill(&mut completions, || self.completions.try_recv().ok());
-            fill(&mut calls, || self.calls.try_recv().ok());
-            self.handle(&mut events, &mut completions, &mut calls)?;
+            self.collect(&mut batch).await?;
+            self.handle(&mut batch)?;
         }
+    }
+
+    /// Waits for the first input or the replica's timer, and then takes all that has arrived.
+    async fn collect(&mut self, batch: &mut InputBatch) -> Result<()> {
+        let InputBatch { events, completions, calls } = batch;
+        let timer = sleep(self.shared.clock.until(self.replica.next_timer())?);
+        // This node holds a sender of each channel, so none of them closes.
+        tokio::select! {
+            biased;
+            _ = self.events.recv_many(events, BATCH) => {}
+            _ = self.completions.recv_many(completions, BATCH) => {}
+            _ = self.calls.recv_many(calls, BATCH) => {}
+            () = timer => {}
+        }
+
+        fill(events, || self.events.try_recv().ok());
+        fill(completions, || self.completions.try_recv().ok());
+        fill(calls, || self.calls.try_recv().ok());
+        Ok(())
     }
 
     /// Returns when an input arrives or after [`BUSY_POLL`], and at once if no response is owed.
@@ -259,68 +244,93 @@ impl Node {
         }
     }
 
-    fn handle(
-        &mut self,
-        events: &mut Vec<Event>,
-        completions: &mut Vec<Result<Input>>,
-        calls: &mut Vec<Call>,
-    ) -> Result<()> {
+    /// Passes a batch to the replica, and carries out its effects. The batch is empty afterwards.
+    fn handle(&mut self, batch: &mut InputBatch) -> Result<()> {
         // Read leases require that the clock is read after all requests of the batch have arrived.
         let now = self.shared.clock.now()?;
         self.step(now, Input::Clock(WallTime::of_this_machine()));
-        for event in events.drain(..) {
-            let input = match event {
-                Event::Frame { from, payload, .. } => Input::Frame { from, payload },
-                Event::Unsent(receipt) => Input::Unsent(receipt),
-                Event::LinkLost(peer) => Input::LinkLost(peer),
-                Event::Closed(peer) => Input::Closed(peer),
-            };
-            self.step(now, input);
+
+        for event in batch.events.drain(..) {
+            self.on_event(now, event);
         }
-        for completion in completions.drain(..) {
-            if let Ok(Input::Flushed(_)) = completion {
-                self.unflushed -= 1;
-                self.shared.flushes.fetch_add(1, Relaxed);
-            }
-            self.step(now, completion?);
+        for completion in batch.completions.drain(..) {
+            self.on_completion(now, completion?);
         }
+
         let mut status_calls = Vec::new();
-        for call in calls.drain(..) {
+        for call in batch.calls.drain(..) {
             match call {
-                Call::Request { request, timeout, reply } => {
-                    let id = self.next_client;
-                    self.next_client += 1;
-                    self.clients.insert(id, reply);
+                HandlerCall::Request { request, timeout, reply } => {
+                    let id = self.add_client(reply);
                     self.step(now, Input::Request { id, request, deadline: now + timeout });
                 }
-                Call::Status(reply) => status_calls.push(reply),
+                HandlerCall::Status(reply) => status_calls.push(reply),
             }
         }
+
         // The timer comes after the messages, so that a leader that was heard is not suspected.
         if now >= self.replica.next_timer() {
             self.step(now, Input::Tick);
             self.clients.retain(|_, reply| !reply.is_closed());
         }
-        // A frame that cannot be sent is a new input, which can have further effects.
-        let mut has_inputs = true;
-        while std::mem::take(&mut has_inputs) {
-            let effects = self.replica.finish(now);
-            if let Some(recorder) = &mut self.recorder
-                && !recorder.finish_batch(now, &effects)?
-            {
-                self.recorder = None;
-            }
-            let mut unsent = Vec::new();
-            effects.into_iter().for_each(|effect| self.carry_out(effect, &mut unsent));
-            for receipt in unsent {
-                self.step(now, Input::Unsent(receipt));
-                has_inputs = true;
-            }
-        }
+
+        self.finish_batch(now)?;
         for reply in status_calls {
             let _ = reply.send(self.replica.status());
         }
         Ok(())
+    }
+
+    fn on_event(&mut self, now: Duration, event: Event) {
+        let input = match event {
+            Event::Frame { from, payload, .. } => Input::Frame { from, payload },
+            Event::Unsent(receipt) => Input::Unsent(receipt),
+            Event::LinkLost(peer) => Input::LinkLost(peer),
+            Event::Closed(peer) => Input::Closed(peer),
+        };
+        self.step(now, input);
+    }
+
+    fn on_completion(&mut self, now: Duration, input: Input) {
+        if matches!(input, Input::Flushed(_)) {
+            self.unflushed -= 1;
+            self.shared.flushes.fetch_add(1, Relaxed);
+        }
+        self.step(now, input);
+    }
+
+    /// Numbers a request, and remembers where its outcome goes.
+    fn add_client(&mut self, reply: oneshot::Sender<Outcome>) -> RequestId {
+        let id = self.next_client;
+        self.next_client += 1;
+        self.clients.insert(id, reply);
+        id
+    }
+
+    /// Records and carries out the effects of the inputs so far.
+    fn finish_batch(&mut self, now: Duration) -> Result<()> {
+        loop {
+            let effects = self.replica.finish(now);
+            if let Some(recorder) = &mut self.recorder {
+                let goes_on = recorder.finish_batch(now, &effects)?;
+                if !goes_on {
+                    self.recorder = None;
+                }
+            }
+
+            let mut unsent = Vec::new();
+            for effect in effects {
+                self.carry_out(effect, &mut unsent);
+            }
+            if unsent.is_empty() {
+                return Ok(());
+            }
+
+            // A frame that cannot be sent is a new input, which can have further effects.
+            for receipt in unsent {
+                self.step(now, Input::Unsent(receipt));
+            }
+        }
     }
 
     fn step(&mut self, now: Duration, input: Input) {
@@ -336,6 +346,14 @@ impl Node {
             Effect::Send { to, payload, replaceable, receipt } => {
                 unsent.extend(self.links.send(to, &payload, replaceable, receipt));
             }
+            Effect::Members(members) => self.links.set_members(members),
+            Effect::Reply { id, outcome } => {
+                // The client may have timed out.
+                if let Some(client) = self.clients.remove(&id) {
+                    let _ = client.send(outcome);
+                }
+            }
+
             Effect::Persist { records, token } => {
                 self.writer.submit(records, token);
                 self.unflushed += 1;
@@ -351,41 +369,88 @@ impl Node {
                     self.writer.run(move || saving.wait());
                 }
             }
-            Effect::Compute { number, job } => {
-                let complete = self.complete.clone();
-                spawn_blocking(move || {
-                    job.run();
-                    number.map(|number| complete.send(Ok(Input::Computed { number })).ok())
-                });
-            }
-            Effect::Reply { id, outcome } => {
-                // The client may have timed out.
-                self.clients.remove(&id).map(|client| client.send(outcome).ok());
-            }
-            Effect::Lock { number, request } => {
-                let Some(service) = self.lock_service.clone() else { return };
-                let complete = self.complete.clone();
-                spawn_local(async move {
-                    let response = service.ask(request).await;
-                    let _ = complete.send(Ok(Input::Lock { number, response }));
-                });
-            }
-            Effect::Members(members) => self.links.set_members(members),
+
+            Effect::Compute { number, job } => self.spawn_job(number, job),
+            Effect::Lock { number, request } => self.spawn_lock_request(number, request),
+
             Effect::Log(Severity::Info, line) => info!("{line}"),
             Effect::Log(Severity::Warning, line) => warn!("{line}"),
             Effect::Log(Severity::Error, line) => error!("{line}"),
         }
     }
+
+    /// Runs a job in another thread. With a number, its end becomes an input.
+    fn spawn_job(&self, number: Option<u64>, job: Job<()>) {
+        let complete = self.complete.clone();
+        spawn_blocking(move || {
+            job.run();
+            if let Some(number) = number {
+                let _ = complete.send(Ok(Input::Computed { number }));
+            }
+        });
+    }
+
+    /// Asks the lock service in another task. Its response becomes an input.
+    fn spawn_lock_request(&self, number: u64, request: LockRequest) {
+        let Some(service) = self.lock_service.clone() else { return };
+        let complete = self.complete.clone();
+        spawn_local(async move {
+            let response = service.ask(request).await;
+            let _ = complete.send(Ok(Input::Lock { number, response }));
+        });
+    }
 }
 
+/// Adds what `next` returns to a batch, until it returns `None` or the batch is full.
 fn fill<T>(batch: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
     batch.extend(std::iter::from_fn(next).take(BATCH.saturating_sub(batch.len())));
 }
 
+/// The open files of a node.
+struct Storage {
+    snapshots: SnapshotFile,
+    log: Log,
+    archive: Archive,
+}
+
+/// Opens the files in the data directory, and returns them with what the replica starts from.
+/// Saved snapshots are reported to `on_saved`.
+fn open_storage(
+    config: &NodeConfig,
+    disk: &Disk,
+    on_saved: mpsc::UnboundedSender<Result<Input>>,
+) -> Result<(Storage, Startup)> {
+    let NodeConfig { id, data_dir, model, .. } = config;
+    let identity = Identity { cluster: cluster_hash(&config.cluster), node: id.0 };
+
+    let (snapshots, stored) = SnapshotFile::open(disk, data_dir, identity, move |saved| {
+        let input = saved.map(|SavedSnapshot { number, bytes }| Input::Saved { number, bytes });
+        let _ = on_saved.send(input.context(Failed("save a snapshot")));
+    })?;
+    let (log, recovered) = open_log(config, disk, identity)?;
+    let (archive, archived) = Archive::open(disk, &data_dir.join("lost+found"))?;
+
+    let startup = Startup {
+        me: *id,
+        initial_peers: config.initial_peers.clone(),
+        seed: random()?,
+        snapshot: stored.image,
+        // A snapshot is always synced, so it can be ahead of an unsynced log.
+        snapshot_stands_alone: stored.stands_alone || model.fsync() != Fsync::Always,
+        records: recovered.records,
+        purged: recovered.purged,
+        archived,
+    };
+    Ok((Storage { snapshots, log, archive }, startup))
+}
+
+/// Recovers the write-ahead log, and warns about the data that was cut off.
 fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log, Recovered)> {
-    let (fsync, bugs) = (config.model.fsync(), config.model.bugs());
+    let fsync = config.model.fsync();
+    let bugs = config.model.bugs();
     let options = wal::Options { fsync, bugs, segment_bytes: config.segment_bytes };
     let (log, recovered) = wal::open_on(disk, &config.data_dir.join("log"), identity, &options)?;
+
     if let Some((path, offset)) = &recovered.torn_at {
         warn!(
             "the last record of the log was incomplete: {} bytes were cut off at byte {offset} of {}",
@@ -400,18 +465,79 @@ fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log
             path.display()
         );
     }
+
     Ok((log, recovered))
 }
 
-fn open_lock_service(config: &NodeConfig) -> Result<Option<Rc<LockService>>> {
-    let (Some((kind, urls)), Some(settings)) = (&config.lock_service, config.model.single_leader())
-    else {
+fn open_recorder(config: &NodeConfig, startup: &Startup) -> Result<Option<Recorder>> {
+    if !config.record_inputs {
         return Ok(None);
+    }
+    let dir = config.data_dir.join("recordings");
+    Recorder::create(&dir, &config.profile, &config.model, startup).map(Some)
+}
+
+/// Starts to accept connections from peers. Returns the outgoing links, of which none is open yet.
+fn start_transport(
+    config: &NodeConfig,
+    listener: TcpListener,
+    inbox: Inbox,
+    advertised: &Arc<AdvertisedAddresses>,
+) -> Links {
+    let cluster = config.identity.cluster_id(&config.model);
+    let liveness = LivenessTable::default();
+    spawn_local(listen(
+        listener,
+        cluster,
+        config.id,
+        inbox.clone(),
+        Arc::clone(advertised),
+        liveness.clone(),
+    ));
+
+    let by_node = |peers: &[Peer]| peers.iter().map(|peer| (peer.node, peer.address)).collect();
+    let addresses = AddressBook {
+        dial: by_node(&config.dial),
+        peers: by_node(&config.peers),
+        advertised: Arc::clone(advertised),
+        allow_remote: config.allow_remote,
     };
+    let hello = Hello::new(cluster, config.id, config.client_advertise, config.peer_advertise);
+    Links::new(hello, addresses, inbox, liveness)
+}
+
+/// Creates the state that the event loop shares with the HTTP handlers. This starts the clock.
+fn create_shared(
+    config: &NodeConfig,
+    links: &Links,
+    advertised: Arc<AdvertisedAddresses>,
+    calls: mpsc::UnboundedSender<HandlerCall>,
+) -> Result<Shared> {
+    Ok(Shared {
+        me: config.id,
+        clock: Clock::start()?,
+        cluster: config.cluster.clone(),
+        profile: config.profile.clone(),
+        model: config.model.clone(),
+        links: links.states(),
+        advertised,
+        allow_remote: config.allow_remote,
+        calls,
+        flushes: Default::default(),
+        in_flight: Default::default(),
+        budget: Default::default(),
+    })
+}
+
+fn open_lock_service(config: &NodeConfig) -> Result<Option<Rc<LockService>>> {
+    let Some(LockServiceConfig { kind, urls }) = &config.lock_service else { return Ok(None) };
+    let Some(settings) = config.model.single_leader() else { return Ok(None) };
+
     // Each process is another holder, so that no token survives a restart.
     let holder = format!("{}/{:016x}", config.id, random()?);
-    let ttl = settings.lock_ttl;
-    Ok(Some(Rc::new(LockService::new(*kind, urls.clone(), &config.cluster, holder, ttl)?)))
+    let service =
+        LockService::new(*kind, urls.clone(), &config.cluster, holder, settings.lock_ttl)?;
+    Ok(Some(Rc::new(service)))
 }
 
 /// Stands for the name of a cluster in the log and the snapshot of its nodes.
@@ -421,8 +547,8 @@ pub(crate) fn cluster_hash(name: &str) -> u64 {
 
 fn random() -> Result<u64> {
     let mut bytes = [0; 8];
-    let read = std::fs::File::open("/dev/urandom")
-        .and_then(|mut file| io::Read::read_exact(&mut file, &mut bytes));
-    read.context("cannot read /dev/urandom")?;
+    File::open("/dev/urandom")
+        .and_then(|mut file| file.read_exact(&mut bytes))
+        .context("cannot read /dev/urandom")?;
     Ok(u64::from_le_bytes(bytes))
 }

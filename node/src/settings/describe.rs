@@ -39,39 +39,11 @@ pub fn prediction(
 ) -> Result<Value, ConfigError> {
     let model = Model::resolve(profile, overrides, bugs)?;
     model.check_cluster(&(1..=nodes).collect::<Vec<u16>>())?;
-    let fails_over = |settings: &Settings| {
-        let elects_alone = !matches!(settings.election, Election::Manual | Election::Lease);
-        elects_alone && settings.replication == Replication::Quorum
-    };
-    let progress = match &model {
-        Model::SingleLeader(settings) => fails_over(settings),
-        Model::Sharded(settings) => {
-            // A majority of the nodes need not contain a majority of a smaller group.
-            let is_everywhere = settings.group_size(nodes) == nodes;
-            is_everywhere && fails_over(&settings.groups) && settings.in_doubt_timeout.is_some()
-        }
-        Model::Eventual(settings) => match settings.leaders {
-            Leaders::Many(_) => true,
-            Leaders::None(own) => {
-                let minority = (nodes - 1) / 2;
-                let usable = if own.sloppy_quorum { nodes } else { own.n };
-                own.r.max(own.w) + minority <= usable
-            }
-        },
-    };
-    let is_raft = |settings: &Settings| {
-        let may_lose = predict(settings, nodes).iter().any(|one| one.anomaly == Anomaly::LostWrite);
-        settings.election == Election::Raft && fails_over(settings) && !may_lose
-    };
-    let invariants = match &model {
-        Model::SingleLeader(settings) => is_raft(settings),
-        Model::Sharded(settings) => is_raft(&settings.groups),
-        Model::Eventual(_) => false,
-    };
+
     Ok(json!({
-        "invariants": invariants,
+        "invariants": keeps_raft_invariants(&model, nodes),
         // With a seeded bug not even progress is guaranteed.
-        "progress": progress && bugs.is_empty(),
+        "progress": guarantees_progress(&model, nodes) && bugs.is_empty(),
         "predict": PREDICT_VERSION,
         "profile": profile,
         "nodes": nodes,
@@ -80,62 +52,112 @@ pub fn prediction(
     }))
 }
 
+/// Whether a majority that is up and connected serves requests without an operator.
+fn guarantees_progress(model: &Model, nodes: u16) -> bool {
+    match model {
+        Model::SingleLeader(settings) => fails_over(settings),
+        Model::Sharded(settings) => {
+            // A majority of the nodes need not contain a majority of a smaller group.
+            let is_everywhere = settings.group_size(nodes) == nodes;
+            is_everywhere && fails_over(&settings.groups) && settings.in_doubt_timeout.is_some()
+        }
+        Model::Eventual(settings) => match settings.leaders {
+            Leaders::Many(_) => true,
+            Leaders::None(quorums) => {
+                // Both quorums must remain when a minority of the nodes is down.
+                let minority = (nodes - 1) / 2;
+                let usable = if quorums.sloppy_quorum { nodes } else { quorums.n };
+                quorums.r.max(quorums.w) + minority <= usable
+            }
+        },
+    }
+}
+
+/// Whether a majority can elect a leader and acknowledge writes without outside help.
+fn fails_over(settings: &Settings) -> bool {
+    let elects_alone = !matches!(settings.election, Election::Manual | Election::Lease);
+    elects_alone && settings.replication == Replication::Quorum
+}
+
+/// Whether epochs and commit indices behave as in Raft.
+fn keeps_raft_invariants(model: &Model, nodes: u16) -> bool {
+    let settings = match model {
+        Model::SingleLeader(settings) => settings,
+        Model::Sharded(settings) => &settings.groups,
+        Model::Eventual(_) => return false,
+    };
+
+    let predictions = predict(settings, nodes);
+    let may_lose = predictions.iter().any(|prediction| prediction.anomaly == Anomaly::LostWrite);
+    settings.election == Election::Raft && fails_over(settings) && !may_lose
+}
+
 /// All profiles, switches and seeded bugs, each with its meaning.
 pub fn describe() -> Value {
-    let profiles: Vec<Value> = Model::profiles()
-        .map(|(name, meaning, model)| {
-            json!({
-                "name": name,
-                "meaning": meaning,
-                "settings": model.values(),
-                "may_show": model.predict(DESCRIBED_NODES),
-            })
-        })
-        .collect();
+    json!({
+        "describe": DESCRIBE_VERSION,
+        "version": env!("CARGO_PKG_VERSION"),
+        "profiles": describe_profiles(),
+        "switches": describe_switches(),
+        "bugs": describe_bugs(),
+    })
+}
+
+fn describe_profiles() -> Vec<Value> {
+    let mut profiles = Vec::new();
+    for (name, meaning, model) in Model::profiles() {
+        profiles.push(json!({
+            "name": name,
+            "meaning": meaning,
+            "settings": model.values(),
+            "may_show": model.predict(DESCRIBED_NODES),
+        }));
+    }
+    profiles
+}
+
+fn describe_switches() -> Vec<Value> {
     let leaders = "the replication model: one leader orders all writes (one); every node takes \
                    writes and replicates them later (many); any node sends each request to a \
                    quorum of replicas (none)";
-    let mut switches = vec![switch(LEADERS, leaders, LEADERS_VALUES)];
+    let mut switches = vec![describe_switch(LEADERS, leaders, LEADERS_VALUES)];
+
     add_switches(SWITCHES, &mut switches);
     add_switches(sharded::SHARDED, &mut switches);
     add_switches(eventual::COMMON, &mut switches);
     add_switches(eventual::MULTI_LEADER, &mut switches);
     add_switches(eventual::LEADERLESS, &mut switches);
-    let bugs: Vec<Value> = BUGS
-        .iter()
-        .map(|row| {
-            json!({
-                "name": row.name,
-                "meaning": row.meaning,
-                "place": row.place,
-                "anomaly": row.anomaly,
-            })
-        })
-        .collect();
-    json!({
-        "describe": DESCRIBE_VERSION,
-        "version": env!("CARGO_PKG_VERSION"),
-        "profiles": profiles,
-        "switches": switches,
-        "bugs": bugs,
-    })
+    switches
+}
+
+fn describe_bugs() -> Vec<Value> {
+    let mut bugs = Vec::new();
+    for row in &BUGS {
+        bugs.push(json!({
+            "name": row.name,
+            "meaning": row.meaning,
+            "place": row.place,
+            "anomaly": row.anomaly,
+        }));
+    }
+    bugs
 }
 
 /// Adds the switches of a table, except those that an earlier table has too.
 fn add_switches<S>(table: &[Switch<S>], switches: &mut Vec<Value>) {
-    for one in table {
-        if !switches.iter().any(|known| known["name"] == one.name) {
-            switches.push(switch(one.name, one.meaning, one.values));
+    for switch in table {
+        if !switches.iter().any(|known| known["name"] == switch.name) {
+            switches.push(describe_switch(switch.name, switch.meaning, switch.values));
         }
     }
 }
 
-fn switch(name: &str, meaning: &str, values: &str) -> Value {
+fn describe_switch(name: &str, meaning: &str, values: &str) -> Value {
     json!({
         "name": name,
         "meaning": meaning,
         "values": values,
-        "leaders": Model::having(name),
-        "only_with_shards": sharded::SHARDED.iter().any(|one| one.name == name),
+        "leaders": Model::leaders_with_switch(name),
+        "only_with_shards": sharded::SHARDED.iter().any(|switch| switch.name == name),
     })
 }

@@ -11,6 +11,7 @@ pub mod eventual;
 mod model;
 mod predict;
 mod profile;
+mod rule;
 pub mod sharded;
 mod switch;
 mod validate;

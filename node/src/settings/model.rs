@@ -4,7 +4,9 @@ use serde_json::{Map, Value};
 
 use super::eventual::{self, EventualSettings, Leaders};
 use super::sharded::{self, SHARDS, ShardedSettings};
-use super::{Bug, Bugs, ConfigError, Fsync, PROFILES, Prediction, SWITCHES, Settings, predict};
+use super::{
+    Bug, Bugs, ConfigError, Fsync, PROFILES, Prediction, Profile, SWITCHES, Settings, predict,
+};
 
 /// The switch that selects the model.
 pub(super) const LEADERS: &str = "leaders";
@@ -36,11 +38,9 @@ pub enum Model {
 impl Model {
     /// The name, meaning and settings of every profile, the default first.
     pub fn profiles() -> impl Iterator<Item = (&'static str, &'static str, Model)> {
-        let single = PROFILES.map(|one| (one.name, one.meaning, Model::SingleLeader((one.row)())));
-        let others =
-            eventual::PROFILES.map(|one| (one.name, one.meaning, Model::Eventual((one.row)())));
-        let sharded =
-            sharded::PROFILES.map(|one| (one.name, one.meaning, Model::Sharded((one.row)())));
+        let single = PROFILES.map(|profile| profile.build(Model::SingleLeader));
+        let others = eventual::PROFILES.map(|profile| profile.build(Model::Eventual));
+        let sharded = sharded::PROFILES.map(|profile| profile.build(Model::Sharded));
         single.into_iter().chain(others).chain(sharded)
     }
 
@@ -52,31 +52,46 @@ impl Model {
     /// # Errors
     /// If a name or value is unknown, belongs to another model, or contradicts another value.
     pub fn resolve(profile: &str, overrides: &[String], bugs: &[Bug]) -> Result<Self, ConfigError> {
-        let found = Self::profiles().find(|(name, ..)| *name == profile);
-        let (.., mut model) = found.ok_or_else(|| ConfigError::Profile {
-            expected: Self::profiles().map(|(name, ..)| name).collect::<Vec<_>>().join(", "),
-            got: profile.to_string(),
-        })?;
-        let assignments = overrides
-            .iter()
-            .map(|text| text.split_once('=').ok_or_else(|| ConfigError::Assignment(text.clone())));
-        let assignments: Vec<(&str, &str)> = assignments.collect::<Result<_, _>>()?;
+        let mut model = Self::from_profile(profile)?;
+        let assignments = parse_assignments(overrides)?;
+
+        // `leaders` and `shards` come first, because they decide which other switches exist.
         if let Some((_, leaders)) = assignments.iter().rfind(|(name, _)| *name == LEADERS) {
             model = model.with_leaders(profile, leaders)?;
         }
         if let Model::SingleLeader(settings) = &model
             && assignments.iter().any(|(name, _)| *name == SHARDS)
         {
-            model = Model::Sharded(ShardedSettings::of(settings.clone()));
+            model = Model::Sharded(ShardedSettings::new(settings.clone()));
         }
-        for (name, value) in assignments.into_iter().filter(|(name, _)| *name != LEADERS) {
-            model.set(name, value)?;
+
+        for (name, value) in assignments {
+            if name != LEADERS {
+                model.set(name, value)?;
+            }
         }
-        if let Some(bug) = bugs.iter().find(|bug| !bug.leaders().contains(&model.leaders())) {
-            return Err(model.foreign(format!("bug {}", bug.name()), bug.leaders()));
+
+        model.set_bugs(bugs)?;
+        model.check()?;
+        Ok(model)
+    }
+
+    fn from_profile(profile: &str) -> Result<Self, ConfigError> {
+        if let Some((.., model)) = Self::profiles().find(|(name, ..)| *name == profile) {
+            return Ok(model);
+        }
+
+        let names: Vec<&str> = Self::profiles().map(|(name, ..)| name).collect();
+        Err(ConfigError::Profile { expected: names.join(", "), got: profile.to_string() })
+    }
+
+    /// Enables seeded bugs. Fails if this model does not run the code of one of them.
+    fn set_bugs(&mut self, bugs: &[Bug]) -> Result<(), ConfigError> {
+        if let Some(bug) = bugs.iter().find(|bug| !bug.leaders().contains(&self.leaders())) {
+            return Err(self.other_model_error(format!("bug {}", bug.name()), bug.leaders()));
         }
         if let Some(bug) = bugs.iter().find(|bug| bug.needs_shards())
-            && !matches!(model, Model::Sharded(_))
+            && !matches!(self, Model::Sharded(_))
         {
             return Err(ConfigError::Invalid {
                 what: format!("bug {}", bug.name()),
@@ -84,34 +99,38 @@ impl Model {
                 help: "use the profile sharded",
             });
         }
-        let bugs = bugs.iter().copied().fold(Bugs::NONE, Bugs::with);
-        match &mut model {
-            Model::SingleLeader(settings) => {
-                settings.bugs = bugs;
-                settings.check()?;
-            }
-            Model::Sharded(settings) => {
-                settings.groups.bugs = bugs;
-                settings.check()?;
-            }
-            Model::Eventual(settings) => {
-                settings.bugs = bugs;
-                settings.check()?;
-            }
+
+        let enabled = bugs.iter().copied().fold(Bugs::NONE, Bugs::with);
+        match self {
+            Model::SingleLeader(settings) => settings.bugs = enabled,
+            Model::Sharded(settings) => settings.groups.bugs = enabled,
+            Model::Eventual(settings) => settings.bugs = enabled,
         }
-        Ok(model)
+        Ok(())
     }
 
+    /// Checks that the values do not contradict each other.
+    fn check(&self) -> Result<(), ConfigError> {
+        match self {
+            Model::SingleLeader(settings) => settings.check(),
+            Model::Sharded(settings) => settings.check(),
+            Model::Eventual(settings) => settings.check(),
+        }
+    }
+
+    /// Changes to the defaults of another value of `leaders`. Only the default profile allows that.
     fn with_leaders(self, profile: &str, leaders: &str) -> Result<Self, ConfigError> {
         if leaders == self.leaders() {
             return Ok(self);
         }
-        let defaults = Self::defaults().into_iter().find(|model| model.leaders() == leaders);
-        let defaults = defaults.ok_or_else(|| ConfigError::Value {
+
+        let found = Self::defaults().into_iter().find(|model| model.leaders() == leaders);
+        let defaults = found.ok_or_else(|| ConfigError::Value {
             name: LEADERS,
             expected: LEADERS_VALUES,
             got: leaders.to_string(),
         })?;
+
         if profile != PROFILES[0].name {
             return Err(ConfigError::Invalid {
                 what: format!("{LEADERS}={leaders}, profile {profile}"),
@@ -137,20 +156,30 @@ impl Model {
             Model::Sharded(settings) => settings.set(name, value),
             Model::Eventual(settings) => settings.set(name, value),
         };
-        known.unwrap_or_else(|| match &Self::having(name)[..] {
-            [] => Err(ConfigError::Switch(name.to_string())),
-            models if models.contains(&self.leaders()) => Err(ConfigError::Invalid {
-                what: format!("{name}={value}"),
-                why: "this switch exists only with shards",
-                help: "add shards=4, or leave it out",
-            }),
-            models => Err(self.foreign(format!("{name}={value}"), models)),
-        })
+        known.unwrap_or_else(|| Err(self.missing_switch_error(name, value)))
+    }
+
+    /// Explains why this model has no switch of this name.
+    fn missing_switch_error(&self, name: &str, value: &str) -> ConfigError {
+        let models = Self::leaders_with_switch(name);
+        if models.is_empty() {
+            return ConfigError::Switch(name.to_string());
+        }
+
+        let what = format!("{name}={value}");
+        if !models.contains(&self.leaders()) {
+            return self.other_model_error(what, &models);
+        }
+        ConfigError::Invalid {
+            what,
+            why: "this switch exists only with shards",
+            help: "add shards=4, or leave it out",
+        }
     }
 
     /// The values of `leaders` for which a switch exists.
-    pub(super) fn having(switch: &str) -> Vec<&'static str> {
-        if sharded::SHARDED.iter().any(|one| one.name == switch) {
+    pub(super) fn leaders_with_switch(switch: &str) -> Vec<&'static str> {
+        if sharded::SHARDED.iter().any(|known| known.name == switch) {
             return vec!["one"];
         }
         let models = Self::defaults().into_iter();
@@ -160,7 +189,7 @@ impl Model {
             .collect()
     }
 
-    fn foreign(&self, what: String, models: &[&str]) -> ConfigError {
+    fn other_model_error(&self, what: String, models: &[&str]) -> ConfigError {
         ConfigError::OtherModel { what, needs: models.join(" or "), leaders: self.leaders() }
     }
 
@@ -180,8 +209,9 @@ impl Model {
             Model::Sharded(settings) => settings.values(),
             Model::Eventual(settings) => settings.values(),
         };
-        let values = [(LEADERS, self.leaders().to_string())].into_iter().chain(values);
-        values.map(|(name, value)| (name.to_string(), value.into())).collect()
+
+        let all = [(LEADERS, self.leaders().to_string())].into_iter().chain(values);
+        all.map(|(name, value)| (name.to_string(), value.into())).collect()
     }
 
     /// The values that all nodes of a cluster must share for ever, such as `leaders=none n=3`.
@@ -233,6 +263,21 @@ impl Model {
             Model::Eventual(settings) => settings.bugs,
         }
     }
+}
+
+impl<S> Profile<S> {
+    /// The name, the meaning and the settings, which `model` wraps.
+    fn build(self, model: fn(S) -> Model) -> (&'static str, &'static str, Model) {
+        (self.name, self.meaning, model((self.row)()))
+    }
+}
+
+/// Splits each `name=value`.
+fn parse_assignments(overrides: &[String]) -> Result<Vec<(&str, &str)>, ConfigError> {
+    overrides
+        .iter()
+        .map(|text| text.split_once('=').ok_or_else(|| ConfigError::Assignment(text.clone())))
+        .collect()
 }
 
 #[cfg(test)]

@@ -39,98 +39,67 @@ pub struct Prediction {
     pub without_faults: bool,
 }
 
+impl Prediction {
+    /// An anomaly that needs a crash, a partition or an unusual delay.
+    pub(super) fn with_faults(anomaly: Anomaly, switches: &[&'static str], why: &str) -> Self {
+        Prediction {
+            anomaly,
+            switches: switches.to_vec(),
+            why: why.to_string(),
+            without_faults: false,
+        }
+    }
+
+    /// An anomaly that can occur in a healthy cluster.
+    pub(super) fn without_faults(anomaly: Anomaly, switches: &[&'static str], why: &str) -> Self {
+        Prediction { without_faults: true, ..Self::with_faults(anomaly, switches, why) }
+    }
+}
+
 /// Returns the anomalies that a cluster of this size may show; empty if the settings are safe.
 pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
-    let holders = holders(settings, nodes);
-    let compared = compared(settings, nodes);
     let mut found = Vec::new();
-    let mut may = |anomaly, switches: &[&'static str], why: String| {
-        let (switches, without_faults) = (switches.to_vec(), false);
-        found.push(Prediction { anomaly, switches, why, without_faults });
-    };
-    if holders.saturating_add(compared) <= nodes {
-        may(
-            Anomaly::LostWrite,
-            &["replication", "election", "majority", "completeness"],
-            format!(
-                "an acknowledged write is certain to be on only {holders} of {nodes} nodes; a node \
-                 without it can become the leader"
-            ),
-        );
-    }
-    // A deposed leader can only collect confirmations from a minority.
-    if !settings.fencing && settings.majority && holders < nodes {
-        may(
-            Anomaly::LostWrite,
-            &["fencing"],
-            "a follower that voted for a new leader still confirms writes of the old one, and the \
-             new leader erases them"
-                .to_string(),
-        );
-    }
-    if settings.promote_by == PromoteBy::Applied {
-        may(
-            Anomaly::LostWrite,
-            &["promote-by", "apply-delay"],
-            "a new leader keeps only the entries that it has applied; it drops an acknowledged \
-             entry that it has received and not yet applied"
-                .to_string(),
-        );
-    }
-    quiet_rules(settings, &mut may);
-    disks(settings, &mut may);
-    reads(settings, nodes, holders, &mut may);
-    if settings.log_format == LogFormat::Statement {
-        may(
-            Anomaly::Divergence,
-            &["log-format"],
-            "every node evaluates now(), rand() and uuid() itself and gets another result"
-                .to_string(),
-        );
-    }
-    if !settings.idempotency {
-        may(
-            Anomaly::Duplicate,
-            &["idempotency"],
-            "a client that got no answer sends its write again, and the write is done twice"
-                .to_string(),
-        );
-    }
-    if holders <= nodes / 2 && !settings.majority {
-        may(
-            Anomaly::LostUpdate,
-            &["replication", "majority"],
-            "two leaders at the same time can each accept a compare-and-set of the same value"
-                .to_string(),
-        );
-    }
-    found.extend(by_itself(settings, nodes));
+    predict_failovers(settings, nodes, &mut found);
+    predict_raft_rules(settings, &mut found);
+    predict_disks(settings, &mut found);
+    predict_old_leader_reads(settings, nodes, &mut found);
+    predict_other_reads(settings, nodes, &mut found);
+    predict_commands(settings, nodes, &mut found);
+    predict_without_faults(settings, nodes, &mut found);
     found
 }
 
-/// Anomalies that need no fault.
-fn by_itself(settings: &Settings, nodes: u16) -> Vec<Prediction> {
-    let mut found = Vec::new();
-    let mut may = |anomaly, switch, why: &str| {
-        let (switches, why, without_faults) = (vec![switch], why.to_string(), true);
-        found.push(Prediction { anomaly, switches, why, without_faults });
-    };
-    if settings.reads == Reads::Any && nodes > 1 {
-        may(
-            Anomaly::StaleRead,
-            "reads",
-            "a follower answers from its own data, which can be out of date",
+/// Writes that are lost when another node becomes the leader.
+fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
+    // A write is safe only if its holders overlap the nodes whose entries the next leader has.
+    let holders = holders(settings, nodes);
+    if holders.saturating_add(compared(settings, nodes)) <= nodes {
+        let why = format!(
+            "an acknowledged write is certain to be on only {holders} of {nodes} nodes; a node \
+             without it can become the leader"
         );
+        let switches = ["replication", "election", "majority", "completeness"];
+        found.push(Prediction::with_faults(Anomaly::LostWrite, &switches, &why));
     }
-    if !settings.resource_tokens {
-        may(
-            Anomaly::StaleToken,
-            "resource-tokens",
-            "a client that was paused until its lock had gone to another client still overwrites \
-             what that client wrote to the resource",
-        );
+
+    // A deposed leader can only collect confirmations from a minority.
+    if !settings.fencing && settings.majority && holders < nodes {
+        found.push(Prediction::with_faults(
+            Anomaly::LostWrite,
+            &["fencing"],
+            "a follower that voted for a new leader still confirms writes of the old one, and the \
+             new leader erases them",
+        ));
     }
-    found
+
+    if settings.promote_by == PromoteBy::Applied {
+        found.push(Prediction::with_faults(
+            Anomaly::LostWrite,
+            &["promote-by", "apply-delay"],
+            "a new leader keeps only the entries that it has applied; it drops an acknowledged \
+             entry that it has received and not yet applied",
+        ));
+    }
 }
 
 /// How many nodes are certain to hold an acknowledged write.
@@ -168,108 +137,156 @@ fn compared(settings: &Settings, nodes: u16) -> u16 {
 }
 
 /// Anomalies from disabling Raft's less obvious safety rules.
-fn quiet_rules(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str], String)) {
+fn predict_raft_rules(settings: &Settings, found: &mut Vec<Prediction>) {
     if !settings.durable_vote {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::LostWrite,
             &["durable-vote"],
             "a node that forgot its vote in a crash can vote a second time, so one epoch can have \
-             two leaders"
-                .to_string(),
-        );
+             two leaders",
+        ));
     }
+
     if !settings.log_matching {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::Divergence,
             &["log-matching"],
             "a follower adds entries to a log that differs from the leader's, and the logs stay \
-             different"
-                .to_string(),
-        );
+             different",
+        ));
     }
+
     if !settings.commit_own_epoch {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::LostWrite,
             &["commit-own-epoch"],
             "a leader counts an entry of an earlier epoch as committed once a majority holds it; a \
-             later leader without this entry erases it (Raft, figure 8)"
-                .to_string(),
-        );
+             later leader without this entry erases it (Raft, figure 8)",
+        ));
     }
 }
 
 /// Anomalies from crashes and power failures.
-fn disks(settings: &Settings, may: &mut impl FnMut(Anomaly, &[&'static str], String)) {
+fn predict_disks(settings: &Settings, found: &mut Vec<Prediction>) {
     if settings.level == Level::Received {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::LostWrite,
             &["level"],
             "followers confirm a write that they have only in memory; if they crash before the next \
-             flush, a new leader can lack it"
-                .to_string(),
-        );
+             flush, a new leader can lack it",
+        ));
     }
+
     if settings.fsync != Fsync::Always {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::LostWrite,
             &["fsync"],
             "a power failure loses everything that was not synced; the crash of a process alone \
-             loses nothing"
-                .to_string(),
-        );
+             loses nothing",
+        ));
     }
 }
 
-fn reads(
-    settings: &Settings,
-    nodes: u16,
-    holders: u16,
-    may: &mut impl FnMut(Anomaly, &[&'static str], String),
-) {
-    // If every node must confirm a write, nothing commits without the old leader. A leader that
-    // stops serving before its lease expires never overlaps with its successor.
-    let leased = settings.election == Election::Lease;
-    if settings.reads == Reads::Leader && holders < nodes && leased {
-        if settings.lock_margin.is_none_or(|margin| margin < settings.lock_ttl / 100) {
-            may(
-                Anomaly::StaleRead,
-                &["reads", "election", "lock-margin"],
-                "a leader that was paused or cut off for longer than its lease does not check its \
-                 clock, or its clock is slow; it answers from old data while another node leads"
-                    .to_string(),
-            );
-        }
-    } else if settings.reads == Reads::Leader && holders < nodes {
-        may(
+/// Stale reads with `reads=leader`, at a leader that has been replaced.
+fn predict_old_leader_reads(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
+    // If every node must confirm a write, nothing commits without the old leader.
+    if settings.reads != Reads::Leader || holders(settings, nodes) >= nodes {
+        return;
+    }
+
+    if settings.election != Election::Lease {
+        found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["reads"],
-            "a leader that does not know its successor answers from old data".to_string(),
-        );
+            "a leader that does not know its successor answers from old data",
+        ));
+        return;
     }
+
+    // A leader that stops serving before its lease expires never overlaps with its successor.
+    if settings.lock_margin.is_none_or(|margin| margin < settings.lock_ttl / 100) {
+        found.push(Prediction::with_faults(
+            Anomaly::StaleRead,
+            &["reads", "election", "lock-margin"],
+            "a leader that was paused or cut off for longer than its lease does not check its \
+             clock, or its clock is slow; it answers from old data while another node leads",
+        ));
+    }
+}
+
+/// Stale reads from read leases, after a restart, and from writes that are visible too early.
+fn predict_other_reads(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
     if settings.reads == Reads::Lease && settings.lease_margin < settings.clocks_differ_by() {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["reads", "lease-margin"],
             "a follower whose clock runs slightly faster can vote for a new leader before the \
-             lease of the old one is over"
-                .to_string(),
-        );
+             lease of the old one is over",
+        ));
     }
+
     if settings.reads == Reads::Any && nodes == 1 {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["reads"],
-            "a node that was restarted answers before it has applied its log again".to_string(),
-        );
+            "a node that was restarted answers before it has applied its log again",
+        ));
     }
+
     if settings.wait_point == WaitPoint::AfterCommit {
-        may(
+        found.push(Prediction::with_faults(
             Anomaly::StaleRead,
             &["wait-point"],
             "a value can be read before followers have it; if the leader then fails, the value is \
-             gone and later reads return an older one"
-                .to_string(),
-        );
+             gone and later reads return an older one",
+        ));
+    }
+}
+
+/// Anomalies of statements, resent writes and compare-and-set.
+fn predict_commands(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
+    if settings.log_format == LogFormat::Statement {
+        found.push(Prediction::with_faults(
+            Anomaly::Divergence,
+            &["log-format"],
+            "every node evaluates now(), rand() and uuid() itself and gets another result",
+        ));
+    }
+
+    if !settings.idempotency {
+        found.push(Prediction::with_faults(
+            Anomaly::Duplicate,
+            &["idempotency"],
+            "a client that got no answer sends its write again, and the write is done twice",
+        ));
+    }
+
+    if holders(settings, nodes) <= nodes / 2 && !settings.majority {
+        found.push(Prediction::with_faults(
+            Anomaly::LostUpdate,
+            &["replication", "majority"],
+            "two leaders at the same time can each accept a compare-and-set of the same value",
+        ));
+    }
+}
+
+/// Anomalies that need no fault.
+fn predict_without_faults(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
+    if settings.reads == Reads::Any && nodes > 1 {
+        found.push(Prediction::without_faults(
+            Anomaly::StaleRead,
+            &["reads"],
+            "a follower answers from its own data, which can be out of date",
+        ));
+    }
+
+    if !settings.resource_tokens {
+        found.push(Prediction::without_faults(
+            Anomaly::StaleToken,
+            &["resource-tokens"],
+            "a client that was paused until its lock had gone to another client still overwrites \
+             what that client wrote to the resource",
+        ));
     }
 }
 

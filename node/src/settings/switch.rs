@@ -239,7 +239,7 @@ pub static SWITCHES: &[Switch] = &[
             }
         },
         write: |settings, text| {
-            settings.standbys = if text == "all" { Standbys::All } else { named(text)? };
+            settings.standbys = if text == "all" { Standbys::All } else { parse_standbys(text)? };
             Some(())
         },
     },
@@ -452,22 +452,28 @@ pub static SWITCHES: &[Switch] = &[
 ];
 
 /// Parses a list of distinct nodes such as `n1,n3`.
-fn named(text: &str) -> Option<Standbys> {
+fn parse_standbys(text: &str) -> Option<Standbys> {
     let numbers = text.split(',').map(|name| name.trim().strip_prefix('n')?.parse().ok());
     let mut nodes: Vec<u16> = numbers.collect::<Option<_>>()?;
+
     let count = nodes.len();
     nodes.sort_unstable();
     nodes.dedup();
-    (nodes.len() == count && nodes[0] > 0).then_some(Standbys::Named(nodes))
+    let has_duplicates = nodes.len() != count;
+    if has_duplicates || nodes[0] == 0 {
+        return None;
+    }
+    Some(Standbys::Named(nodes))
 }
 
+/// Parses a duration such as `50ms` or `3s`.
 pub(super) fn duration(text: &str) -> Option<Duration> {
-    let (digits, millis) = match text.strip_suffix("ms") {
+    let (digits, unit_millis) = match text.strip_suffix("ms") {
         Some(digits) => (digits, 1),
         None => (text.strip_suffix('s')?, 1000),
     };
     let number: u64 = digits.parse().ok()?;
-    Some(Duration::from_millis(number.checked_mul(millis)?))
+    Some(Duration::from_millis(number.checked_mul(unit_millis)?))
 }
 
 pub(super) fn duration_text(span: Duration) -> String {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use super::rule::{DAY, Rule};
 use super::{
-    ConfigError, Demote, Election, Fallback, Level, Reads, Replication, Settings, Standbys,
-    Suspicion, Switch, Topology, WaitPoint,
+    ConfigError, Demote, Election, Fallback, Level, Reads, Replication, SWITCHES, Settings,
+    Standbys, Suspicion, Switch, Topology, WaitPoint, switch,
 };
 use crate::settings::CHAIN_TIMEOUT_HEARTBEATS;
 use crate::state::{TTL_MAX, TTL_MIN};
@@ -12,55 +13,43 @@ use crate::state::{TTL_MAX, TTL_MIN};
 impl Settings {
     /// Returns [`ConfigError::Invalid`] for the first rule that the values break.
     pub fn check(&self) -> Result<(), ConfigError> {
-        for (holds, switches, why, help) in self.rules() {
-            if holds {
-                let what = switches
-                    .iter()
-                    .filter_map(|name| Switch::named(name).ok())
-                    .map(|switch| format!("{}={}", switch.name, switch.get(self)))
-                    .collect::<Vec<_>>()
-                    .join(", ");
-                return Err(ConfigError::Invalid { what, why, help });
-            }
+        match self.rules().into_iter().find(|rule| rule.is_broken) {
+            Some(rule) => Err(rule.refusal(&switch::values(SWITCHES, self))),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Checks the values against the numbers of all nodes, for example that each standby is one of
     /// them.
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         let refuse = |name: &str, expected: String, help| {
-            let value = Switch::named(name).map(|switch| switch.get(self)).unwrap_or_default();
-            Err(ConfigError::Cluster { what: format!("{name}={value}"), expected, help })
+            Err(ConfigError::Cluster { what: self.assignment(name), expected, help })
         };
-        let (count, followers) = (nodes.len(), nodes.len().saturating_sub(1));
-        match self.replication {
-            Replication::SemiSync if usize::from(self.replicas) > followers => refuse(
-                "replicas",
-                format!("at most {followers}, because the cluster has {count} nodes"),
-                "lower it, or start more nodes",
-            ),
-            Replication::Isr if usize::from(self.min_in_sync) > count => refuse(
-                "min-in-sync",
-                format!("at most {count}, because the cluster has {count} nodes"),
-                "lower it, or start more nodes",
-            ),
-            Replication::Sync => match &self.standbys {
-                Standbys::Named(named) if named.iter().any(|node| !nodes.contains(node)) => refuse(
-                    "standbys",
-                    "nodes of this cluster".to_string(),
-                    "name other nodes, or set standbys=all",
-                ),
-                _ => Ok(()),
-            },
-            _ => Ok(()),
-        }?;
+        let count = nodes.len();
+        let followers = count.saturating_sub(1);
+
+        if self.replication == Replication::SemiSync && usize::from(self.replicas) > followers {
+            let expected = format!("at most {followers}, because the cluster has {count} nodes");
+            return refuse("replicas", expected, "lower it, or start more nodes");
+        }
+
+        if self.replication == Replication::Isr && usize::from(self.min_in_sync) > count {
+            let expected = format!("at most {count}, because the cluster has {count} nodes");
+            return refuse("min-in-sync", expected, "lower it, or start more nodes");
+        }
+
+        if self.replication == Replication::Sync
+            && let Standbys::Named(named) = &self.standbys
+            && named.iter().any(|node| !nodes.contains(node))
+        {
+            let expected = "nodes of this cluster".to_string();
+            return refuse("standbys", expected, "name other nodes, or set standbys=all");
+        }
+
         if self.topology == Topology::Chain && count < 3 {
-            return refuse(
-                "topology",
-                format!("star, because the cluster has {count} nodes and a chain needs three"),
-                "set topology=star, or start more nodes",
-            );
+            let expected =
+                format!("star, because the cluster has {count} nodes and a chain needs three");
+            return refuse("topology", expected, "set topology=star, or start more nodes");
         }
         Ok(())
     }
@@ -68,13 +57,9 @@ impl Settings {
     /// Checks that the settings keep their guarantees while `before` voters are changed into the
     /// nodes `after`.
     pub fn check_change(&self, before: usize, after: &[u16]) -> Result<(), ConfigError> {
-        let shown = |name: &str| {
-            let value = Switch::named(name).map(|switch| switch.get(self)).unwrap_or_default();
-            format!("{name}={value}")
-        };
         if !self.majority {
             return Err(ConfigError::Invalid {
-                what: shown("majority"),
+                what: self.assignment("majority"),
                 why: "members are changed by a majority, but with majority=off there is none",
                 help: "restart the nodes with other --peer arguments, or set majority=on",
             });
@@ -86,11 +71,17 @@ impl Settings {
                 help: "add another node first",
             });
         }
+
         self.check_cluster(after)?;
+        self.check_quorum_overlap(before, after.len())
+    }
+
+    /// Checks that the nodes that acknowledge a write overlap every majority, while `before` voters
+    /// are changed into `count`.
+    fn check_quorum_overlap(&self, before: usize, count: usize) -> Result<(), ConfigError> {
         // A majority of the next configuration intersects every majority of this one, but not every
         // smaller set. Settings that already allow lost writes need no check.
-        let (count, most) = (after.len(), before.max(after.len()));
-        let (name, acknowledge) = match self.replication {
+        let (switch, acknowledging) = match self.replication {
             Replication::Isr if !self.unclean_election => {
                 ("min-in-sync", usize::from(self.min_in_sync))
             }
@@ -103,13 +94,14 @@ impl Settings {
             },
             _ => return Ok(()),
         };
-        if acknowledge <= most / 2 {
+
+        let majority = before.max(count) / 2 + 1;
+        if acknowledging < majority {
             return Err(ConfigError::Cluster {
-                what: shown(name),
+                what: self.assignment(switch),
                 expected: format!(
-                    "at least {} nodes, leader included, must acknowledge every write: {before} \
-                     voters become {count}, and the next leader could otherwise lack it",
-                    most / 2 + 1
+                    "at least {majority} nodes, leader included, must acknowledge every write: \
+                     {before} voters become {count}, and the next leader could otherwise lack it"
                 ),
                 help: "raise it, or set replication=quorum",
             });
@@ -117,215 +109,276 @@ impl Settings {
         Ok(())
     }
 
-    /// Each rule: whether it is broken, its switches, the reason, and the advice.
-    fn rules(&self) -> [(bool, &'static [&'static str], &'static str, &'static str); 30] {
-        let raft = self.election == Election::Raft;
-        let lone = [Election::Raft, Election::Paxos, Election::Manual, Election::Lease];
-        let asks = !lone.contains(&self.election);
-        let by_lock = self.election == Election::Lease;
-        let replication = self.replication;
-        let waits = matches!(replication, Replication::SemiSync | Replication::Sync);
-        let isr = replication == Replication::Isr;
-        let lease = self.reads == Reads::Lease;
-        let day = Duration::from_secs(24 * 3600);
+    /// `name=value` for a switch.
+    fn assignment(&self, name: &str) -> String {
+        let value = Switch::named(name).map(|switch| switch.get(self)).unwrap_or_default();
+        format!("{name}={value}")
+    }
+
+    /// All rules, in the order in which they are checked.
+    fn rules(&self) -> Vec<Rule> {
+        let mut rules = Vec::new();
+        rules.extend(self.replication_rules());
+        rules.extend(self.in_sync_rules());
+        rules.extend(self.voting_rules());
+        rules.extend(self.read_rules());
+        rules.extend(self.leadership_rules());
+        rules.extend(self.interval_rules());
+        rules.extend(self.ask_window_rules());
+        rules
+    }
+
+    fn replication_rules(&self) -> [Rule; 6] {
+        let waits_for_followers =
+            matches!(self.replication, Replication::SemiSync | Replication::Sync);
+
         [
-            (
-                self.level == Level::Applied && !self.apply_delay.is_zero(),
-                &["level", "apply-delay"],
-                "every write would wait for apply-delay",
-                "set level=durable, or apply-delay=0ms",
-            ),
-            (
-                self.apply_delay > day,
-                &["apply-delay"],
-                "entries that wait to be applied are kept in memory",
-                "set it below 24 hours",
-            ),
-            (
-                replication == Replication::Async && self.level != Level::Durable,
-                &["replication", "level"],
-                "the leader waits for no follower, so level has no effect",
-                "set level=durable, or replication=semi-sync",
-            ),
-            (
-                self.wait_point == WaitPoint::AfterCommit && !waits,
-                &["replication", "wait-point"],
-                "the followers' confirmation commits a write here, so the write cannot be visible \
-                 before it",
-                "set wait-point=after-sync, or replication=semi-sync or sync",
-            ),
-            (
-                self.replicas == 0 || self.min_in_sync == 0,
-                &["replicas", "min-in-sync"],
-                "waiting for no follower at all is replication=async",
-                "set both to at least 1",
-            ),
-            (
-                self.fallback == Fallback::After(Duration::ZERO),
-                &["fallback"],
-                "no follower can confirm within 0ms, so this would be replication=async",
-                "set it above 0ms, or fallback=never",
-            ),
-            (
-                self.unclean_election && !isr,
-                &["unclean-election", "replication"],
-                "unclean-election has an effect only with replication=isr",
-                "set unclean-election=off, or replication=isr",
-            ),
-            (
-                isr && !self.unclean_election && !(self.majority && self.completeness),
-                &["replication", "unclean-election", "majority", "completeness"],
-                "only an election by votes can find the nodes that hold all acknowledged writes",
-                "set unclean-election=on, or majority=on and completeness=on",
-            ),
-            (
-                isr && self.replica_lag < 2 * self.heartbeat,
-                &["replica-lag", "heartbeat"],
-                "an idle follower is only heard once per heartbeat, so it would leave the in-sync \
-                 set",
-                "set replica-lag to several times the heartbeat",
-            ),
-            (
-                isr && self.topology == Topology::Chain
+            Rule {
+                is_broken: self.level == Level::Applied && !self.apply_delay.is_zero(),
+                switches: &["level", "apply-delay"],
+                why: "every write would wait for apply-delay",
+                help: "set level=durable, or apply-delay=0ms",
+            },
+            Rule {
+                is_broken: self.apply_delay > DAY,
+                switches: &["apply-delay"],
+                why: "entries that wait to be applied are kept in memory",
+                help: "set it below 24 hours",
+            },
+            Rule {
+                is_broken: self.replication == Replication::Async && self.level != Level::Durable,
+                switches: &["replication", "level"],
+                why: "the leader waits for no follower, so level has no effect",
+                help: "set level=durable, or replication=semi-sync",
+            },
+            Rule {
+                is_broken: self.wait_point == WaitPoint::AfterCommit && !waits_for_followers,
+                switches: &["replication", "wait-point"],
+                why: "the followers' confirmation commits a write here, so the write cannot be \
+                      visible before it",
+                help: "set wait-point=after-sync, or replication=semi-sync or sync",
+            },
+            Rule {
+                is_broken: self.replicas == 0 || self.min_in_sync == 0,
+                switches: &["replicas", "min-in-sync"],
+                why: "waiting for no follower at all is replication=async",
+                help: "set both to at least 1",
+            },
+            Rule {
+                is_broken: self.fallback == Fallback::After(Duration::ZERO),
+                switches: &["fallback"],
+                why: "no follower can confirm within 0ms, so this would be replication=async",
+                help: "set it above 0ms, or fallback=never",
+            },
+        ]
+    }
+
+    fn in_sync_rules(&self) -> [Rule; 4] {
+        let isr = self.replication == Replication::Isr;
+
+        [
+            Rule {
+                is_broken: self.unclean_election && !isr,
+                switches: &["unclean-election", "replication"],
+                why: "unclean-election has an effect only with replication=isr",
+                help: "set unclean-election=off, or replication=isr",
+            },
+            Rule {
+                is_broken: isr && !self.unclean_election && !(self.majority && self.completeness),
+                switches: &["replication", "unclean-election", "majority", "completeness"],
+                why: "only an election by votes can find the nodes that hold all acknowledged \
+                      writes",
+                help: "set unclean-election=on, or majority=on and completeness=on",
+            },
+            Rule {
+                is_broken: isr && self.replica_lag < 2 * self.heartbeat,
+                switches: &["replica-lag", "heartbeat"],
+                why: "an idle follower is only heard once per heartbeat, so it would leave the \
+                      in-sync set",
+                help: "set replica-lag to several times the heartbeat",
+            },
+            Rule {
+                is_broken: isr
+                    && self.topology == Topology::Chain
                     && self.replica_lag < (CHAIN_TIMEOUT_HEARTBEATS + 2) * self.heartbeat,
-                &["topology", "replication", "replica-lag", "heartbeat"],
-                "in a chain, the loss of a node is only noticed after three heartbeats; its \
-                 followers would leave the in-sync set before",
-                "set replica-lag to at least five times the heartbeat, or topology=star",
-            ),
-            (
-                raft && !self.majority,
-                &["election", "majority"],
-                "an election by votes needs a majority",
-                "set majority=on, or election=most-recent",
-            ),
-            (
-                self.election == Election::Paxos && !self.majority,
-                &["election", "majority"],
-                "two minorities could each choose a leader",
-                "set majority=on, or election=most-recent",
-            ),
-            (
-                self.completeness && !self.majority,
-                &["completeness", "majority"],
-                "completeness needs the logs of a majority, but with majority=off no majority is \
-                 asked",
-                "set majority=on, or completeness=off",
-            ),
-            (
-                !self.durable_vote && !self.majority,
-                &["durable-vote", "majority"],
-                "this election has no votes, so durable-vote=off has no effect",
-                "set durable-vote=on, or majority=on",
-            ),
-            (
-                self.reads == Reads::ReadIndex && !self.majority,
-                &["reads", "majority"],
-                "read-index asks a majority whether the leader still leads, but with majority=off \
-                 there is none",
-                "set reads=leader, or majority=on",
-            ),
-            (
-                lease && !self.majority,
-                &["reads", "majority"],
-                "a majority grants the read lease, but with majority=off there is none",
-                "set reads=leader, or majority=on",
-            ),
-            (
-                lease && !self.fencing,
-                &["reads", "fencing"],
-                "without fencing, followers that voted for a new leader would still confirm the \
-                 old one",
-                "set fencing=on, or reads=leader",
-            ),
-            (
-                lease && self.election_timeout < self.lease_margin + 2 * self.heartbeat,
-                &["reads", "election-timeout", "lease-margin", "heartbeat"],
-                "the lease would end before the next heartbeat renews it",
-                "set election-timeout to more than lease-margin plus several heartbeats",
-            ),
-            (
-                self.fencing && self.demote != Demote::OnContact,
-                &["fencing", "demote"],
-                "with fencing=on the followers refuse an old leader, so it has no reason to \
-                 continue",
-                "set demote=on-contact, or fencing=off",
-            ),
-            (
-                self.resume && self.majority,
-                &["resume", "majority"],
-                "with majority=on no node leads without votes",
-                "set resume=off, or majority=off",
-            ),
-            (
-                by_lock && !(TTL_MIN..=TTL_MAX).contains(&self.lock_ttl),
-                &["election", "lock-ttl"],
-                "a lock service grants locks for 100 ms to 24 hours",
-                "set lock-ttl to a few seconds",
-            ),
-            (
-                by_lock && self.lock_margin.is_some_and(|margin| margin > self.lock_ttl / 2),
-                &["lock-margin", "lock-ttl"],
-                "the leader renews its lock after a third of the time; with this margin it would \
-                 stop serving before a late renewal is answered",
-                "set lock-margin to at most half of lock-ttl",
-            ),
-            (
-                self.snapshot_entries == 0,
-                &["snapshot-entries"],
-                "the node would save a snapshot all the time",
-                "set snapshot-entries above 0",
-            ),
-            (
-                self.heartbeat.is_zero() || self.election_timeout.is_zero(),
-                &["heartbeat", "election-timeout"],
-                "there must be some time between heartbeats, and before the leader is suspected",
-                "set both above 0ms",
-            ),
-            (
-                self.election_timeout < 2 * self.heartbeat,
-                &["heartbeat", "election-timeout"],
-                "a single late heartbeat would replace a healthy leader",
-                "set election-timeout to several times the heartbeat",
-            ),
-            (
-                self.election_timeout > day,
-                &["election-timeout"],
-                "the failure of a leader would not be noticed within a day",
-                "set election-timeout below 24 hours",
-            ),
-            (
-                self.suspicion == Suspicion::Adaptive
-                    && (self.suspicion_max < self.election_timeout || self.suspicion_max > day),
-                &["suspicion", "suspicion-max", "election-timeout"],
-                "suspicion-max must be at least election-timeout, and at most a day",
-                "set suspicion-max to at least election-timeout, and below 24 hours",
-            ),
-            (
-                asks && self.ask_window.is_zero(),
-                &["election", "ask-window"],
-                "no node could answer in time, so every node would become the leader by itself",
-                "set ask-window above 0ms",
-            ),
-            (
-                self.start_grace < self.ask_window,
-                &["start-grace", "ask-window"],
-                "a node that starts would wait for less time than a node that runs",
-                "set start-grace to at least ask-window",
-            ),
-            (
-                self.ask_window > day || self.start_grace > day,
-                &["start-grace", "ask-window"],
-                "an election could take more than a day",
-                "set both below 24 hours",
-            ),
+                switches: &["topology", "replication", "replica-lag", "heartbeat"],
+                why: "in a chain, the loss of a node is only noticed after three heartbeats; its \
+                      followers would leave the in-sync set before",
+                help: "set replica-lag to at least five times the heartbeat, or topology=star",
+            },
+        ]
+    }
+
+    fn voting_rules(&self) -> [Rule; 4] {
+        [
+            Rule {
+                is_broken: self.election == Election::Raft && !self.majority,
+                switches: &["election", "majority"],
+                why: "an election by votes needs a majority",
+                help: "set majority=on, or election=most-recent",
+            },
+            Rule {
+                is_broken: self.election == Election::Paxos && !self.majority,
+                switches: &["election", "majority"],
+                why: "two minorities could each choose a leader",
+                help: "set majority=on, or election=most-recent",
+            },
+            Rule {
+                is_broken: self.completeness && !self.majority,
+                switches: &["completeness", "majority"],
+                why: "completeness needs the logs of a majority, but with majority=off no majority \
+                      is asked",
+                help: "set majority=on, or completeness=off",
+            },
+            Rule {
+                is_broken: !self.durable_vote && !self.majority,
+                switches: &["durable-vote", "majority"],
+                why: "this election has no votes, so durable-vote=off has no effect",
+                help: "set durable-vote=on, or majority=on",
+            },
+        ]
+    }
+
+    fn read_rules(&self) -> [Rule; 4] {
+        let reads_by_lease = self.reads == Reads::Lease;
+
+        [
+            Rule {
+                is_broken: self.reads == Reads::ReadIndex && !self.majority,
+                switches: &["reads", "majority"],
+                why: "read-index asks a majority whether the leader still leads, but with \
+                      majority=off there is none",
+                help: "set reads=leader, or majority=on",
+            },
+            Rule {
+                is_broken: reads_by_lease && !self.majority,
+                switches: &["reads", "majority"],
+                why: "a majority grants the read lease, but with majority=off there is none",
+                help: "set reads=leader, or majority=on",
+            },
+            Rule {
+                is_broken: reads_by_lease && !self.fencing,
+                switches: &["reads", "fencing"],
+                why: "without fencing, followers that voted for a new leader would still confirm \
+                      the old one",
+                help: "set fencing=on, or reads=leader",
+            },
+            Rule {
+                is_broken: reads_by_lease
+                    && self.election_timeout < self.lease_margin + 2 * self.heartbeat,
+                switches: &["reads", "election-timeout", "lease-margin", "heartbeat"],
+                why: "the lease would end before the next heartbeat renews it",
+                help: "set election-timeout to more than lease-margin plus several heartbeats",
+            },
+        ]
+    }
+
+    /// The rules on when a leader steps down or resumes.
+    fn leadership_rules(&self) -> [Rule; 4] {
+        let elects_by_lock = self.election == Election::Lease;
+
+        [
+            Rule {
+                is_broken: self.fencing && self.demote != Demote::OnContact,
+                switches: &["fencing", "demote"],
+                why: "with fencing=on the followers refuse an old leader, so it has no reason to \
+                      continue",
+                help: "set demote=on-contact, or fencing=off",
+            },
+            Rule {
+                is_broken: self.resume && self.majority,
+                switches: &["resume", "majority"],
+                why: "with majority=on no node leads without votes",
+                help: "set resume=off, or majority=off",
+            },
+            Rule {
+                is_broken: elects_by_lock && !(TTL_MIN..=TTL_MAX).contains(&self.lock_ttl),
+                switches: &["election", "lock-ttl"],
+                why: "a lock service grants locks for 100 ms to 24 hours",
+                help: "set lock-ttl to a few seconds",
+            },
+            Rule {
+                is_broken: elects_by_lock
+                    && self.lock_margin.is_some_and(|margin| margin > self.lock_ttl / 2),
+                switches: &["lock-margin", "lock-ttl"],
+                why: "the leader renews its lock after a third of the time; with this margin it \
+                      would stop serving before a late renewal is answered",
+                help: "set lock-margin to at most half of lock-ttl",
+            },
+        ]
+    }
+
+    /// The rules on how often snapshots are saved and heartbeats are sent and expected.
+    fn interval_rules(&self) -> [Rule; 5] {
+        [
+            Rule {
+                is_broken: self.snapshot_entries == 0,
+                switches: &["snapshot-entries"],
+                why: "the node would save a snapshot all the time",
+                help: "set snapshot-entries above 0",
+            },
+            Rule {
+                is_broken: self.heartbeat.is_zero() || self.election_timeout.is_zero(),
+                switches: &["heartbeat", "election-timeout"],
+                why: "there must be some time between heartbeats, and before the leader is \
+                      suspected",
+                help: "set both above 0ms",
+            },
+            Rule {
+                is_broken: self.election_timeout < 2 * self.heartbeat,
+                switches: &["heartbeat", "election-timeout"],
+                why: "a single late heartbeat would replace a healthy leader",
+                help: "set election-timeout to several times the heartbeat",
+            },
+            Rule {
+                is_broken: self.election_timeout > DAY,
+                switches: &["election-timeout"],
+                why: "the failure of a leader would not be noticed within a day",
+                help: "set election-timeout below 24 hours",
+            },
+            Rule {
+                is_broken: self.suspicion == Suspicion::Adaptive
+                    && (self.suspicion_max < self.election_timeout || self.suspicion_max > DAY),
+                switches: &["suspicion", "suspicion-max", "election-timeout"],
+                why: "suspicion-max must be at least election-timeout, and at most a day",
+                help: "set suspicion-max to at least election-timeout, and below 24 hours",
+            },
+        ]
+    }
+
+    fn ask_window_rules(&self) -> [Rule; 3] {
+        let asks_others = !matches!(
+            self.election,
+            Election::Raft | Election::Paxos | Election::Manual | Election::Lease
+        );
+
+        [
+            Rule {
+                is_broken: asks_others && self.ask_window.is_zero(),
+                switches: &["election", "ask-window"],
+                why: "no node could answer in time, so every node would become the leader by \
+                      itself",
+                help: "set ask-window above 0ms",
+            },
+            Rule {
+                is_broken: self.start_grace < self.ask_window,
+                switches: &["start-grace", "ask-window"],
+                why: "a node that starts would wait for less time than a node that runs",
+                help: "set start-grace to at least ask-window",
+            },
+            Rule {
+                is_broken: self.ask_window > DAY || self.start_grace > DAY,
+                switches: &["start-grace", "ask-window"],
+                why: "an election could take more than a day",
+                help: "set both below 24 hours",
+            },
         ]
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{PROFILES, SWITCHES};
+    use super::super::PROFILES;
     use super::*;
 
     fn refusal(profile: &str, overrides: &[&str]) -> String {
@@ -397,7 +450,7 @@ mod tests {
 
     #[test]
     fn refusals_name_only_switches_that_exist() {
-        for (_, switches, _, help) in Settings::profile("raft").expect("it exists").rules() {
+        for Rule { switches, help, .. } in Settings::profile("raft").expect("it exists").rules() {
             let advised = help.strip_prefix("set ").and_then(|rest| rest.split([' ', '=']).next());
             let advised = advised.filter(|word| !["it", "both"].contains(word));
             for name in switches.iter().copied().chain(advised) {

@@ -34,8 +34,7 @@ pub(super) struct SharedDisk {
     records: u64,
     purged: u64,
     submitted: Token,
-    /// Which token of which group is on disk with which of this log's tokens.
-    unflushed: VecDeque<(Token, GroupId, Token)>,
+    unflushed: VecDeque<UnflushedBatch>,
     /// The number of the last [`Effect::Save`], and of the last one that is on disk.
     saves: u64,
     saved: u64,
@@ -46,14 +45,45 @@ pub(super) struct SharedDisk {
     period_bytes: usize,
 }
 
+/// The batch of one group on its way to the disk.
+struct UnflushedBatch {
+    /// The token of the shared log with which it is flushed.
+    shared_token: Token,
+    group: GroupId,
+    /// The token under which the group knows it.
+    own_token: Token,
+}
+
 #[derive(Default)]
 struct GroupDisk {
     records: u64,
-    /// For each batch that the group still needs: its own records and all records before it.
-    batches: VecDeque<(u64, u64)>,
+    /// The batches that the group still needs.
+    batches: VecDeque<BatchStart>,
     image: Option<Image>,
-    /// The number of the first file that holds the image, and the group's number for the image.
-    saving: Option<(u64, u64)>,
+    saving: Option<PendingSave>,
+}
+
+/// The number of records before a batch of one group.
+struct BatchStart {
+    /// Of that group.
+    own: u64,
+    /// Of all groups.
+    all: u64,
+}
+
+/// An image of a group that is not on disk yet.
+struct PendingSave {
+    /// The number of the first file that holds the image.
+    file: u64,
+    /// The group's number for the image.
+    number: u64,
+}
+
+/// The image of one group as it was found in the file.
+struct StoredImage {
+    group: GroupId,
+    stands_alone: bool,
+    bytes: Vec<u8>,
 }
 
 /// The image of one group. It is encoded once, in the thread that saves it.
@@ -71,7 +101,37 @@ impl SharedDisk {
         startup: &Startup,
         hosted: &[GroupId],
     ) -> Result<(Self, BTreeMap<GroupId, Startup>)> {
-        let mut disk = SharedDisk {
+        let mut disk = SharedDisk::empty(hosted);
+        let mut startups: BTreeMap<_, _> =
+            hosted.iter().map(|group| (*group, without_data(startup))).collect();
+
+        for Record { kind, payload } in &startup.records {
+            ensure!(kind & KIND_SHARDED != 0, OTHER_GROUPS);
+            let mut payload = payload.clone();
+            let group = untag(&mut payload).context(OTHER_GROUPS)?;
+            let own = startups.get_mut(&group).context(OTHER_GROUPS)?;
+            own.records.push(Record { kind: kind & !KIND_SHARDED, payload });
+            disk.count(group, 1);
+        }
+
+        let images = match &startup.snapshot {
+            Some(file) => decode(file).context("cannot read the file snapshot")?,
+            None => Vec::new(),
+        };
+        for StoredImage { group, stands_alone, bytes } in images {
+            let own = startups.get_mut(&group).context(OTHER_GROUPS)?;
+            own.snapshot = Some(bytes.clone());
+            own.snapshot_stands_alone |= stands_alone;
+
+            // The next file repeats the image. It is already encoded, so its job never runs.
+            let bytes = Arc::new(OnceLock::from(bytes));
+            disk.group(group).image = Some(Image { job: Job::new(Vec::new), bytes, stands_alone });
+        }
+        Ok((disk, startups))
+    }
+
+    fn empty(hosted: &[GroupId]) -> Self {
+        SharedDisk {
             groups: hosted.iter().map(|group| (*group, GroupDisk::default())).collect(),
             gathered: Vec::new(),
             records: 0,
@@ -83,54 +143,28 @@ impl SharedDisk {
             unsaved: None,
             period_start: 0,
             period_bytes: 0,
-        };
-        let empty = || Startup {
-            initial_peers: None,
-            snapshot: None,
-            records: Vec::new(),
-            archived: 0,
-            ..*startup
-        };
-        let mut startups: BTreeMap<_, _> = hosted.iter().map(|group| (*group, empty())).collect();
-
-        for Record { kind, payload } in &startup.records {
-            ensure!(kind & KIND_SHARDED != 0, OTHER_GROUPS);
-            let mut payload = payload.clone();
-            let group = untag(&mut payload).context(OTHER_GROUPS)?;
-            let own = startups.get_mut(&group).context(OTHER_GROUPS)?;
-            own.records.push(Record { kind: kind & !KIND_SHARDED, payload });
-            disk.count(group, 1);
         }
-
-        let images = startup.snapshot.as_deref().map(decode).transpose();
-        for (group, stands_alone, bytes) in
-            images.context("cannot read the file snapshot")?.unwrap_or_default()
-        {
-            let own = startups.get_mut(&group).context(OTHER_GROUPS)?;
-            own.snapshot = Some(bytes.clone());
-            own.snapshot_stands_alone |= stands_alone;
-            let bytes = Arc::new(OnceLock::from(bytes));
-            disk.group(group).image = Some(Image { job: Job::new(Vec::new), bytes, stands_alone });
-        }
-        Ok((disk, startups))
     }
 
     fn group(&mut self, group: GroupId) -> &mut GroupDisk {
         self.groups.get_mut(&group).expect("only the groups of this node use its disk")
     }
 
+    /// Notes that a batch of a group, with this many records, is next in the log.
     fn count(&mut self, group: GroupId, records: u64) {
         let before = self.records;
         self.records += records;
 
         let own = self.group(group);
-        own.batches.push_back((own.records, before));
+        own.batches.push_back(BatchStart { own: own.records, all: before });
         own.records += records;
     }
 
     pub(super) fn persist(&mut self, group: GroupId, records: Vec<Record>, token: Token) {
         self.count(group, records.len() as u64);
-        self.unflushed.push_back((Token(self.submitted.0 + 1), group, token));
+        let shared_token = Token(self.submitted.0 + 1);
+        self.unflushed.push_back(UnflushedBatch { shared_token, group, own_token: token });
+
         for Record { kind, mut payload } in records {
             tag(group, &mut payload);
             self.period_bytes += payload.len();
@@ -141,7 +175,7 @@ impl SharedDisk {
     /// The group's last batch always stays, because it repeats the records that must survive.
     pub(super) fn purge(&mut self, group: GroupId, records: u64) {
         let batches = &mut self.group(group).batches;
-        let begun = batches.partition_point(|(before, _)| *before <= records);
+        let begun = batches.partition_point(|start| start.own <= records);
         batches.drain(..begun.saturating_sub(1));
     }
 
@@ -156,54 +190,71 @@ impl SharedDisk {
         let file = self.saves + 1;
         let own = self.group(group);
         own.image = Some(Image { job, bytes: Arc::default(), stands_alone });
-        own.saving = Some((file, number));
+        own.saving = Some(PendingSave { file, number });
         self.unsaved = Some(blocks_log || self.unsaved == Some(true));
     }
 
-    /// Ends a batch. While a file is being written, new images are collected for the next.
+    /// Ends a batch: saves new images, persists the gathered records, and purges what no group
+    /// needs.
     pub(super) fn finish(&mut self, effects: &mut Vec<Effect>) {
-        if let Some(blocks_log) = self.unsaved.take_if(|blocks| *blocks || self.saved == self.saves)
-        {
-            self.saves += 1;
-            let images = self.groups.iter();
-            let images: Vec<_> =
-                images.filter_map(|(group, own)| Some((*group, own.image.clone()?))).collect();
-            let image = Job::new(move || encode(&images));
-            effects.push(Effect::Save {
-                number: self.saves,
-                image,
-                stands_alone: false,
-                blocks_log,
-            });
-        }
+        self.save_new_images(effects);
         if self.gathered.is_empty() {
             return;
         }
+
         self.submitted.0 += 1;
         let records = std::mem::take(&mut self.gathered);
         effects.push(Effect::Persist { records, token: self.submitted });
-        let needed = self.groups.values().filter_map(GroupDisk::first_needed).min();
-        if let Some(records) = needed.filter(|needed| *needed > self.purged) {
-            self.purged = records;
-            effects.push(Effect::Purge { records });
+
+        if let Some(first_needed) = self.groups.values().filter_map(GroupDisk::first_needed).min()
+            && first_needed > self.purged
+        {
+            self.purged = first_needed;
+            effects.push(Effect::Purge { records: first_needed });
         }
+    }
+
+    /// Writes the file with the images of all groups, if one of them is new. While a file is being
+    /// written, new images are collected for the next, unless the log must wait for them.
+    fn save_new_images(&mut self, effects: &mut Vec<Effect>) {
+        let Some(blocks_log) = self.unsaved else { return };
+        let is_saving = self.saved != self.saves;
+        if is_saving && !blocks_log {
+            return;
+        }
+        self.unsaved = None;
+        self.saves += 1;
+
+        let images: Vec<_> = self
+            .groups
+            .iter()
+            .filter_map(|(group, own)| Some((*group, own.image.clone()?)))
+            .collect();
+        let image = Job::new(move || encode(&images));
+        effects.push(Effect::Save { number: self.saves, image, stands_alone: false, blocks_log });
     }
 
     /// The inputs that a flush of the log means for the groups.
     pub(super) fn on_flushed(&mut self, token: Token) -> Vec<(GroupId, Input)> {
-        let count = self.unflushed.partition_point(|(shared, ..)| *shared <= token);
-        self.unflushed.drain(..count).map(|(_, group, own)| (group, Input::Flushed(own))).collect()
+        let count = self.unflushed.partition_point(|batch| batch.shared_token <= token);
+        let flushed = self.unflushed.drain(..count);
+        flushed.map(|batch| (batch.group, Input::Flushed(batch.own_token))).collect()
     }
 
     /// The inputs that a saved file means for the groups.
     pub(super) fn on_saved(&mut self, file: u64) -> Vec<(GroupId, Input)> {
         self.saved = file;
-        let saved = self.groups.iter_mut().filter_map(|(&group, own)| {
-            let (_, number) = own.saving.take_if(|(first, _)| *first <= file)?;
-            let bytes = own.image.as_ref()?.bytes.get().map_or(0, Vec::len) as u64;
-            Some((group, Input::Saved { number, bytes }))
-        });
-        saved.collect()
+
+        let mut inputs = Vec::new();
+        for (group, own) in &mut self.groups {
+            if let Some(save) = own.saving.take_if(|save| save.file <= file)
+                && let Some(image) = &own.image
+            {
+                let bytes = image.bytes.get().map_or(0, Vec::len) as u64;
+                inputs.push((*group, Input::Saved { number: save.number, bytes }));
+            }
+        }
+        inputs
     }
 
     /// Once per `period` records, the groups that still need records from before that period. A
@@ -214,6 +265,7 @@ impl SharedDisk {
         }
         let start = std::mem::replace(&mut self.period_start, self.records);
         self.period_bytes = 0;
+
         let lags = |own: &GroupDisk| own.first_needed().is_some_and(|first| first < start);
         self.groups.iter().filter(|(_, own)| lags(own)).map(|(group, _)| *group).collect()
     }
@@ -221,8 +273,13 @@ impl SharedDisk {
 
 impl GroupDisk {
     fn first_needed(&self) -> Option<u64> {
-        self.batches.front().map(|(_, all)| *all)
+        self.batches.front().map(|start| start.all)
     }
+}
+
+/// The node's startup without its peers, its records and its snapshot.
+fn without_data(startup: &Startup) -> Startup {
+    Startup { initial_peers: None, snapshot: None, records: Vec::new(), archived: 0, ..*startup }
 }
 
 /// The file is a version byte, the images, and the CRC32C of both. Each image is preceded by its
@@ -233,6 +290,7 @@ fn encode(images: &[(GroupId, Image)]) -> Vec<u8> {
         let bytes = bytes.get_or_init(|| job.run());
         let mut end = vec![u8::from(*stands_alone)];
         tag(*group, &mut end);
+
         file.extend(((bytes.len() + end.len()) as u32).to_le_bytes());
         file.extend_from_slice(bytes);
         file.extend(end);
@@ -241,20 +299,26 @@ fn encode(images: &[(GroupId, Image)]) -> Vec<u8> {
     file
 }
 
-fn decode(file: &[u8]) -> Result<Vec<(GroupId, bool, Vec<u8>)>> {
+/// The inverse of [`encode`].
+fn decode(file: &[u8]) -> Result<Vec<StoredImage>> {
     const DAMAGED: &str =
         "expected an intact snapshot, got other bytes; help: restore it from a copy";
+
     ensure!(file.first() == Some(&IMAGE_VERSION), OTHER_GROUPS);
     let (summed, sum) = file.split_last_chunk().context(DAMAGED)?;
     ensure!(crc32c::crc32c(summed) == u32::from_le_bytes(*sum), DAMAGED);
-    let (mut rest, mut images) = (summed.get(1..).context(DAMAGED)?, Vec::new());
-    while let Some((length, after)) = rest.split_first_chunk() {
-        let split = after.split_at_checked(u32::from_le_bytes(*length) as usize);
-        let (image, after) = split.context(DAMAGED)?;
-        let mut image = image.to_vec();
-        let group = untag(&mut image).context(OTHER_GROUPS)?;
-        images.push((group, image.pop() == Some(1), image));
-        rest = after;
+
+    let mut rest = summed.get(1..).context(DAMAGED)?;
+    let mut images = Vec::new();
+    while let Some((length, after_length)) = rest.split_first_chunk() {
+        let length = u32::from_le_bytes(*length) as usize;
+        let (image, after_image) = after_length.split_at_checked(length).context(DAMAGED)?;
+        rest = after_image;
+
+        let mut bytes = image.to_vec();
+        let group = untag(&mut bytes).context(OTHER_GROUPS)?;
+        let stands_alone = bytes.pop() == Some(1);
+        images.push(StoredImage { group, stands_alone, bytes });
     }
     Ok(images)
 }

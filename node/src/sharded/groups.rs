@@ -106,6 +106,7 @@ impl Groups {
             Input::Flushed(token) => self.disk.on_flushed(token),
             Input::Saved { number, .. } => self.disk.on_saved(number),
             Input::Computed { number } => {
+                // `translate` has put the group into the lowest byte of the number.
                 vec![(GroupId(number as u8), Input::Computed { number: number >> 8 })]
             }
             Input::Tick => {
@@ -118,7 +119,10 @@ impl Groups {
             }
             Input::Frame { .. } | Input::Request { .. } | Input::Lock { .. } => Vec::new(),
         };
-        inputs.into_iter().for_each(|(group, input)| self.step_one(now, group, input));
+
+        for (group, input) in inputs {
+            self.step_one(now, group, input);
+        }
     }
 
     /// Logs only now and then, so that a stranger cannot fill the disk.
@@ -154,6 +158,8 @@ impl Groups {
         touched
     }
 
+    /// Turns the effect of a group into one of the node. Replies go to `replies` instead, and
+    /// writes to the shared disk.
     fn translate(
         &mut self,
         group: GroupId,
@@ -176,6 +182,7 @@ impl Groups {
                 Effect::Archive { name: format!("{group}-{name}"), lines }
             }
             Effect::Compute { number, job } => {
+                // The lowest byte of the number says which group gets the result.
                 Effect::Compute { number: number.map(|own| own << 8 | u64::from(group.0)), job }
             }
             Effect::Log(severity, line) => Effect::Log(severity, format!("{group}: {line}")),
@@ -190,6 +197,7 @@ impl Groups {
         let entries =
             |member: &Member| self.snapshot_entries.max(member.replica.state().len() as u64);
         let period = self.members.values().map(entries).fold(0, u64::saturating_add);
+
         for group in self.disk.laggards(period.saturating_mul(2)) {
             let member = self.members.get_mut(&group).expect("the disk has the same groups");
             member.replica.compact();

@@ -33,11 +33,12 @@ pub(super) async fn list(
         let why = "too many lists are read at once; help: try again later";
         return Outcome::Failed(Failure::definite(FailureKind::Overloaded, why));
     }
-    let scope = |ranges| Scope {
-        listing: Some(Listing { prefix: Arc::clone(prefix), ranges }),
-        ..Scope::default()
-    };
-    let scopes = parts.into_iter().map(|(group, ranges)| (group, scope(ranges))).collect();
+
+    let mut scopes = Scopes::new();
+    for (group, ranges) in parts {
+        let listing = Listing { prefix: Arc::clone(prefix), ranges };
+        scopes.insert(group, Scope { listing: Some(listing), ..Scope::default() });
+    }
 
     task.host().lists += 1;
     let outcome = list_across(task, request, scopes, &positions, deadline).await;
@@ -45,6 +46,7 @@ pub(super) async fn list(
     outcome
 }
 
+/// Reads the parts of a list from several groups, with or without locks.
 async fn list_across(
     task: &Task,
     request: &Request,

@@ -20,9 +20,10 @@ use crate::types::Now;
 
 /// An operator's request: moves each part of a range from its owner, and waits until `to` has all.
 pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline: Now) -> Outcome {
-    if let Err(why) = check(task, &range, to) {
+    if let Err(why) = check_move(task, &range, to) {
         return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why));
     }
+
     let freezes = task.settings.freezes_first;
     while task.now() < deadline {
         let group = task.host().map.owner(&range.start);
@@ -34,6 +35,8 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
 
         if let Some(Answer::Owner(placement)) = outcome.answer() {
             task.host().map.assign(&placement.range, placement.group);
+            // Only the target itself can confirm that it has a part. The next one starts at its
+            // end.
             if group == to && placement.group == to {
                 match placement.range.end.clone().filter(|end| range.ends_after(end)) {
                     Some(next) => range.start = next,
@@ -46,11 +49,12 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
     unknown("the range has not arrived yet; help: send the request again to wait for it")
 }
 
-fn check(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
+fn check_move(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
     let shards = task.settings.shards;
     if to.0 >= shards {
         return Err(format!("to: expected g1 to g{shards}, got {to}"));
     }
+
     let mut bounds = range.end.iter().chain([&range.start]);
     match bounds.find(|bound| !task.settings.partitioning.is_bound(bound)) {
         Some(bound) => Err(format!(

@@ -97,6 +97,7 @@ impl Sharded {
         }
     }
 
+    /// Passes a frame to the group that its tag names, or handles it as a message between routers.
     fn on_frame(&mut self, now: Now, from: NodeId, mut payload: Vec<u8>) {
         let mut host = self.tasks.host.borrow_mut();
         let message = match tag::untag(&mut payload) {
@@ -116,6 +117,20 @@ impl Sharded {
             Some(Message::Response { number, outcome }) => host.on_response(from, number, outcome),
             None => host.groups.reject(from),
         }
+    }
+
+    /// Passes an input that is neither a request nor a frame to the router, and then to the groups.
+    fn on_other_input(&mut self, now: Now, input: Input) {
+        let mut host = self.tasks.host.borrow_mut();
+        host.now = now;
+
+        match input {
+            Input::Tick => host.waits.on_tick(now),
+            Input::Unsent(receipt) => host.on_unsent(receipt),
+            Input::LinkLost(node) => host.on_link_lost(node),
+            _ => {}
+        }
+        host.groups.step(now, input);
     }
 }
 
@@ -140,17 +155,7 @@ impl Replica for Sharded {
                 self.tasks.spawn(TaskId::Client(id), serve);
             }
             Input::Frame { from, payload } => self.on_frame(now, from, payload),
-            input => {
-                let mut host = self.tasks.host.borrow_mut();
-                host.now = now;
-                match input {
-                    Input::Tick => host.waits.on_tick(now),
-                    Input::Unsent(receipt) => host.on_unsent(receipt),
-                    Input::LinkLost(node) => host.on_link_lost(node),
-                    _ => {}
-                }
-                host.groups.step(now, input);
-            }
+            input => self.on_other_input(now, input),
         }
     }
 
@@ -160,11 +165,13 @@ impl Replica for Sharded {
         let mut replies = Vec::new();
         loop {
             self.tasks.run();
+
             let mut host = self.tasks.host.borrow_mut();
             let touched = host.groups.finish_groups(now, &mut replies);
             if touched.is_empty() {
                 return host.groups.take_effects();
             }
+
             replies.drain(..).for_each(|(id, outcome)| host.waits.on_reply(id, outcome));
             drop(host);
             touched.into_iter().for_each(|group| self.start_leader_tasks(group));

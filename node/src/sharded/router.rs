@@ -23,6 +23,9 @@ use crate::types::Now;
 const BACKOFF_FIRST: Duration = Duration::from_millis(2);
 const BACKOFF_LAST: Duration = Duration::from_millis(64);
 
+/// The router follows corrections of its map at once, except that it pauses after this many.
+const REDIRECTS_PER_PAUSE: u32 = 4;
+
 /// Locks and resources are not sharded. A fencing token is a log index, so it could fall in a move.
 const LOCK_GROUP: GroupId = GroupId(0);
 
@@ -36,10 +39,12 @@ pub(super) async fn serve(task: Task, id: RequestId, request: Request, deadline:
     task.host().groups.effects.push(Effect::Reply { id, outcome });
 }
 
+/// Handles the requests that are meant for the router itself, and sends the others to their groups.
 async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
     if let Some(why) = unsupported(request) {
         return Outcome::Failed(Failure::definite(FailureKind::Unsupported, why));
     }
+
     match request {
         Request::Promote => return Box::pin(promote(task, deadline)).await,
         Request::ReadLocal(Query::Owner { key }) => {
@@ -53,9 +58,16 @@ async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
         }
         _ => {}
     }
+    attempt_with_retries(task, request, deadline).await
+}
+
+/// Repeats a request while it is refused because its keys are elsewhere, locked or frozen.
+async fn attempt_with_retries(task: &Task, request: &Request, deadline: Now) -> Outcome {
     // The last attempt starts early enough for the client to get a definite answer.
     let give_up = deadline - deadline.saturating_sub(task.now()) / 4;
-    let (mut backoff, mut redirects) = (BACKOFF_FIRST, 0);
+    let mut backoff = BACKOFF_FIRST;
+    let mut redirects: u32 = 0;
+
     loop {
         let outcome = attempt(task, request, deadline).await;
         match outcome.answer() {
@@ -63,13 +75,14 @@ async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
                 task.host().map.assign(&placement.range, placement.group);
                 redirects += 1;
                 // Replicas that are behind can point at each other.
-                if redirects % 4 != 0 {
+                if !redirects.is_multiple_of(REDIRECTS_PER_PAUSE) {
                     continue;
                 }
             }
             Some(Answer::Refused(Refusal::Busy)) => {}
             _ => return outcome,
         }
+
         let pause = backoff.mul_f64(task.host().random.random_range(0.25..1.0));
         if task.now() + pause >= give_up {
             return BUSY;
@@ -104,28 +117,29 @@ fn unsupported(request: &Request) -> Option<&'static str> {
 /// Sends a request once, by the current map.
 async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
     let partitioning = task.settings.partitioning;
-    let key = match request {
+    let owner = |key: &Arc<str>| task.host().map.owner(&partitioning.position(key));
+
+    let group = match request {
         Request::Write(Change { command: Command::Transaction(transaction), .. }) => {
             let scopes = task.host().split(partitioning, transaction.scope());
             if scopes.len() > 1 {
                 return Box::pin(two_phase::transact(task, transaction, scopes, deadline)).await;
             }
-            let group = scopes.into_keys().next().unwrap_or_default();
-            return task.call(group, request.clone(), deadline).await;
+            scopes.into_keys().next().unwrap_or_default()
         }
-        Request::Write(change) => change.command.key(),
+        Request::Write(change) => change.command.key().map_or(LOCK_GROUP, owner),
         Request::Read(query) | Request::ReadLocal(query) | Request::ReadBounded { query, .. } => {
             match query {
                 Query::List { prefix } => {
                     return Box::pin(list::list(task, request, prefix, deadline)).await;
                 }
-                Query::Get { key } => Some(key),
-                _ => None,
+                Query::Get { key } => owner(key),
+                _ => LOCK_GROUP,
             }
         }
-        _ => None,
+        _ => LOCK_GROUP,
     };
-    let group = key.map_or(LOCK_GROUP, |key| task.host().map.owner(&partitioning.position(key)));
+
     task.call(group, request.clone(), deadline).await
 }
 
@@ -177,13 +191,17 @@ impl Host {
 
     /// The range around a position, if a replica of this node says that its group owns it.
     fn own_claim(&self, position: &str) -> Option<Placement> {
-        let claim = |group| {
-            let placement = self.groups.shard(group)?.map().placement(position);
-            (placement.group == group).then_some(placement)
-        };
-        self.groups.hosted().find_map(claim)
+        for group in self.groups.hosted() {
+            let Some(shard) = self.groups.shard(group) else { continue };
+            let placement = shard.map().placement(position);
+            if placement.group == group {
+                return Some(placement);
+            }
+        }
+        None
     }
 
+    /// Divides the keys of a transaction among their owners, by the router's map.
     fn split(&self, partitioning: Partitioning, scope: Scope) -> BTreeMap<GroupId, Scope> {
         let mut scopes = BTreeMap::<GroupId, Scope>::new();
         let owner = |key: &Arc<str>| self.map.owner(&partitioning.position(key));

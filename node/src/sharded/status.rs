@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::task::Host;
 use crate::replica::{Metric, Replica, Status};
-use crate::state::{GroupId, Move, MoveStage, Range};
+use crate::state::{GroupId, Move, MoveStage, Range, Shard};
 use crate::types::NodeId;
 
 /// The fields of a single leader's status that each group shows.
@@ -18,19 +18,15 @@ impl Host {
         for group in self.groups.hosted() {
             let own = self.groups.replica(group).expect("the group is hosted");
             let mut status = own.status();
+
             let mut replica = self.shard_fields(group);
-            FIELDS.into_iter().for_each(|field| replica[field] = status.fields[field].take());
+            for field in FIELDS {
+                replica[field] = status.fields[field].take();
+            }
             replicas.push(replica);
+
             for metric in status.metrics {
-                let labeled = metric.samples.into_iter().map(|(labels, value)| {
-                    let rest =
-                        labels.strip_prefix('{').map_or("}".into(), |rest| format!(",{rest}"));
-                    (format!("{{group=\"{group}\"{rest}"), value)
-                });
-                match metrics.iter_mut().find(|known| known.name == metric.name) {
-                    Some(known) => known.samples.extend(labeled),
-                    None => metrics.push(Metric { samples: labeled.collect(), ..metric }),
-                }
+                add_group_metric(&mut metrics, group, metric);
             }
         }
 
@@ -40,23 +36,47 @@ impl Host {
         Status { fields: json!({ "replicas": replicas }), members, metrics }
     }
 
+    /// The fields that describe a group's keys, its move and its transactions.
     fn shard_fields(&self, group: GroupId) -> Value {
         let shard = self.groups.shard(group);
-        let bounds = |range: &Range| json!({ "start": range.start, "end": range.end });
-        let moving = |Move { range, to, stage, .. }: &Move| {
-            let stage = match stage {
-                MoveStage::Copying { .. } => "copying",
-                MoveStage::Dropping { .. } => "dropping",
-            };
-            json!({ "range": bounds(range), "to": to.to_string(), "stage": stage })
-        };
         json!({
             "group": group.to_string(),
             "keys": self.groups.replica(group).map(|replica| replica.state().len()),
-            "ranges": shard.map(|one| one.ranges().map(|range| bounds(&range)).collect::<Value>()),
-            "moving": shard.and_then(|one| one.moving()).map(moving),
-            "prepared": shard.map(|one| one.prepared().len()),
-            "decisions": shard.map(|one| one.decisions().len()),
+            "ranges": shard.map(describe_ranges),
+            "moving": shard.and_then(Shard::moving).map(describe_move),
+            "prepared": shard.map(|shard| shard.prepared().len()),
+            "decisions": shard.map(|shard| shard.decisions().len()),
         })
     }
+}
+
+/// Labels the samples of a group's metric with the group, and adds them to the metric of that name.
+fn add_group_metric(metrics: &mut Vec<Metric>, group: GroupId, mut metric: Metric) {
+    for (labels, _) in &mut metric.samples {
+        *labels = match labels.strip_prefix('{') {
+            Some(others) => format!("{{group=\"{group}\",{others}"),
+            None => format!("{{group=\"{group}\"}}"),
+        };
+    }
+
+    match metrics.iter_mut().find(|known| known.name == metric.name) {
+        Some(known) => known.samples.extend(metric.samples),
+        None => metrics.push(metric),
+    }
+}
+
+fn describe_ranges(shard: &Shard) -> Value {
+    shard.ranges().map(|range| describe_range(&range)).collect()
+}
+
+fn describe_range(range: &Range) -> Value {
+    json!({ "start": range.start, "end": range.end })
+}
+
+fn describe_move(Move { range, to, stage, .. }: &Move) -> Value {
+    let stage = match stage {
+        MoveStage::Copying { .. } => "copying",
+        MoveStage::Dropping { .. } => "dropping",
+    };
+    json!({ "range": describe_range(range), "to": to.to_string(), "stage": stage })
 }

@@ -4,6 +4,7 @@
 //! order that depends only on the inputs, so the replica stays deterministic.
 
 use std::cell::{Cell, RefCell, RefMut};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -59,13 +60,14 @@ pub(super) struct Host {
 /// What the tasks wait for.
 #[derive(Default)]
 pub(super) struct Waits {
-    calls: BTreeMap<RequestId, Call>,
+    calls: BTreeMap<RequestId, PendingCall>,
     next_call: RequestId,
     timers: BTreeSet<(Now, TaskId)>,
     ready: VecDeque<TaskId>,
 }
 
-struct Call {
+/// A request to a group whose outcome has not arrived.
+struct PendingCall {
     task: TaskId,
     deadline: Now,
     outcome: Rc<Cell<Option<Outcome>>>,
@@ -128,7 +130,8 @@ impl Task {
         let outcome = Rc::new(Cell::new(None));
         let id = host.waits.next_call;
         host.waits.next_call += 1;
-        host.waits.calls.insert(id, Call { task: self.id, deadline, outcome: Rc::clone(&outcome) });
+        let call = PendingCall { task: self.id, deadline, outcome: Rc::clone(&outcome) };
+        host.waits.calls.insert(id, call);
 
         if host.groups.replica(group).is_some() {
             host.groups.step_one(host.now, group, Input::Request { id, request, deadline });
@@ -185,8 +188,11 @@ pub(super) struct Tasks {
 
 impl Tasks {
     pub(super) fn new(host: Host, settings: ShardedSettings) -> Self {
-        let (host, settings) = (Rc::new(RefCell::new(host)), Rc::new(settings));
-        Tasks { host, settings, running: BTreeMap::new() }
+        Tasks {
+            host: Rc::new(RefCell::new(host)),
+            settings: Rc::new(settings),
+            running: BTreeMap::new(),
+        }
     }
 
     /// Starts a task, unless one with this id is running.
@@ -194,11 +200,12 @@ impl Tasks {
     where
         F: Future<Output = ()> + 'static,
     {
-        self.running.entry(id).or_insert_with(|| {
+        if let Entry::Vacant(slot) = self.running.entry(id) {
             self.host.borrow_mut().waits.ready.push_back(id);
-            let (host, settings) = (Rc::clone(&self.host), Rc::clone(&self.settings));
-            Box::pin(body(Task { id, host, settings }))
-        });
+            let task =
+                Task { id, host: Rc::clone(&self.host), settings: Rc::clone(&self.settings) };
+            slot.insert(Box::pin(body(task)));
+        }
     }
 
     /// Runs the tasks until all of them wait.

@@ -51,6 +51,7 @@ pub(super) async fn transact(
                        {user7}, or move them into one group";
         return Outcome::Failed(Failure::definite(FailureKind::Unsupported, message));
     }
+
     let evaluate = |entries: Entries| transaction.evaluate(&entries);
     if !task.settings.locks_reads && scopes.values().all(|scope| scope.writes.is_empty()) {
         return scatter_gather(task, scopes, Request::Read, evaluate, deadline).await;
@@ -87,6 +88,8 @@ async fn gather(task: &Task, calls: Vec<Reply>, entries: &mut Entries) -> Result
             Outcome::Failed(failure) => Outcome::Failed(Failure { definite: true, ..failure }),
             refused => refused,
         };
+
+        // The remaining calls are still awaited, and each of them can correct the map.
         if let Some(Answer::Owner(placement)) = error.answer() {
             task.host().map.assign(&placement.range, placement.group);
         }
@@ -99,6 +102,8 @@ fn is_busy(outcome: &Outcome) -> bool {
     outcome.answer() == BUSY.answer()
 }
 
+/// One attempt of two-phase commit. `evaluate` gets the values under the locks, and returns the
+/// answer and the writes.
 pub(super) async fn coordinate(
     task: &Task,
     scopes: Scopes,
@@ -108,59 +113,119 @@ pub(super) async fn coordinate(
     task.host().last_transaction.number += 1;
     let id = task.host().last_transaction;
     let anchor = scopes.keys().next().copied().unwrap_or_default();
-    let prepare = |(group, scope): (&GroupId, &Scope)| {
-        let command = Box::new(ShardCommand::Prepare { id, anchor, scope: scope.clone() });
-        task.call(*group, Request::Write(Command::Shard(command).into()), deadline)
-    };
-    let abort = |participants: usize, outcome: Outcome| {
-        for group in scopes.keys().take(participants) {
-            drop(task.propose(*group, ShardCommand::Abort { id }));
-        }
-        outcome
-    };
+    let coordinator = Coordinator { task, id, anchor, scopes, deadline };
+
     let mut entries = Entries::new();
-    match gather(task, scopes.iter().take(1).map(prepare).collect(), &mut entries).await {
-        Ok(()) => {}
-        Err(failed @ Outcome::Failed(_)) => return abort(1, failed),
-        Err(refused) => return refused,
+    if let Err(outcome) = coordinator.prepare_anchor(&mut entries).await {
+        // After a refusal the anchor holds no locks, but after a failure it may.
+        if matches!(outcome, Outcome::Failed(_)) {
+            coordinator.abort(anchor);
+        }
+        return outcome;
     }
-    let mut others: Vec<_> = scopes.iter().skip(1).collect();
-    for _ in 0..PREPARE_ROUNDS {
-        let calls: Vec<_> = others.drain(..).map(|other| (other, prepare(other))).collect();
-        let mut result = Ok(());
-        for (other, call) in calls {
-            match gather(task, vec![call], &mut entries).await {
-                Err(outcome) if is_busy(&outcome) => others.push(other),
-                own => result = result.and(own),
+    if let Err(outcome) = coordinator.prepare_others(&mut entries).await {
+        coordinator.abort_all();
+        return outcome;
+    }
+
+    let (answer, writes) = evaluate(entries);
+    coordinator.decide(answer, writes).await
+}
+
+/// What the coordinator knows about one attempt.
+struct Coordinator<'a> {
+    task: &'a Task,
+    id: TransactionId,
+    anchor: GroupId,
+    /// The participants and their keys. The first one is the anchor.
+    scopes: Scopes,
+    deadline: Now,
+}
+
+impl Coordinator<'_> {
+    /// Asks a participant to lock its keys and to return their values.
+    fn prepare(&self, group: GroupId) -> Reply {
+        let scope = self.scopes[&group].clone();
+        let command = Box::new(ShardCommand::Prepare { id: self.id, anchor: self.anchor, scope });
+        self.task.call(group, Request::Write(Command::Shard(command).into()), self.deadline)
+    }
+
+    /// Locks the keys of the anchor, and adds their values to `entries`.
+    async fn prepare_anchor(&self, entries: &mut Entries) -> Result<(), Outcome> {
+        let calls = self.scopes.keys().take(1).map(|anchor| self.prepare(*anchor)).collect();
+        gather(self.task, calls, entries).await
+    }
+
+    /// Does the same for all other participants in parallel. Those that are busy are asked again.
+    async fn prepare_others(&self, entries: &mut Entries) -> Result<(), Outcome> {
+        let mut unprepared: Vec<GroupId> = self.scopes.keys().skip(1).copied().collect();
+        for _ in 0..PREPARE_ROUNDS {
+            let calls: Vec<_> =
+                unprepared.drain(..).map(|group| (group, self.prepare(group))).collect();
+
+            let mut first_error = None;
+            for (group, call) in calls {
+                match gather(self.task, vec![call], entries).await {
+                    Ok(()) => {}
+                    Err(outcome) if is_busy(&outcome) => unprepared.push(group),
+                    Err(outcome) => first_error = first_error.or(Some(outcome)),
+                }
+            }
+            if let Some(outcome) = first_error {
+                return Err(outcome);
             }
         }
-        if let Err(outcome) = result {
-            return abort(scopes.len(), outcome);
+
+        if unprepared.is_empty() { Ok(()) } else { Err(BUSY) }
+    }
+
+    /// Commits the writes of a prepared transaction, or aborts it. Returns the client's outcome.
+    async fn decide(&self, answer: Answer, writes: Writes) -> Outcome {
+        let writes_by_group = self.split_writes(&writes);
+
+        // A transaction that only reads is decided too. That proves that it held all its locks at
+        // once.
+        let decision = ShardCommand::Decide { id: self.id, writes: writes_by_group.clone() };
+        if decision.validate().is_err() {
+            self.abort_all();
+            return Outcome::Answered(Answer::Refused(Refusal::TooLarge));
+        }
+
+        let committed = if self.task.settings.replicates_decision {
+            insist(self.task, self.anchor, decision).await
+        } else {
+            commit_from_memory(self.task, self.id, writes_by_group).await
+        };
+        match committed {
+            Committed::Yes => Outcome::Answered(answer),
+            Committed::No => {
+                self.abort_all();
+                BUSY
+            }
+            Committed::Unknown => unknown("a participant no longer knows the transaction"),
         }
     }
-    if !others.is_empty() {
-        return abort(scopes.len(), BUSY);
+
+    /// Each participant's part of the writes, which can be empty.
+    fn split_writes(&self, writes: &Writes) -> BTreeMap<GroupId, Writes> {
+        let mut parts = BTreeMap::new();
+        for (group, scope) in &self.scopes {
+            let part: Writes =
+                writes.iter().filter(|(key, _)| scope.writes.contains(key)).cloned().collect();
+            parts.insert(*group, part);
+        }
+        parts
     }
-    let (answer, writes) = evaluate(entries);
-    let part = |scope: &Scope| -> Writes {
-        writes.iter().filter(|(key, _)| scope.writes.contains(key)).cloned().collect()
-    };
-    let writes: BTreeMap<_, _> =
-        scopes.iter().map(|(group, scope)| (*group, part(scope))).collect();
-    // A transaction that only reads is decided too. That proves that it held all its locks at once.
-    let decide = ShardCommand::Decide { id, writes: writes.clone() };
-    if decide.validate().is_err() {
-        return abort(scopes.len(), Outcome::Answered(Answer::Refused(Refusal::TooLarge)));
+
+    /// Tells a participant to release its locks, without waiting for the outcome.
+    fn abort(&self, group: GroupId) {
+        drop(self.task.propose(group, ShardCommand::Abort { id: self.id }));
     }
-    let committed = if task.settings.replicates_decision {
-        insist(task, anchor, decide).await
-    } else {
-        commit_from_memory(task, id, writes).await
-    };
-    match committed {
-        Committed::Yes => Outcome::Answered(answer),
-        Committed::No => abort(scopes.len(), BUSY),
-        Committed::Unknown => unknown("a participant no longer knows the transaction"),
+
+    fn abort_all(&self) {
+        for group in self.scopes.keys() {
+            self.abort(*group);
+        }
     }
 }
 
@@ -217,18 +282,22 @@ async fn delay_commit(task: &Task) {
 /// task is started again as long as the decision is in the state.
 pub(super) async fn deliver(task: Task, anchor: GroupId, id: TransactionId) {
     let decision =
-        task.host().groups.shard(anchor).and_then(|one| one.decisions().get(&id).cloned());
+        task.host().groups.shard(anchor).and_then(|shard| shard.decisions().get(&id).cloned());
     let Some(decision) = decision else { return };
     if decision.values().any(|writes| !writes.is_empty()) {
         delay_commit(&task).await;
     }
+
     let commit = |(group, writes)| task.propose(group, ShardCommand::Commit { id, writes });
     let mut is_delivered = true;
     for call in decision.into_iter().map(commit).collect::<Vec<_>>() {
         // A participant that is no longer prepared has got the decision before.
         is_delivered &= call.await.answer().is_some();
     }
-    if !(is_delivered && task.propose(anchor, ShardCommand::Forget { id }).await.is_written()) {
+
+    let is_forgotten =
+        is_delivered && task.propose(anchor, ShardCommand::Forget { id }).await.is_written();
+    if !is_forgotten {
         task.sleep(RETRY_PAUSE).await;
     }
 }
@@ -236,24 +305,31 @@ pub(super) async fn deliver(task: Task, anchor: GroupId, id: TransactionId) {
 /// At a participant's leader: aborts the transactions that stay prepared for `timeout`, unless their
 /// anchor has decided to commit.
 pub(super) async fn resolve_in_doubt(task: Task, group: GroupId, timeout: Duration) {
-    let prepared = || -> BTreeMap<TransactionId, GroupId> {
-        let host = task.host();
-        let prepared = host.groups.shard(group).into_iter().flat_map(|shard| shard.prepared());
-        prepared.map(|(id, prepared)| (*id, prepared.anchor)).collect()
-    };
-    let before = prepared();
+    let before = prepared_transactions(&task, group);
     task.sleep(timeout).await;
-    let in_doubt = prepared().into_iter().filter(|(id, _)| before.contains_key(id));
+    let mut in_doubt = prepared_transactions(&task, group);
+    in_doubt.retain(|id, _| before.contains_key(id));
+
+    // The anchor aborts first. It refuses if it has decided to commit.
     let skips_anchor = task.settings.groups.bugs.has(Bug::AbortWithoutAsking);
-    let ask = |(id, anchor)| {
+    let mut calls = Vec::new();
+    for (id, anchor) in in_doubt {
         let asked = if skips_anchor { group } else { anchor };
-        (id, asked, task.propose(asked, ShardCommand::Abort { id }))
-    };
-    for (id, asked, call) in in_doubt.map(ask).collect::<Vec<_>>() {
+        calls.push((id, asked, task.propose(asked, ShardCommand::Abort { id })));
+    }
+
+    for (id, asked, call) in calls {
         if call.await.is_written() && asked != group {
             drop(task.propose(group, ShardCommand::Abort { id }));
         }
     }
+}
+
+/// The transactions that are prepared in this node's replica of a group, each with its anchor.
+fn prepared_transactions(task: &Task, group: GroupId) -> BTreeMap<TransactionId, GroupId> {
+    let host = task.host();
+    let Some(shard) = host.groups.shard(group) else { return BTreeMap::new() };
+    shard.prepared().iter().map(|(id, prepared)| (*id, prepared.anchor)).collect()
 }
 
 /// At a group's leader: lets readers pass the writers that were refused up to an index and have not
@@ -261,7 +337,7 @@ pub(super) async fn resolve_in_doubt(task: Task, group: GroupId, timeout: Durati
 pub(super) async fn expire_waiting_writers(task: Task, group: GroupId, upto: u64) {
     task.sleep(WRITER_PATIENCE).await;
 
-    let still_waits = task.host().groups.shard(group).and_then(|one| one.last_waiting_writer());
+    let still_waits = task.host().groups.shard(group).and_then(|shard| shard.last_waiting_writer());
     if still_waits.is_some() {
         task.propose(group, ShardCommand::ExpireWaiting { upto }).await;
     }

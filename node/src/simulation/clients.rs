@@ -7,7 +7,8 @@ use splitbrain_workloads::history::{
     Header, History, Micros, Operation, OperationId, Operations, Timestamp,
 };
 use splitbrain_workloads::operation::{
-    ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Value,
+    ClientId, Condition, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Step, StepReply,
+    Transaction, Value,
 };
 use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::workload::{Generator, written_keys};
@@ -67,6 +68,7 @@ impl Clients {
         self.record(self.count(), node, op, true, now)
     }
 
+    /// Adds the invocation of an operation to the history. Returns the id of its request.
     fn record(
         &mut self,
         client: usize,
@@ -75,7 +77,9 @@ impl Clients {
         is_final: bool,
         now: Now,
     ) -> RequestId {
-        let (id, invoked) = (self.operations.len() as u32, self.stamp(now));
+        let id = self.operations.len() as u32;
+        let invoked = self.stamp(now);
+
         self.operations.push(Operation {
             id: OperationId(id),
             client: ClientId(client as u32),
@@ -102,44 +106,7 @@ impl Clients {
     }
 
     pub(super) fn request(&self, id: RequestId) -> Request {
-        let op = &self.operations[id as usize].op;
-        if let Op::Transaction(transaction) = op {
-            let compare = transaction.conditions.iter().map(|Condition(key, value)| Comparison {
-                key: Arc::clone(&key.0),
-                op: Relation::Equal,
-                value: value.as_ref().map(text),
-            });
-            let transaction = state::Transaction {
-                compare: compare.collect(),
-                success: transaction.then.iter().map(step).collect(),
-                failure: transaction.otherwise.iter().map(step).collect(),
-            };
-            return Request::Write(Command::Transaction(transaction).into());
-        }
-        let (key, local) = (Arc::clone(&op.key().0), op.is_local());
-        let read = if local { Request::ReadLocal } else { Request::Read };
-        match op {
-            Op::Read { .. } | Op::ReadList { .. } => read(Query::Get { key }),
-            Op::List { .. } => read(Query::List { prefix: key }),
-            Op::CompareAndSet { expect, value, .. } => {
-                let (expect, value) = (expect.as_ref().map(text), text(value));
-                Request::Write(Command::CompareAndSet { key, expect, value }.into())
-            }
-            Op::Write { value, .. } => {
-                Request::Write(Command::Put { key, value: text(value) }.into())
-            }
-            Op::Delete { .. } => Request::Write(Command::Delete { key }.into()),
-            Op::Increment { by, .. } => Request::Write(Command::Increment { key, by: *by }.into()),
-            Op::Add { by, .. } => Request::Mergeable(MergeableRequest::Add { key, by: *by }),
-            Op::ReadSiblings { .. } => {
-                Request::Mergeable(MergeableRequest::ReadSiblings { key, local })
-            }
-            Op::WriteSiblings { value, seen, .. } => {
-                let (value, context) = (text(value), seen.context.as_str().into());
-                Request::Mergeable(MergeableRequest::WriteSiblings { key, value, context })
-            }
-            other => panic!("no simulated workload sends {other}"),
-        }
+        to_request(&self.operations[id as usize].op)
     }
 
     /// Fails a request to a node that is down. Returns its client.
@@ -155,19 +122,10 @@ impl Clients {
         now: Now,
     ) -> Option<usize> {
         let op = &self.operations[id as usize].op;
-        let outcome = outcome.map(|outcome| match outcome {
-            request::Outcome::Done { answer, .. } => request::Outcome::Answered(answer),
-            outcome => outcome,
-        });
-        let outcome = match outcome {
-            Some(request::Outcome::Answered(Answer::Refused(_))) => {
-                Outcome::Fail(Reason::new("refused"))
+        let recorded = match outcome {
+            Some(request::Outcome::Done { answer, .. } | request::Outcome::Answered(answer)) => {
+                self.judge_answer(op, answer)
             }
-            Some(request::Outcome::Answered(answer)) => match reply(op, answer) {
-                Ok(reply) => Outcome::Ok(reply),
-                Err(_) if self.expects_damage => Outcome::Info(Reason::new("damaged")),
-                Err(answer) => panic!("{answer:?} is no answer to {op}"),
-            },
             Some(request::Outcome::Failed(failure)) if failure.kind == FailureKind::NoReplica => {
                 Outcome::Fail(Reason::new(Reason::NO_REPLICA))
             }
@@ -176,17 +134,32 @@ impl Clients {
             }
             _ => Outcome::Info(Reason::new("unknown")),
         };
-        self.end(id, outcome, now)
+        self.end(id, recorded, now)
     }
 
+    /// The outcome that the history records for an answer.
+    fn judge_answer(&self, op: &Op, answer: Answer) -> Outcome {
+        if matches!(answer, Answer::Refused(_)) {
+            return Outcome::Fail(Reason::new("refused"));
+        }
+        match to_reply(op, answer) {
+            Ok(reply) => Outcome::Ok(reply),
+            Err(_) if self.expects_damage => Outcome::Info(Reason::new("damaged")),
+            Err(answer) => panic!("{answer:?} is no answer to {op}"),
+        }
+    }
+
+    /// Completes an operation in the history. Returns its client, unless it was already complete.
     fn end(&mut self, id: RequestId, outcome: Outcome, now: Now) -> Option<usize> {
         self.waiting.take(&id)?;
         let completed = Some(self.stamp(now));
+
         let operation = &mut self.operations[id as usize];
         if !operation.is_final {
             self.generator.completed(operation.client, &operation.op, &outcome);
         }
-        (operation.completed, operation.outcome) = (completed, outcome);
+        operation.completed = completed;
+        operation.outcome = outcome;
         Some(operation.client.0 as usize)
     }
 
@@ -196,57 +169,110 @@ impl Clients {
     }
 }
 
-fn text(value: &Value) -> Arc<str> {
-    value.0.to_string().into()
-}
+/// The request that a client sends for an operation of the workload.
+fn to_request(op: &Op) -> Request {
+    if let Op::Transaction(transaction) = op {
+        return Request::Write(Command::Transaction(to_transaction(transaction)).into());
+    }
 
-/// A damaged frame can change a value to any text.
-fn value(text: &Arc<str>) -> Value {
-    Value(text.parse().unwrap_or(-1))
-}
+    let key = Arc::clone(&op.key().0);
+    let local = op.is_local();
+    let read = if local { Request::ReadLocal } else { Request::Read };
+    let write = |command: Command| Request::Write(command.into());
 
-fn list(text: Option<Arc<str>>) -> Vec<Value> {
-    let parse = |text: Arc<str>| serde_json::from_str::<Vec<Arc<str>>>(&text).expect("a list");
-    text.map(parse).unwrap_or_default().iter().map(value).collect()
-}
-
-fn step(step: &Step) -> state::Operation {
-    let key = Arc::clone(&step.key().0);
-    match step {
-        Step::Read(_) | Step::ReadList(_) => state::Operation::Get { key },
-        Step::Write(_, value) => state::Operation::Put { key, value: text(value) },
-        Step::Delete(_) => state::Operation::Delete { key },
-        Step::Increment(_, by) => state::Operation::Increment { key, by: *by },
-        Step::Append(_, value) => state::Operation::Append { key, value: text(value) },
+    match op {
+        Op::Read { .. } | Op::ReadList { .. } => read(Query::Get { key }),
+        Op::List { .. } => read(Query::List { prefix: key }),
+        Op::CompareAndSet { expect, value, .. } => {
+            let expect = expect.as_ref().map(to_text);
+            write(Command::CompareAndSet { key, expect, value: to_text(value) })
+        }
+        Op::Write { value, .. } => write(Command::Put { key, value: to_text(value) }),
+        Op::Delete { .. } => write(Command::Delete { key }),
+        Op::Increment { by, .. } => write(Command::Increment { key, by: *by }),
+        Op::Add { by, .. } => Request::Mergeable(MergeableRequest::Add { key, by: *by }),
+        Op::ReadSiblings { .. } => {
+            Request::Mergeable(MergeableRequest::ReadSiblings { key, local })
+        }
+        Op::WriteSiblings { value, seen, .. } => {
+            let value = to_text(value);
+            let context = seen.context.as_str().into();
+            Request::Mergeable(MergeableRequest::WriteSiblings { key, value, context })
+        }
+        other => panic!("no simulated workload sends {other}"),
     }
 }
 
+fn to_transaction(transaction: &Transaction) -> state::Transaction {
+    state::Transaction {
+        compare: transaction.conditions.iter().map(to_comparison).collect(),
+        success: transaction.then.iter().map(to_operation).collect(),
+        failure: transaction.otherwise.iter().map(to_operation).collect(),
+    }
+}
+
+fn to_comparison(Condition(key, value): &Condition) -> Comparison {
+    Comparison { key: Arc::clone(&key.0), op: Relation::Equal, value: value.as_ref().map(to_text) }
+}
+
+fn to_operation(step: &Step) -> state::Operation {
+    let key = Arc::clone(&step.key().0);
+    match step {
+        Step::Read(_) | Step::ReadList(_) => state::Operation::Get { key },
+        Step::Write(_, value) => state::Operation::Put { key, value: to_text(value) },
+        Step::Delete(_) => state::Operation::Delete { key },
+        Step::Increment(_, by) => state::Operation::Increment { key, by: *by },
+        Step::Append(_, value) => state::Operation::Append { key, value: to_text(value) },
+    }
+}
+
+fn to_text(value: &Value) -> Arc<str> {
+    value.0.to_string().into()
+}
+
 /// Returns the answer as the error if it does not fit the operation.
-fn reply(op: &Op, answer: Answer) -> Result<Reply, Answer> {
+fn to_reply(op: &Op, answer: Answer) -> Result<Reply, Answer> {
     Ok(match (op, answer) {
         (Op::Transaction(transaction), Answer::Transacted { succeeded, results }) => {
-            let results = transaction.side(succeeded).iter().zip(results).map(|pair| match pair {
-                (Step::Read(_), Answer::Value(text)) => StepReply::Read(text.as_ref().map(value)),
-                (Step::ReadList(_), Answer::Value(text)) => StepReply::Listed(list(text)),
-                _ => StepReply::Done,
-            });
-            Reply::Transacted { succeeded, results: results.collect() }
+            let steps = transaction.side(succeeded).iter();
+            let replies = steps.zip(results).map(|(step, result)| to_step_reply(step, result));
+            Reply::Transacted { succeeded, results: replies.collect() }
         }
-        (Op::ReadList { .. }, Answer::Value(text)) => Reply::Listed(list(text)),
+        (Op::ReadList { .. }, Answer::Value(text)) => Reply::Listed(parse_list(text)),
         (_, Answer::Entries(entries)) => {
-            Reply::Listed(entries.iter().map(|(_, text)| value(text)).collect())
+            Reply::Listed(entries.iter().map(|(_, text)| parse_value(text)).collect())
         }
         (_, Answer::Compared { swapped, observed }) => {
-            Reply::Compared { swapped, observed: observed.as_ref().map(value) }
+            Reply::Compared { swapped, observed: observed.as_ref().map(parse_value) }
         }
         (Op::Delete { .. }, Answer::Written | Answer::Deleted { .. }) => Reply::Deleted,
         (_, Answer::Written) => Reply::Written,
-        (Op::Increment { .. }, Answer::Value(Some(sum))) => Reply::Incremented(value(&sum)),
-        (_, Answer::Value(text)) => Reply::Read(text.as_ref().map(value)),
+        (Op::Increment { .. }, Answer::Value(Some(sum))) => Reply::Incremented(parse_value(&sum)),
+        (_, Answer::Value(text)) => Reply::Read(text.as_ref().map(parse_value)),
         (_, Answer::Siblings { values, context }) => {
-            let (values, context) = (values.iter().map(value).collect(), context.to_string());
-            Reply::Siblings(Box::new(Siblings { values, context }))
+            let values = values.iter().map(parse_value).collect();
+            Reply::Siblings(Box::new(Siblings { values, context: context.to_string() }))
         }
         (_, answer) => return Err(answer),
     })
+}
+
+fn to_step_reply(step: &Step, result: Answer) -> StepReply {
+    match (step, result) {
+        (Step::Read(_), Answer::Value(text)) => StepReply::Read(text.as_ref().map(parse_value)),
+        (Step::ReadList(_), Answer::Value(text)) => StepReply::Listed(parse_list(text)),
+        _ => StepReply::Done,
+    }
+}
+
+/// A damaged frame can change a value to any text.
+fn parse_value(text: &Arc<str>) -> Value {
+    Value(text.parse().unwrap_or(-1))
+}
+
+/// A list is stored as a JSON array of texts. A key without a value is an empty list.
+fn parse_list(text: Option<Arc<str>>) -> Vec<Value> {
+    let Some(text) = text else { return Vec::new() };
+    let elements: Vec<Arc<str>> = serde_json::from_str(&text).expect("a list");
+    elements.iter().map(parse_value).collect()
 }

@@ -8,6 +8,15 @@ use super::disk::Disk;
 use super::{Event, Notice, SERVICE, Simulated, World};
 use crate::types::NodeId;
 
+/// Which links of a node are cut.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cut {
+    Outgoing,
+    Incoming,
+    BothWays,
+    BothWaysToOnePeer,
+}
+
 impl<S: Simulated, E> World<S, E> {
     /// Injects a random fault that destroys nothing that was synced. It ends by itself.
     pub(crate) fn inject_fault(&mut self, victim: NodeId) {
@@ -81,18 +90,26 @@ impl<S: Simulated, E> World<S, E> {
 
     /// Cuts a node from all others or from one, in one direction or in both.
     fn cut_off(&mut self, victim: NodeId) {
-        let way = self.random.random_range(0..4);
-        let mut peers: Vec<NodeId> =
-            if way == 3 { vec![self.any_node()] } else { self.ids().collect() };
+        let cut = match self.random.random_range(0..4) {
+            0 => Cut::Outgoing,
+            1 => Cut::Incoming,
+            2 => Cut::BothWays,
+            _ => Cut::BothWaysToOnePeer,
+        };
+        let mut peers: Vec<NodeId> = if cut == Cut::BothWaysToOnePeer {
+            vec![self.any_node()]
+        } else {
+            self.ids().collect()
+        };
         if self.conditions.has_service && self.chance(50) {
             peers.push(SERVICE);
         }
 
         for peer in peers {
-            if way != 1 {
+            if cut != Cut::Incoming {
                 self.network.cuts.insert((victim, peer));
             }
-            if way != 0 {
+            if cut != Cut::Outgoing {
                 self.network.cuts.insert((peer, victim));
             }
         }
@@ -110,9 +127,9 @@ impl<S: Simulated, E> World<S, E> {
     /// Splits the nodes into two random sides.
     fn partition(&mut self) {
         let (left, right): (Vec<NodeId>, Vec<NodeId>) = self.ids().partition(|_| self.chance(50));
-        for &one in &left {
+        for &node in &left {
             for &other in &right {
-                self.network.cuts.extend([(one, other), (other, one)]);
+                self.network.cuts.extend([(node, other), (other, node)]);
             }
         }
         self.heal_later();

@@ -26,6 +26,7 @@ impl<E> Network<E> {
 }
 
 impl<S: Simulated, E> World<S, E> {
+    /// Sends a frame of a replica. It can be reported as unsent, damaged or repeated.
     pub(super) fn send(
         &mut self,
         from: NodeId,
@@ -48,7 +49,8 @@ impl<S: Simulated, E> World<S, E> {
 
         if self.conditions.damages_frames && self.chance(20) {
             let at = self.random.random_range(0..payload.len());
-            payload[at] = [0, 1, 0xff, self.random.random()][self.random.random_range(0..4)];
+            let replacements: [u8; 4] = [0, 1, 0xff, self.random.random()];
+            payload[at] = replacements[self.random.random_range(0..4)];
         }
 
         if self.chance(self.conditions.loss) && self.model.may_repeat(&payload, receipt.is_some()) {

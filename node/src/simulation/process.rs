@@ -1,6 +1,7 @@
 //! The processes of simulated nodes. Like the real event loop, each gives its replica batches of
 //! inputs, and carries out the effects.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -69,6 +70,13 @@ fn source(input: &Input) -> Source {
         Input::Flushed(_) | Input::Saved { .. } | Input::Computed { .. } => Source::Completion,
         Input::Request { .. } => Source::Client,
         _ => Source::Network,
+    }
+}
+
+fn panic_message(panic: Box<dyn Any + Send>) -> String {
+    match panic.downcast::<String>() {
+        Ok(message) => *message,
+        Err(other) => format!("{:?}", other.downcast_ref::<&str>()),
     }
 }
 
@@ -175,6 +183,7 @@ impl<S: Simulated, E> World<S, E> {
         }
     }
 
+    /// Runs one batch of a node, unless this wake-up was superseded or the node is paused.
     fn wake(&mut self, id: NodeId) {
         let now = self.now;
         let node = self.node(id);
@@ -238,10 +247,7 @@ impl<S: Simulated, E> World<S, E> {
             }
             replica.finish(now)
         }));
-        stepped.map_err(|panic| match panic.downcast::<String>() {
-            Ok(message) => *message,
-            Err(other) => format!("{:?}", other.downcast_ref::<&str>()),
-        })
+        stepped.map_err(panic_message)
     }
 
     fn trace_frames(&mut self, to: NodeId, batch: &[Input]) {
@@ -270,6 +276,7 @@ impl<S: Simulated, E> World<S, E> {
         self.wake_after(id, delay.max(Duration::from_micros(1)));
     }
 
+    /// Does in the simulation what the real event loop does with an effect.
     fn carry_out(&mut self, id: NodeId, effect: Effect) {
         match effect {
             Effect::Send { to, payload, receipt, .. } => self.send(id, to, payload, receipt),

@@ -72,7 +72,7 @@ enum Event {
     Operate(RequestId),
 }
 
-struct Run<'a, S: Simulated> {
+struct WorkloadRun<'a, S: Simulated> {
     world: World<S, Event>,
     setup: Setup,
     clients: Clients,
@@ -86,7 +86,7 @@ pub(crate) fn run<S: Simulated>(
     setup: Setup,
     extension: &mut dyn Extension<S::Replica>,
 ) -> Finished {
-    let mut run = Run {
+    let mut run = WorkloadRun {
         world: World::new(model, setup.conditions(), setup.seed),
         clients: Clients::new(&setup),
         setup,
@@ -139,7 +139,7 @@ impl Setup {
     }
 }
 
-impl<S: Simulated> Run<'_, S> {
+impl<S: Simulated> WorkloadRun<'_, S> {
     fn after_paced(&mut self, micros: Range<u64>, event: Event) {
         let pace = u64::from(self.setup.pace);
         self.world.after_micros(micros.start * pace..micros.end * pace, event);

@@ -91,10 +91,12 @@ pub(crate) enum Event {
 }
 
 impl Event {
+    /// The severity and the text of its line in the log.
     pub(crate) fn describe(&self) -> (Severity, String) {
         macro_rules! line {
             ($severity:ident, $($format:tt)+) => { (Severity::$severity, format!($($format)+)) };
         }
+
         match self {
             Event::Leads(id) => line!(Info, "leads in epoch {}", id.epoch),
             Event::Follows(id) => line!(Info, "follows {} in epoch {}", id.node, id.epoch),
@@ -106,8 +108,8 @@ impl Event {
             ),
             Event::Suspects(Some(id)) => line!(Info, "suspects its leader {}", id.node),
             Event::Suspects(None) => line!(Info, "suspects that there is no leader"),
-            Event::SharedEpoch(one, other) => {
-                line!(Warning, "two leaders share an epoch: {one}, {other}")
+            Event::SharedEpoch(first, second) => {
+                line!(Warning, "two leaders share an epoch: {first}, {second}")
             }
             Event::StaleToken { token, epoch } => line!(
                 Warning,

@@ -16,7 +16,7 @@ use crate::codec;
 use crate::replica::{Effect, Input, Job, Replica, Startup, Status};
 use crate::settings::Settings;
 use crate::state::{Change, Shard, State};
-use crate::types::{Gtid, LeaderId, Now};
+use crate::types::{Gtid, LeaderId, NodeId, Now};
 
 pub(crate) struct SingleLeader {
     pub(super) core: Core,
@@ -36,10 +36,12 @@ impl SingleLeader {
         let mut purge_points = PurgePoints::default();
         let mut recovered = RecoveredState::decode(startup, |record| purge_points.count(record))?;
         let Startup { me, archived, seed, .. } = *startup;
+
         match shard {
             Some(shard) if startup.snapshot.is_none() => {
                 Arc::make_mut(&mut recovered.snapshot).state.set_shard(shard);
             }
+            // The snapshot holds the shard.
             Some(_) => {}
             None => info!(
                 "{me} has {} entries on disk, {} of them in a snapshot; {archived} removed entries \
@@ -48,6 +50,7 @@ impl SingleLeader {
                 recovered.snapshot.last.index,
             ),
         }
+
         let peers = startup.initial_peers.clone();
         let core = Core::new(me, peers, settings.clone(), recovered, seed, Now::ZERO);
         Ok(SingleLeader { core, purge_points, archived })
@@ -89,21 +92,15 @@ impl Replica for SingleLeader {
 }
 
 impl SingleLeader {
+    /// `None` if the action leaves nothing to do: no record can be purged, or no entry archived.
     pub(super) fn encode(&mut self, action: Action) -> Option<Effect> {
         Some(match action {
-            Action::Send { to, message } => {
-                let (replaceable, receipt) = match &message {
-                    Message::Append { entries, .. } => (entries.is_empty(), None),
-                    Message::Forward { id, .. } => (false, Some(*id)),
-                    _ => (false, None),
-                };
-                Effect::Send { to, payload: codec::encode(&message), replaceable, receipt }
-            }
+            Action::Send { to, message } => encode_send(to, &message),
             Action::Persist { records, token } => {
                 records.iter().for_each(|record| self.purge_points.count(record));
                 Effect::Persist { records: records.iter().map(WalRecord::encode).collect(), token }
             }
-            Action::Purge { upto } => Effect::Purge { records: self.purge_points.upto(upto)? },
+            Action::Purge { upto } => Effect::Purge { records: self.purge_points.take_upto(upto)? },
             Action::Archive { entries, committed, leader_id } => {
                 let first = entries.first()?.id;
                 let LeaderId { epoch, node } = first.leader_id;
@@ -126,14 +123,34 @@ impl SingleLeader {
     }
 }
 
+/// A heartbeat can be replaced by the next one. A forwarded request gets a receipt, so that it
+/// fails definitely if it is never sent.
+fn encode_send(to: NodeId, message: &Message) -> Effect {
+    let is_heartbeat = matches!(message, Message::Append { entries, .. } if entries.is_empty());
+    let receipt = match message {
+        Message::Forward { id, .. } => Some(*id),
+        _ => None,
+    };
+    Effect::Send { to, payload: codec::encode(message), replaceable: is_heartbeat, receipt }
+}
+
 /// Translates an entry index into the number of records that hold no later entry.
 #[derive(Debug, Default)]
 struct PurgePoints {
     records: u64,
     /// The highest index in those records.
     highest: u64,
-    /// Samples of `(highest, records)`, oldest first.
-    samples: VecDeque<(u64, u64)>,
+    /// Oldest first.
+    samples: VecDeque<PurgePoint>,
+}
+
+/// A prefix of the write-ahead log.
+#[derive(Debug)]
+struct PurgePoint {
+    /// Its length.
+    records: u64,
+    /// The highest index of an entry in it.
+    highest: u64,
 }
 
 impl PurgePoints {
@@ -147,20 +164,21 @@ impl PurgePoints {
         }
         self.records += 1;
         if self.records.is_multiple_of(Self::SAMPLE_EVERY) {
-            self.samples.push_back((self.highest, self.records));
+            self.samples.push_back(PurgePoint { records: self.records, highest: self.highest });
         }
     }
 
     /// `last` is the end of the log; any higher index in the records has been truncated.
     fn sample_now(&mut self, last: u64) {
         self.highest = last;
-        self.samples.retain(|(highest, _)| *highest <= last);
-        self.samples.push_back((last, self.records));
+        self.samples.retain(|point| point.highest <= last);
+        self.samples.push_back(PurgePoint { records: self.records, highest: last });
     }
 
-    fn upto(&mut self, index: u64) -> Option<u64> {
-        let count = self.samples.partition_point(|(highest, _)| *highest <= index);
-        self.samples.drain(..count).next_back().map(|(_, records)| records)
+    /// Removes the samples without an entry after `index`, and returns the length of the longest.
+    fn take_upto(&mut self, index: u64) -> Option<u64> {
+        let count = self.samples.partition_point(|point| point.highest <= index);
+        self.samples.drain(..count).next_back().map(|point| point.records)
     }
 }
 

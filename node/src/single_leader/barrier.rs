@@ -89,7 +89,9 @@ impl Barrier {
         if self.is_flushed(token) {
             return Some(held);
         }
-        if !(self.is_full() && matches!(held, AfterSync::Send(..))) {
+
+        let is_dropped = self.is_full() && matches!(held, AfterSync::Send(..));
+        if !is_dropped {
             self.held.push_back((token, held));
         }
         None
@@ -108,10 +110,12 @@ impl Barrier {
     /// Returns the actions that are now due.
     pub(crate) fn on_flushed(&mut self, token: Token) -> Vec<AfterSync> {
         self.flushed = self.flushed.max(token);
+
         let batches = self.batch_ends.partition_point(|(batch, _)| *batch <= token);
         if let Some((_, end)) = self.batch_ends.drain(..batches).next_back() {
             self.flushed_bytes = end;
         }
+
         let released = self.held.partition_point(|(needs, _)| *needs <= self.flushed);
         self.held.drain(..released).map(|(_, held)| held).collect()
     }

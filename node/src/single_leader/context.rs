@@ -109,6 +109,7 @@ impl Context {
             listed: 0,
             counters: Counters::default(),
         };
+
         if recovered.needs_reset {
             cx.barrier.write(WalRecord::Reset(cx.log.base()));
         }
@@ -116,10 +117,12 @@ impl Context {
         cx
     }
 
+    /// Submits the records of the batch to the disk, and returns all its actions.
     pub(crate) fn finish_batch(&mut self) -> Vec<Action> {
         self.maybe_snapshot();
         self.log.free_some();
         self.check_positions();
+
         if let Some((records, token)) = self.barrier.submit() {
             self.actions.push(Action::Persist { records, token });
         }
@@ -127,6 +130,7 @@ impl Context {
         if let Some(upto) = self.snapshots.purge.take() {
             self.actions.push(Action::Purge { upto });
         }
+
         self.listed = 0;
         std::mem::take(&mut self.actions)
     }
@@ -198,8 +202,10 @@ impl Context {
 
     /// Runs a job in another thread. Its result arrives with `Input::Computed`.
     pub(crate) fn compute(&mut self, work: impl Fn() -> Computed + Send + Sync + 'static) {
-        let (number, result) = (self.jobs.next, Arc::new(OnceLock::new()));
+        let number = self.jobs.next;
         self.jobs.next += 1;
+
+        let result = Arc::new(OnceLock::new());
         self.jobs.running.insert(number, Arc::clone(&result));
         let job = Job::new(move || drop(result.set(work())));
         self.actions.push(Action::Compute { number: Some(number), job });

@@ -20,14 +20,18 @@ impl Core {
         if cx.rejects_second_leader(leader_id) {
             return false;
         }
-        let (epoch, known) = (cx.hard.epoch(), cx.hard.leader_id());
+
+        let epoch = cx.hard.epoch();
+        let known = cx.hard.leader_id();
         let is_fenced = cx.settings.fencing && leader_id.epoch < epoch;
-        if (is_fenced || leader_id < known) && !cx.has_bug(Bug::AcceptLowerEpoch) {
+        let is_outdated = is_fenced || leader_id < known;
+        if is_outdated && !cx.has_bug(Bug::AcceptLowerEpoch) {
             if cx.settings.fencing {
                 cx.send(leader_id.node, Message::Refused { epoch, leader_id: known });
             }
             return false;
         }
+
         let keeps_role = match &mut self.role {
             Role::Follower(follower) if follower.leader_id == leader_id => return true,
             Role::Leader(leader) => leader.defies(cx, leader_id),
@@ -37,10 +41,12 @@ impl Core {
             }
             _ => false,
         };
-        if !keeps_role {
-            self.become_follower(leader_id);
+        if keeps_role {
+            return false;
         }
-        !keeps_role
+
+        self.become_follower(leader_id);
+        true
     }
 
     /// Handles an epoch that a message mentions. Without fencing a leader ignores it.
@@ -79,6 +85,7 @@ impl Core {
             }
             self.timer.forget_heartbeats();
         }
+
         self.leave_role("a later leader");
         self.role = Role::Follower(Follower::new(&mut self.cx, leader_id));
         self.fail_forwards(None);

@@ -26,6 +26,8 @@ impl Invariants {
     pub(crate) fn of(settings: &Settings, voters: usize) -> Self {
         let predicted = predict(settings, u16::try_from(voters).unwrap_or(u16::MAX));
         let loses = |anomaly| matches!(anomaly, Anomaly::LostWrite | Anomaly::LostUpdate);
+        let loses_writes = predicted.iter().any(|prediction| loses(prediction.anomaly));
+
         let commits_stay = settings.bugs.is_empty()
             && settings.log_matching
             // One or two voters lose nothing without `completeness`, but the cluster may have been
@@ -33,7 +35,8 @@ impl Invariants {
             && (settings.completeness || !settings.majority)
             // Otherwise an entry counts as committed before a follower has it.
             && settings.wait_point == WaitPoint::AfterSync
-            && !predicted.iter().any(|prediction| loses(prediction.anomaly));
+            && !loses_writes;
+
         // If a configuration entry can be lost, two disjoint majorities can each elect a leader.
         Invariants { commits_stay, one_leader: commits_stay && settings.majority }
     }
@@ -70,7 +73,8 @@ impl Context {
     }
 
     pub(crate) fn check_positions(&self) {
-        let (applied, last) = (self.state.applied(), self.log.last_index());
+        let applied = self.state.applied();
+        let last = self.log.last_index();
         let Context { committed, durable, .. } = *self;
         if applied > committed || committed > last || durable > last {
             self.stop(
@@ -99,7 +103,8 @@ impl Context {
     }
 
     pub(crate) fn stop_for_missing_entry(&self, index: u64, why: &str) -> ! {
-        let (first, last) = (self.log.base().index + 1, self.log.last_index());
+        let first = self.log.base().index + 1;
+        let last = self.log.last_index();
         let expected = format!("entry {index} in the log, since {why}");
         self.stop(expected, format!("a log from {first} to {last}"))
     }

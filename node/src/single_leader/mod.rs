@@ -48,7 +48,7 @@ use crate::types::{LeaderId, NodeId, Now};
 use action::{Action, Computed};
 use barrier::AfterSync;
 use context::Context;
-use election::{Candidate, ElectionTimer, LeaderLock, Ring};
+use election::{Candidate, ElectionTimer, LeaderLock, Promise, Ring};
 use follower::Follower;
 use leader::Leader;
 use log::RecoveredState;
@@ -87,8 +87,9 @@ impl Core {
         now: Now,
     ) -> Self {
         let first_forward = if settings.bugs.has(Bug::ReuseRequestNumber) { 0 } else { seed };
-        let (disk, is_empty) = (recovered.disk.clone(), recovered.is_empty());
-        let may_bootstrap = is_empty && initial_peers.is_some();
+        let disk = recovered.disk.clone();
+        let may_bootstrap = recovered.is_empty() && initial_peers.is_some();
+
         let mut core = Core {
             role: Role::Idle,
             cx: Context::new(me, initial_peers, settings, recovered, seed, now),
@@ -97,6 +98,7 @@ impl Core {
             lock: LeaderLock::default(),
             requests: Requests::new(first_forward),
         };
+
         core.reset_timer();
         if core.cx.has_bug(Bug::ApplyTwice) {
             core.cx.apply_log_uncounted();
@@ -108,6 +110,7 @@ impl Core {
 
     fn step(&mut self, now: Now, input: Input) {
         self.advance_clock(now);
+
         match input {
             Input::Frame { from, payload } => match crate::codec::decode(&payload) {
                 Some(message) => self.receive(from, message),
@@ -124,19 +127,26 @@ impl Core {
                     self.install_snapshot(received);
                 }
             }
-            Input::Computed { number } => match (self.cx.take_computed(number), &mut self.role) {
-                (Some(Computed::Image(last, image)), Role::Leader(leader)) => {
-                    leader.on_encoded(&mut self.cx, last, &image);
-                }
-                (Some(Computed::Snapshot(last, snapshot)), _) => self.cx.on_decoded(last, snapshot),
-                _ => {}
-            },
+            Input::Computed { number } => self.on_computed(number),
             Input::Lock { number, response } => self.on_lock_response(number, response),
             Input::Unsent(forward) => self.on_forward_unsent(forward),
             Input::LinkLost(peer) => self.fail_forwards(Some(peer)),
             Input::Closed(peer) => self.on_connection_closed(peer),
             Input::Clock(wall) => self.cx.wall = wall,
             Input::Tick => self.tick(),
+        }
+    }
+
+    /// Handles the result of a job that has encoded or decoded a snapshot in another thread.
+    fn on_computed(&mut self, number: u64) {
+        match self.cx.take_computed(number) {
+            Some(Computed::Image(last, image)) => {
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.on_encoded(&mut self.cx, last, &image);
+                }
+            }
+            Some(Computed::Snapshot(last, snapshot)) => self.cx.on_decoded(last, snapshot),
+            None => {}
         }
     }
 
@@ -171,6 +181,7 @@ impl Core {
         self.cx.apply_due();
         self.tick_ring();
         self.renew_lock();
+
         if let Role::Leader(leader) = &mut self.role {
             if let Err(why) = leader.tick(&mut self.cx) {
                 self.become_idle(why);
@@ -180,11 +191,14 @@ impl Core {
         }
     }
 
+    /// Passes a valid message of another node to its handler.
     fn receive(&mut self, from: NodeId, message: Message) {
         if !self.accepts(from, &message) {
             return;
         }
+
         match message {
+            // Elections by votes, by a poll, or around the ring.
             Message::PreVote { epoch, last } => self.on_pre_vote(from, epoch, last),
             Message::PreVoteReply { asked, epoch, granted } => {
                 self.on_pre_vote_reply(from, asked, epoch, granted);
@@ -196,11 +210,13 @@ impl Core {
             Message::RingToken(token) => self.on_ring_token(from, token),
             Message::RingAck { origin, poll } => self.ring.on_ack(origin, poll),
             Message::Nominate { epoch } => self.on_nominate(epoch),
+
+            // Elections by Paxos.
             Message::Prepare { epoch, ballot, configuration } => {
                 self.on_prepare(from, epoch, ballot, configuration);
             }
             Message::Promise { epoch, ballot, last, accepted } => {
-                self.on_promise(from, epoch, ballot, (last, accepted));
+                self.on_promise(from, epoch, ballot, Promise { last, accepted });
             }
             Message::Accept { epoch, ballot, leader } => {
                 self.on_accept(from, epoch, ballot, leader)
@@ -208,6 +224,8 @@ impl Core {
             Message::Accepted { epoch, ballot } => self.on_accepted(from, epoch, ballot),
             Message::Nack { epoch, ballot } => self.on_nack(epoch, ballot),
             Message::Chosen { leader_id } => self.on_chosen(leader_id),
+
+            // Fencing and membership.
             Message::Refused { epoch, leader_id } => self.on_refused(epoch, leader_id),
             Message::TimeoutNow { leader_id } => self.on_timeout_now(from, leader_id),
             Message::Removed { index } => self.on_removed(index),
@@ -217,10 +235,14 @@ impl Core {
             Message::Admitted { leader_id, incarnation } => {
                 self.on_admitted(from, leader_id, incarnation);
             }
+
+            // Requests of clients.
             Message::Forward { id, request, timeout_ms } => {
                 self.on_forward(from, id, request, timeout_ms);
             }
             Message::Forwarded { id, outcome } => self.on_forwarded(from, id, outcome),
+
+            // Replication, to a follower.
             Message::Append { leader_id, .. }
             | Message::Snapshot(message::SnapshotChunk { leader_id, .. }) => {
                 if self.recognize_leader(leader_id) {
@@ -231,6 +253,8 @@ impl Core {
             Message::ChainPosition { leader_id, .. } | Message::Relayed { leader_id, .. } => {
                 self.pass_to_follower(from, leader_id, message);
             }
+
+            // The responses of followers to their leader.
             Message::Alive { .. }
             | Message::Matched { .. }
             | Message::Received { .. }

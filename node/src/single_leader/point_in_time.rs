@@ -30,16 +30,20 @@ impl FromStr for Point {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = || text.parse().ok().map(Point::Index);
-        let gtid = || text.parse().ok().map(Point::Gtid);
-        let time = || text.parse().ok().map(Point::Time);
-        let end = (text == "end").then_some(Point::End);
-        end.or_else(number).or_else(gtid).or_else(time).ok_or_else(|| {
-            format!(
+        if text == "end" {
+            Ok(Point::End)
+        } else if let Ok(index) = text.parse() {
+            Ok(Point::Index(index))
+        } else if let Ok(gtid) = text.parse() {
+            Ok(Point::Gtid(gtid))
+        } else if let Ok(time) = text.parse() {
+            Ok(Point::Time(time))
+        } else {
+            Err(format!(
                 "expected `end`, an index such as 17, a GTID such as n1@3:17 or a time such as \
                  2026-11-21T15:04:05Z, got \"{text}\""
-            )
-        })
+            ))
+        }
     }
 }
 
@@ -85,56 +89,65 @@ impl RecoveredState {
     /// Statements are evaluated again, with the time of their entry.
     pub(crate) fn replay_to(&self, point: Point) -> Result<ReplayOutcome, PointError> {
         let last = self.index_of(point)?;
+
         let mut snapshot = Snapshot::clone(&self.snapshot);
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(0);
         let mut evaluated = 0;
         for entry in self.log.after(0).take_while(|entry| entry.id.index <= last) {
             let change = entry.change.decode();
-            let statement = match &change.command {
-                Command::Statement(statement) => !statement.is_deterministic(),
-                _ => false,
-            };
-            evaluated += u64::from(statement);
+            if let Command::Statement(statement) = &change.command
+                && !statement.is_deterministic()
+            {
+                evaluated += 1;
+            }
+
             let context = &mut ApplyContext { now: entry.written.0, rng: &mut rng };
             snapshot.state.apply_in(entry.id.index, change, context);
-            (snapshot.last, snapshot.written) = (entry.id, entry.written);
+            snapshot.last = entry.id;
+            snapshot.written = entry.written;
         }
         snapshot.epochs = self.log.epochs().upto(last);
+
         let next = self.log.get(last + 1).cloned();
         Ok(ReplayOutcome { snapshot, next, evaluated, hard: self.hard })
     }
 
+    /// The index of the last entry to replay. Fails if the snapshot and the log do not lead there.
     fn index_of(&self, point: Point) -> Result<u64, PointError> {
-        let (first, end) = (self.snapshot.last.index, self.log.last_index());
-        let before = || PointError::BeforeSnapshot {
-            point,
-            snapshot: self.snapshot.last,
-            written: self.snapshot.written,
-        };
+        let first = self.snapshot.last.index;
+        let end = self.log.last_index();
+
         let index = match point {
             Point::End => end,
             Point::Index(index) => index,
             Point::Gtid(Gtid(id)) => id.index,
             Point::Time(time) if first > 0 && time < self.snapshot.written => {
-                return Err(before());
+                return Err(self.before_snapshot_error(point));
             }
             Point::Time(time) => {
                 let later = self.log.after(0).find(|entry| entry.written > time);
                 later.map_or(end, |entry| entry.id.index - 1)
             }
         };
+
         if index < first {
-            return Err(before());
+            return Err(self.before_snapshot_error(point));
         }
         if index > end {
             return Err(PointError::BeyondEnd { point, last: end });
         }
-        if let (Point::Gtid(Gtid(asked)), Some(found)) = (point, self.log.id_at(index))
+        if let Point::Gtid(Gtid(asked)) = point
+            && let Some(found) = self.log.id_at(index)
             && found != asked
         {
             return Err(PointError::Another { point, found: Gtid(found) });
         }
         Ok(index)
+    }
+
+    fn before_snapshot_error(&self, point: Point) -> PointError {
+        let snapshot = &self.snapshot;
+        PointError::BeforeSnapshot { point, snapshot: snapshot.last, written: snapshot.written }
     }
 }
 

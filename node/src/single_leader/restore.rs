@@ -29,19 +29,8 @@ pub(crate) fn restore(
     into: Option<&Path>,
 ) -> Result<Value> {
     let replayed = read(data_dir, identity)?.replay_to(point)?;
-    let ReplayOutcome { snapshot, next, evaluated, .. } = &replayed;
-    let gtid = |id| Gtid(id).to_string();
-    let mut report = json!({
-        "index": snapshot.last.index,
-        "gtid": (snapshot.last.index > 0).then(|| gtid(snapshot.last)),
-        "written": (snapshot.last.index > 0).then(|| snapshot.written.to_string()),
-        "gtid_executed": snapshot.epochs.gtids(0, snapshot.last.index),
-        "idempotency_keys": snapshot.state.idempotency_keys(),
-        "evaluated": evaluated,
-        "next": next.as_ref().map(|entry| {
-            json!({ "gtid": gtid(entry.id), "written": entry.written.to_string() })
-        }),
-    });
+
+    let mut report = describe(&replayed);
     match into {
         Some(into) => write(into, identity, replayed)?,
         None => report["values"] = json!(values(&replayed)?),
@@ -49,6 +38,26 @@ pub(crate) fn restore(
     Ok(report)
 }
 
+/// The report without the values: where the replay has stopped, and which entry comes next.
+fn describe(replayed: &ReplayOutcome) -> Value {
+    let ReplayOutcome { snapshot, next, evaluated, .. } = replayed;
+    let gtid = |id| Gtid(id).to_string();
+    let has_entries = snapshot.last.index > 0;
+
+    json!({
+        "index": snapshot.last.index,
+        "gtid": has_entries.then(|| gtid(snapshot.last)),
+        "written": has_entries.then(|| snapshot.written.to_string()),
+        "gtid_executed": snapshot.epochs.gtids(0, snapshot.last.index),
+        "idempotency_keys": snapshot.state.idempotency_keys(),
+        "evaluated": evaluated,
+        "next": next.as_ref().map(|entry| {
+            json!({ "gtid": gtid(entry.id), "written": entry.written.to_string() })
+        }),
+    })
+}
+
+/// Reads the log and the snapshot of a data directory.
 fn read(data_dir: &Path, identity: Identity) -> Result<RecoveredState> {
     let dir = data_dir.join("log");
     ensure!(
@@ -57,9 +66,11 @@ fn read(data_dir: &Path, identity: Identity) -> Result<RecoveredState> {
         data_dir.display()
     );
     let found = wal::read(&dir, identity)?;
+
     let path = data_dir.join("snapshot");
     let saved =
         snapshot_file::read(&path, identity).with_context(|| format!("in {}", path.display()))?;
+
     let startup = Startup {
         snapshot: saved.image,
         snapshot_stands_alone: saved.stands_alone,
@@ -84,21 +95,28 @@ fn values(replayed: &ReplayOutcome) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
 /// used twice.
 fn write(into: &Path, identity: Identity, replayed: ReplayOutcome) -> Result<()> {
     let shown = into.display();
-    let taken = into.exists() && fs::read_dir(into).map_or(true, |mut all| all.next().is_some());
-    ensure!(!taken, "--into {shown}: expected a new or an empty directory, got one with content");
+    let has_content =
+        into.exists() && fs::read_dir(into).map_or(true, |mut files| files.next().is_some());
+    ensure!(
+        !has_content,
+        "--into {shown}: expected a new or an empty directory, got one with content"
+    );
     fs::create_dir_all(into).with_context(|| format!("cannot create {shown}"))?;
+
     let ReplayOutcome { snapshot, hard, .. } = replayed;
     let base = snapshot.last;
     let context = || format!("cannot write into {shown}");
+
     // The log refers to the snapshot, so the snapshot is written first.
     if base.index > 0 {
         let image = snapshot.encode();
         snapshot_file::write(&Disk::default(), &into.join("snapshot"), identity, true, &image)
             .with_context(context)?;
     }
+
     let (mut log, _) = wal::open(&into.join("log"), identity, &Options::default())?;
     let records =
         [WalRecord::Reset(base), WalRecord::Hard(hard), WalRecord::Disk(DiskIdentity::restored())];
-    let records = records.map(|record| record.encode());
-    log.append(&records).and_then(|()| log.sync()).with_context(context)
+    let encoded = records.map(|record| record.encode());
+    log.append(&encoded).and_then(|()| log.sync()).with_context(context)
 }

@@ -33,9 +33,18 @@ pub(crate) struct Requests {
     forwards: BTreeMap<RequestId, Forward>,
     next_forward: RequestId,
     /// Reads with `consistency=session` that wait until their entry's index is applied.
-    session_reads: Vec<(Caller, Query, EntryId)>,
+    session_reads: Vec<SessionRead>,
 }
 
+#[derive(Debug)]
+struct SessionRead {
+    caller: Caller,
+    query: Query,
+    /// The entry that the read must see.
+    after: EntryId,
+}
+
+/// A request that was forwarded to the leader and awaits its response.
 #[derive(Debug)]
 struct Forward {
     caller: Caller,
@@ -73,6 +82,7 @@ impl Core {
     ) {
         let deadline = self.cx.now + Duration::from_millis(timeout_ms).min(TIMEOUT_MAX);
         let caller = Caller { via: Some(from), id, deadline };
+
         if !self.cx.membership.contains(from) {
             self.cx.refuse(caller, FailureKind::NoLeader, format!("{from} is not a member"));
         } else if self.is_leader() {
@@ -83,9 +93,11 @@ impl Core {
         }
     }
 
+    /// Answers a request that any role can answer, and leaves the others to the leader.
     fn execute(&mut self, caller: Caller, request: Request) {
         let reads_locally = self.cx.settings.reads == Reads::Any
             || (self.cx.has_bug(Bug::StaleFollowerRead) && !self.is_leader());
+
         match request {
             Request::Promote => self.promote(caller),
             Request::Mergeable(_) => {
@@ -96,9 +108,7 @@ impl Core {
             Request::ReadAfter { query, after } => self.read_after(caller, query, after),
             Request::ReadLocal(query) => self.read_locally(caller, &query),
             Request::Read(query) if reads_locally => self.read_locally(caller, &query),
-            Request::ReadBounded { query, max_staleness_ms: bound }
-                if self.staleness().is_some_and(|age| age <= Duration::from_millis(bound)) =>
-            {
+            Request::ReadBounded { query, max_staleness_ms } if self.is_fresh(max_staleness_ms) => {
                 self.read_locally(caller, &query);
             }
             request => match &mut self.role {
@@ -108,25 +118,36 @@ impl Core {
         }
     }
 
+    /// Redirects the caller to the leader, or forwards its request there.
     fn leave_to_leader(&mut self, caller: Caller, request: Request) {
         let Some(LeaderId { node: to, .. }) = self.followed() else {
             return self.cx.refuse(caller, FailureKind::NoLeader, "no leader is known here");
         };
-        let Core { cx, requests, .. } = self;
+
+        let cx = &mut self.cx;
         if cx.settings.routing == Routing::Redirect {
             cx.counters.redirected += 1;
             cx.counters.rejected += 1;
             let failure = Failure::definite(FailureKind::NotLeader, format!("{to} leads"));
             return cx.fail(caller, Failure { leader: Some(to), ..failure });
         }
+
+        self.forward(caller, to, request);
+    }
+
+    /// Sends a request to the leader `to`, and remembers who waits for the response.
+    fn forward(&mut self, caller: Caller, to: NodeId, request: Request) {
+        let Core { cx, requests, .. } = self;
         if requests.forwards.len() >= WAITING_MAX {
             let message =
                 "too many requests wait for an answer of the leader; help: try again later";
             return cx.refuse(caller, FailureKind::Overloaded, message);
         }
+
         let id = requests.next_forward;
         requests.next_forward = id.wrapping_add(1);
         requests.forwards.insert(id, Forward { caller, to, is_write: request.is_write() });
+
         cx.counters.forwarded += 1;
         let timeout_ms = millis(caller.deadline.saturating_sub(cx.now));
         cx.send(to, Message::Forward { id, request, timeout_ms });
@@ -149,7 +170,8 @@ impl Core {
 
     /// Fails the forwards to one node, or all, because their responses may be lost.
     pub(crate) fn fail_forwards(&mut self, to: Option<NodeId>) {
-        let lost = self.requests.forwards.extract_if(.., |_, one| to.is_none_or(|to| one.to == to));
+        let forwards = &mut self.requests.forwards;
+        let lost = forwards.extract_if(.., |_, forward| to.is_none_or(|to| forward.to == to));
         for (_, Forward { caller, is_write, .. }) in lost {
             let message = "the request was forwarded to the leader, and its answer may be lost";
             let failure = Failure::definite(FailureKind::ForwardLost, message);
@@ -161,12 +183,10 @@ impl Core {
     /// if exactly that entry is there. Otherwise the write was lost, or never reached this log.
     fn read_after(&mut self, caller: Caller, query: Query, after: EntryId) {
         if after.index > self.cx.state.applied() {
-            if self.requests.session_reads.len() < WAITING_MAX {
-                return self.requests.session_reads.push((caller, query, after));
-            }
-            let message = "too many reads wait for new entries; help: try again later";
-            self.cx.refuse(caller, FailureKind::Overloaded, message);
-        } else if self.cx.log.epochs().id_at(after.index) == Some(after) {
+            return self.queue_session_read(SessionRead { caller, query, after });
+        }
+
+        if self.cx.log.epochs().id_at(after.index) == Some(after) {
             self.read_locally(caller, &query);
         } else if caller.via.is_none() && !self.is_leader() {
             self.leave_to_leader(caller, Request::ReadAfter { query, after });
@@ -180,12 +200,23 @@ impl Core {
         }
     }
 
+    fn queue_session_read(&mut self, read: SessionRead) {
+        if self.requests.session_reads.len() >= WAITING_MAX {
+            let message = "too many reads wait for new entries; help: try again later";
+            return self.cx.refuse(read.caller, FailureKind::Overloaded, message);
+        }
+        self.requests.session_reads.push(read);
+    }
+
+    /// Forgets the session reads that have timed out, and executes those whose index is applied.
     pub(crate) fn serve_session_reads(&mut self) {
-        let (now, applied) = (self.cx.now, self.cx.state.applied());
+        let now = self.cx.now;
+        let applied = self.cx.state.applied();
         let waiting = &mut self.requests.session_reads;
-        waiting.retain(|(caller, ..)| caller.deadline > now);
-        let due: Vec<_> = waiting.extract_if(.., |(.., after)| after.index <= applied).collect();
-        for (caller, query, after) in due {
+        waiting.retain(|read| read.caller.deadline > now);
+
+        let due: Vec<_> = waiting.extract_if(.., |read| read.after.index <= applied).collect();
+        for SessionRead { caller, query, after } in due {
             self.read_after(caller, query, after);
         }
     }
@@ -205,6 +236,11 @@ impl Core {
             Role::Leader(leader) => leader.staleness(&self.cx),
             _ => self.cx.freshness.staleness(self.cx.now),
         }
+    }
+
+    /// Whether the applied state is known to be at most this old.
+    fn is_fresh(&self, max_staleness_ms: u64) -> bool {
+        self.staleness().is_some_and(|age| age <= Duration::from_millis(max_staleness_ms))
     }
 
     pub(crate) fn source(&self, index: u64) -> Source {
@@ -253,6 +289,7 @@ impl Context {
             self.refuse(caller, FailureKind::Overloaded, message);
             return None;
         }
+
         let Some(answer) = self.state.read(query) else {
             let message = format!(
                 "the list has more than {LIST_ENTRIES_MAX} entries or {LIST_BYTES_MAX} bytes; \
@@ -261,6 +298,7 @@ impl Context {
             self.fail(caller, Failure::definite(FailureKind::TooLarge, message));
             return None;
         };
+
         if is_list {
             self.listed += answer.bytes();
         }

@@ -48,25 +48,17 @@ impl Core {
         leader.into_iter().flat_map(|leader| leader.followers())
     }
 
+    /// The fields of `/status`.
     fn fields(&self, truncated: u64) -> Value {
         let cx = &self.cx;
-        let (last, applied) = (cx.log.last(), cx.state.applied());
+        let last = cx.log.last();
+        let applied = cx.state.applied();
         let gtids = |after, upto| cx.log.epochs().gtids(after, upto);
         let members = cx.membership.configuration();
-        let followers = self.followers().map(|(node, progress)| {
-            json!({
-                "node": node.to_string(),
-                "upstream": progress.parent().unwrap_or(cx.me).to_string(),
-                "matched": progress.matched(),
-                "lag_entries": last.index - progress.matched(),
-                "lag_ms": millis(cx.age_of_entry_after(progress.matched())),
-                "lacks": gtids(progress.matched(), last.index),
-                "voter": progress.counts(),
-                "in_sync": progress.is_in_sync(),
-                "silent_ms": millis(cx.now.saturating_sub(progress.heard())),
-            })
-        });
+        let followers =
+            self.followers().map(|(node, progress)| self.follower_fields(node, progress));
         let is_degraded = matches!(&self.role, Role::Leader(leader) if leader.is_degraded());
+
         json!({
             "role": self.role_name(),
             "voter": cx.is_voter(),
@@ -101,6 +93,26 @@ impl Core {
         })
     }
 
+    /// One element of `followers` in the status of a leader.
+    fn follower_fields(&self, node: NodeId, progress: &Progress) -> Value {
+        let cx = &self.cx;
+        let last = cx.log.last_index();
+        let matched = progress.matched();
+
+        json!({
+            "node": node.to_string(),
+            "upstream": progress.parent().unwrap_or(cx.me).to_string(),
+            "matched": matched,
+            "lag_entries": last - matched,
+            "lag_ms": millis(cx.age_of_entry_after(matched)),
+            "lacks": cx.log.epochs().gtids(matched, last),
+            "voter": progress.counts(),
+            "in_sync": progress.is_in_sync(),
+            "silent_ms": millis(cx.now.saturating_sub(progress.heard())),
+        })
+    }
+
+    /// The body of `/members`.
     fn members(&self) -> Value {
         let index = self.cx.membership.id().index;
         let members = self.cx.membership.configuration().members().map(|(node, member)| {
@@ -115,7 +127,9 @@ impl Core {
     }
 
     fn metrics(&self, truncated: u64) -> Vec<Metric> {
-        let (cx, count) = (&self.cx, &self.cx.counters);
+        let cx = &self.cx;
+        let count = &cx.counters;
+
         #[rustfmt::skip]
         let plain = [
             ("elections_started_total", "elections this node started", count.elections_started),
@@ -143,17 +157,31 @@ impl Core {
             ("snapshot_index", "last entry in the snapshot", cx.snapshots.newest.last.index),
             ("released_index", "last entry that is no longer in memory", cx.log.base().index),
         ];
-        let method = Switch::named("election").expect("it is a switch").get(&cx.settings);
+
+        let mut metrics =
+            Vec::from(plain.map(|(name, help, value)| Metric::single(name, help, value)));
+        metrics.push(self.election_messages_metric());
+        metrics.extend(self.lag_metrics());
+        metrics
+    }
+
+    /// It is labeled with the election method, so that methods can be compared.
+    fn election_messages_metric(&self) -> Metric {
+        let method = Switch::named("election").expect("it is a switch").get(&self.cx.settings);
+        let labels = format!("{{method=\"{method}\"}}");
+        Metric {
+            name: "election_messages_total",
+            help: "messages sent for elections",
+            samples: vec![(labels, self.cx.counters.election_messages.to_string())],
+        }
+    }
+
+    /// How far this node's state, and each of its followers, is behind its log.
+    fn lag_metrics(&self) -> [Metric; 3] {
+        let cx = &self.cx;
         let matched = || self.followers().map(|(node, progress)| (node, progress.matched()));
-        let others = [
-            Metric {
-                name: "election_messages_total",
-                help: "messages sent for elections",
-                samples: vec![(
-                    format!("{{method=\"{method}\"}}"),
-                    count.election_messages.to_string(),
-                )],
-            },
+
+        [
             Metric::single(
                 "apply_lag_seconds",
                 "age of the oldest entry that is received but not applied",
@@ -169,9 +197,7 @@ impl Core {
                 "entries a follower is not known to have",
                 matched().map(|(node, index)| (node, cx.log.last_index() - index)),
             ),
-        ];
-        let plain = plain.map(|(name, help, value)| Metric::single(name, help, value));
-        plain.into_iter().chain(others).collect()
+        ]
     }
 }
 

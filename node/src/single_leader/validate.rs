@@ -31,6 +31,7 @@ impl Message {
     /// The checks that need no state. Returns the highest epoch that the receiver may adopt.
     fn validate(&self, from: NodeId) -> Result<u64, String> {
         check_node(from)?;
+
         let epoch = match self {
             Message::PreVote { epoch, .. }
             | Message::PreVoteReply { epoch, .. }
@@ -53,7 +54,7 @@ impl Message {
                 leader_id.epoch
             }
             Message::Append { leader_id, prev, entries, .. } => {
-                ensure(leader_id.node == from, "the sender is not the leader that it names")?;
+                check_sender(*leader_id, from)?;
                 check_entries(*leader_id, *prev, entries)?;
                 leader_id.epoch
             }
@@ -61,20 +62,19 @@ impl Message {
                 check_entries(*leader_id, *prev, entries)?;
                 leader_id.epoch
             }
-            Message::Snapshot(SnapshotChunk { leader_id, last, size, offset, chunk, .. }) => {
-                ensure(leader_id.node == from, "the sender is not the leader that it names")?;
-                let valid = last.leader_id.epoch <= leader_id.epoch && last.index <= NUMBER_MAX;
-                ensure(valid, "the snapshot is newer than its leader")?;
-                ensure(*size <= IMAGE_BYTES_MAX, "the snapshot is too large")?;
-                let expected = size.saturating_sub(*offset).min(CHUNK_BYTES as u64);
-                let valid = chunk.0.is_empty() || chunk.0.len() as u64 == expected;
-                ensure(valid, "the chunk of the snapshot has the wrong length")?;
-                leader_id.epoch
+            Message::Snapshot(chunk) => {
+                check_sender(chunk.leader_id, from)?;
+                check_snapshot_chunk(chunk)?;
+                chunk.leader_id.epoch
             }
-            Message::Forward { request, .. } => return request.validate().map(|()| 0),
+            Message::Forward { request, .. } => {
+                request.validate()?;
+                0
+            }
             Message::WithIncarnation { response, .. } => {
                 let valid = response.message().is_some_and(|inner| inner.responds_to().is_some());
-                return ensure(valid, "the incarnation is not attached to a response").map(|()| 0);
+                ensure(valid, "the incarnation is not attached to a response")?;
+                0
             }
             // These are only compared with what the receiver already knows.
             Message::PositionRequest { .. }
@@ -92,7 +92,9 @@ impl Message {
             | Message::Removed { .. }
             | Message::ChainPosition { .. } => 0,
         };
-        ensure(epoch <= NUMBER_MAX, "the epoch is too large").map(|()| epoch)
+
+        ensure(epoch <= NUMBER_MAX, "the epoch is too large")?;
+        Ok(epoch)
     }
 }
 
@@ -109,6 +111,7 @@ impl Core {
         if from == self.cx.me || self.cx.is_disk_backlog_full() || !self.listens_to(from, message) {
             return false;
         }
+
         let reachable = self.cx.hard.epoch() + EPOCH_STEP_MAX;
         if epoch > reachable {
             // A node that really is this far behind catches up with the following messages.
@@ -116,6 +119,7 @@ impl Core {
             self.enter_epoch(reachable);
             return false;
         }
+
         self.cx.disk.votes() || message.concerns_non_voters()
     }
 
@@ -128,6 +132,7 @@ impl Core {
         if self.cx.membership.contains(from) || self.follows(from) {
             return true;
         }
+
         match message {
             Message::PreVote { .. }
             | Message::Vote { .. }
@@ -163,6 +168,7 @@ impl Context {
 fn check_entries(leader_id: LeaderId, prev: EntryId, entries: &[Entry]) -> Result<(), String> {
     ensure(prev.index <= NUMBER_MAX, "the index is too large")?;
     ensure(entries.len() <= APPEND_ENTRIES_MAX, "the message has too many entries")?;
+
     for (index, entry) in (prev.index + 1..).zip(entries) {
         ensure(entry.id.index == index, "the entries are not consecutive")?;
         ensure(entry.id.leader_id.epoch <= leader_id.epoch, "an entry is newer than its leader")?;
@@ -172,6 +178,22 @@ fn check_entries(leader_id: LeaderId, prev: EntryId, entries: &[Entry]) -> Resul
         ensure(entry.change.0[0] < 0x80, "an entry is not encoded canonically")?;
     }
     Ok(())
+}
+
+fn check_snapshot_chunk(message: &SnapshotChunk) -> Result<(), String> {
+    let SnapshotChunk { leader_id, last, size, offset, chunk, .. } = message;
+    let fits_leader = last.leader_id.epoch <= leader_id.epoch && last.index <= NUMBER_MAX;
+    ensure(fits_leader, "the snapshot is newer than its leader")?;
+    ensure(*size <= IMAGE_BYTES_MAX, "the snapshot is too large")?;
+
+    // An empty chunk is a heartbeat. Of the others, only the last is shorter than `CHUNK_BYTES`.
+    let expected = size.saturating_sub(*offset).min(CHUNK_BYTES as u64);
+    let has_right_length = chunk.0.is_empty() || chunk.0.len() as u64 == expected;
+    ensure(has_right_length, "the chunk of the snapshot has the wrong length")
+}
+
+fn check_sender(leader_id: LeaderId, from: NodeId) -> Result<(), String> {
+    ensure(leader_id.node == from, "the sender is not the leader that it names")
 }
 
 fn check_node(node: NodeId) -> Result<(), String> {

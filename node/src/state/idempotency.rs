@@ -43,11 +43,11 @@ impl Idempotency {
     /// Must be called before the entry at `index` is applied.
     pub(super) fn forget_before(&mut self, index: u64) {
         let floor = index.saturating_sub(IDEMPOTENCY_ENTRIES);
-        while let Some((&index, key)) = self.order.first()
-            && (self.bytes > IDEMPOTENCY_BYTES || index < floor)
+        while let Some((&oldest, key)) = self.order.first()
+            && (self.bytes > IDEMPOTENCY_BYTES || oldest < floor)
         {
             let key = Arc::clone(key);
-            self.order.remove(&index);
+            self.order.remove(&oldest);
             if let Some(row) = self.rows.remove(&key) {
                 self.bytes -= ROW_BYTES + key.len() + row.answer.bytes();
             }

@@ -100,47 +100,69 @@ pub(crate) enum LockAction {
 pub(super) struct Locks(BTreeMap<Arc<str>, Lock>);
 
 impl Locks {
+    /// Applies the command of the entry at `index`.
     pub(super) fn carry_out(&mut self, index: u64, command: LockCommand) -> Answer {
-        let (name, act, done) = match command {
+        let (action, succeeded) = match &command {
             LockCommand::Acquire { name, holder, ttl_ms } => {
-                if !self.0.contains_key(&name) && self.0.len() >= LOCKS_MAX {
+                if !self.0.contains_key(name) && self.0.len() >= LOCKS_MAX {
                     return Answer::Refused(Refusal::TooManyLocks);
                 }
-                let lock = self.0.entry(Arc::clone(&name)).or_insert_with(|| Lock {
-                    holder: Arc::clone(&holder),
-                    token: index,
-                    ttl_ms,
-                    renewed: index,
-                });
-                let done = lock.holder == holder;
-                if done {
-                    // Keep the current time to live: a delayed request must not shorten one that
-                    // the holder has been granted since.
-                    lock.renewed = index;
-                }
-                (name, LockAction::Acquire, done)
+                (LockAction::Acquire, self.acquire(index, name, holder, *ttl_ms))
             }
             LockCommand::Renew { name, holder, token } => {
-                let lock = self.held(&name, &holder, token);
-                let done = lock.map(|lock| lock.renewed = index).is_some();
-                (name, LockAction::Renew, done)
+                (LockAction::Renew, self.renew(index, name, holder, *token))
             }
             LockCommand::Release { name, holder, token } => {
-                let done = self.held(&name, &holder, token).is_some();
-                if done {
-                    self.0.remove(&name);
-                }
-                (name, LockAction::Release, done)
+                (LockAction::Release, self.release(name, holder, *token))
             }
             LockCommand::Expire { name, renewed } => {
-                let done = self.0.get(&name).is_some_and(|lock| lock.renewed == renewed);
-                if done {
-                    self.0.remove(&name);
-                }
-                (name, LockAction::Release, done)
+                (LockAction::Release, self.expire(name, *renewed))
             }
         };
-        Answer::Lock { done: Some((act, done)), held: self.view(&name) }
+        Answer::Lock { done: Some((action, succeeded)), held: self.view(command.name()) }
+    }
+
+    /// Grants a free lock, or renews one that the holder has. Returns whether it has the lock now.
+    fn acquire(&mut self, index: u64, name: &Arc<str>, holder: &Arc<str>, ttl_ms: u32) -> bool {
+        let lock = self.0.entry(Arc::clone(name)).or_insert_with(|| Lock {
+            holder: Arc::clone(holder),
+            token: index,
+            ttl_ms,
+            renewed: index,
+        });
+        if lock.holder != *holder {
+            return false;
+        }
+
+        // Keep the current time to live: a delayed request must not shorten one that the holder has
+        // been granted since.
+        lock.renewed = index;
+        true
+    }
+
+    /// Returns whether the holder has the lock under this token.
+    fn renew(&mut self, index: u64, name: &str, holder: &str, token: u64) -> bool {
+        let Some(lock) = self.held(name, holder, token) else { return false };
+        lock.renewed = index;
+        true
+    }
+
+    /// Returns whether the holder had the lock under this token.
+    fn release(&mut self, name: &str, holder: &str, token: u64) -> bool {
+        let is_held = self.held(name, holder, token).is_some();
+        if is_held {
+            self.0.remove(name);
+        }
+        is_held
+    }
+
+    /// Ends a lock unless it was renewed after the entry `renewed`. Returns whether it has ended.
+    fn expire(&mut self, name: &str, renewed: u64) -> bool {
+        let is_expired = self.0.get(name).is_some_and(|lock| lock.renewed == renewed);
+        if is_expired {
+            self.0.remove(name);
+        }
+        is_expired
     }
 
     fn held(&mut self, name: &str, holder: &str, token: u64) -> Option<&mut Lock> {

@@ -121,18 +121,22 @@ impl State {
         self.applied = index;
         self.values.begin_revision(index);
         self.idempotency.forget_before(index);
+
         let Change { command, key: Some(key) } = change else {
             return self.carry_out(index, change.command, context);
         };
         if let Some(answer) = self.idempotency.recall(&key, &command) {
             return answer;
         }
+
         let fingerprint = fingerprint_of(&command);
         let answer = self.carry_out(index, command, context);
         self.idempotency.remember(key, fingerprint, index, answer.clone());
         answer
     }
 
+    /// Passes a command to the part of the state that it changes, unless the shard or the quota
+    /// refuses it.
     fn carry_out(
         &mut self,
         index: u64,
@@ -145,8 +149,11 @@ impl State {
         }
 
         let is_full = self.values.bytes() + self.resources.bytes() >= QUOTA_BYTES;
+        if is_full && command.may_add_data() {
+            return Answer::Refused(Refusal::QuotaExceeded);
+        }
+
         match command {
-            _ if is_full && command.may_add_data() => Answer::Refused(Refusal::QuotaExceeded),
             Command::Lock(command) => self.locks.carry_out(index, command),
             Command::Resource(write) => self.resources.write(write),
             Command::Configuration(configuration) => {
@@ -191,23 +198,10 @@ impl State {
         if let Some(answer) = self.shard().and_then(|shard| shard.intercept_query(query)) {
             return Some(answer);
         }
+
         match query {
             Query::Get { key } => Some(Answer::Value(self.values.get(key).cloned())),
-            Query::List { prefix } => {
-                let mut bytes = 0;
-                let mut entries = Vec::new();
-                for (key, value) in self.values.iter_from(prefix) {
-                    if !key.starts_with(&**prefix) {
-                        break;
-                    }
-                    bytes += key.len() + value.len();
-                    if entries.len() == LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
-                        return None;
-                    }
-                    entries.push((Arc::clone(key), Arc::clone(value)));
-                }
-                Some(Answer::Entries(entries))
-            }
+            Query::List { prefix } => list_within_limits(self.values.with_prefix(prefix)),
             Query::Lock { name } => Some(Answer::Lock { done: None, held: self.locks.view(name) }),
             Query::Resource { name } => Some(self.resources.read(name)),
             Query::Changes { prefix, from } => {
@@ -217,6 +211,22 @@ impl State {
             Query::Owner { .. } => None,
         }
     }
+}
+
+/// Returns `None` if the entries exceed [`LIST_ENTRIES_MAX`] or [`LIST_BYTES_MAX`].
+fn list_within_limits<'a>(
+    entries: impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)>,
+) -> Option<Answer> {
+    let mut list = Vec::new();
+    let mut bytes = 0;
+    for (key, value) in entries {
+        bytes += key.len() + value.len();
+        if list.len() == LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
+            return None;
+        }
+        list.push((Arc::clone(key), Arc::clone(value)));
+    }
+    Some(Answer::Entries(list))
 }
 
 #[cfg(test)]

@@ -27,37 +27,51 @@ pub(super) fn carry_out(
             Answer::Written
         }
         Command::CompareAndSet { key, expect, value } => {
-            let observed = values.get(&key).cloned();
-            let swapped = observed == expect;
-            if swapped {
-                values.insert(key, value);
-            }
-            Answer::Compared { swapped, observed }
+            compare_and_set(values, key, expect.as_ref(), value)
         }
         Command::Delete { key } => Answer::Deleted { existed: values.remove(&key).is_some() },
         Command::Increment { key, by } => increment(values, key, by),
-        Command::Append { key, value } => match appended(values.get(&key), &value) {
-            Ok((list, length)) => {
-                values.insert(key, list);
-                Answer::Appended { length }
-            }
-            Err(refusal) => Answer::Refused(refusal),
-        },
+        Command::Append { key, value } => append(values, key, &value),
         Command::Transaction(transaction) => {
             transact(values, transaction).unwrap_or_else(Answer::Refused)
         }
+        Command::Statement(statement) => {
+            let row = statement.row(context);
+            write_row(values, statement.key, row)
+        }
+        Command::Row { statement, row } => write_row(values, statement.key, row),
+        // `State::carry_out` passes these to other parts of the state.
         Command::Lock(_) | Command::Resource(_) | Command::Configuration(_) | Command::Shard(_) => {
             unreachable!("they have places of their own")
         }
-        Command::Statement(statement) => {
-            let row = statement.row(context);
-            write(values, statement.key, row)
-        }
-        Command::Row { statement, row } => write(values, statement.key, row),
     }
 }
 
-fn write(values: &mut Values, key: Arc<str>, row: Row) -> Answer {
+fn compare_and_set(
+    values: &mut Values,
+    key: Arc<str>,
+    expect: Option<&Arc<str>>,
+    value: Arc<str>,
+) -> Answer {
+    let observed = values.get(&key).cloned();
+    let swapped = observed.as_ref() == expect;
+    if swapped {
+        values.insert(key, value);
+    }
+    Answer::Compared { swapped, observed }
+}
+
+fn append(values: &mut Values, key: Arc<str>, element: &str) -> Answer {
+    match appended(values.get(&key), element) {
+        Ok((list, length)) => {
+            values.insert(key, list);
+            Answer::Appended { length }
+        }
+        Err(refusal) => Answer::Refused(refusal),
+    }
+}
+
+fn write_row(values: &mut Values, key: Arc<str>, row: Row) -> Answer {
     match row {
         Row::Nothing => Answer::Value(None),
         Row::Value(value) => {
@@ -94,6 +108,7 @@ fn appended(value: Option<&Arc<str>>, element: &str) -> Result<(Arc<str>, u64), 
         None => Vec::new(),
     };
     list.push(Cow::Borrowed(element));
+
     let text = serde_json::to_string(&list).map_err(|_| Refusal::NotAList)?;
     if text.len() > VALUE_BYTES_MAX {
         return Err(Refusal::TooLarge);
@@ -101,25 +116,26 @@ fn appended(value: Option<&Arc<str>>, element: &str) -> Result<(Arc<str>, u64), 
     Ok((Arc::from(text), list.len() as u64))
 }
 
+/// Executes the branch that the comparisons select. If any step is refused, nothing changes.
 pub(super) fn transact(values: &mut Values, transaction: Transaction) -> Result<Answer, Refusal> {
     let Transaction { compare, success, failure } = transaction;
     let succeeded = compare.iter().all(|comparison| holds(values, comparison));
+    let operations = if succeeded { success } else { failure };
+
     let mut draft = TransactionView { values, changed: BTreeMap::new() };
     let mut results = Vec::new();
     let mut bytes = 0;
-    for operation in if succeeded { success } else { failure } {
-        let result = draft.operate(operation)?;
+    for operation in operations {
+        let result = draft.execute(operation)?;
         bytes += result.bytes();
         if bytes > RESULTS_BYTES_MAX {
             return Err(Refusal::TooLarge);
         }
         results.push(result);
     }
+
     for (key, value) in draft.changed {
-        match value {
-            Some(value) => drop(values.insert(key, value)),
-            None => drop(values.remove(&key)),
-        }
+        values.set(key, value);
     }
     Ok(Answer::Transacted { succeeded, results })
 }
@@ -150,7 +166,7 @@ impl TransactionView<'_> {
         }
     }
 
-    fn operate(&mut self, operation: Operation) -> Result<Answer, Refusal> {
+    fn execute(&mut self, operation: Operation) -> Result<Answer, Refusal> {
         Ok(match operation {
             Operation::Get { key } => Answer::Value(self.get(&key).cloned()),
             Operation::Put { key, value } => {

@@ -72,15 +72,21 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let key_bytes = key.heap_size();
         self.bytes += key_bytes + value.heap_size();
+
         let Some((_, page)) = self.pages.range_mut(..=&key).next_back() else {
+            // The key is below every page, so it starts a page with the lowest bound.
             self.pages.insert(K::default(), Arc::new(BTreeMap::from([(key, value)])));
             self.len += 1;
             return None;
         };
+
         let page = Arc::make_mut(page);
         let before = page.insert(key, value);
-        self.len += usize::from(before.is_none());
-        self.bytes -= before.as_ref().map_or(0, |before| key_bytes + before.heap_size());
+        match &before {
+            Some(before) => self.bytes -= key_bytes + before.heap_size(),
+            None => self.len += 1,
+        }
+
         if page.len() > PAGE_ENTRIES_MAX
             && let Some(middle) = page.keys().nth(PAGE_ENTRIES_MAX / 2).cloned()
         {
@@ -96,11 +102,13 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
     {
         // Do not copy a shared page that lacks the key.
         self.get(key)?;
+
         let (bound, page) = self.pages.range_mut::<Q, _>((Unbounded, Included(key))).next_back()?;
         let page = Arc::make_mut(page);
         let (key, before) = page.remove_entry(key)?;
         self.len -= 1;
         self.bytes -= key.heap_size() + before.heap_size();
+
         if page.is_empty() {
             let bound = bound.clone();
             self.pages.remove(bound.borrow());

@@ -44,11 +44,13 @@ impl Resources {
     pub(super) fn write(&mut self, write: ResourceWrite) -> Answer {
         let ResourceWrite { name, value, token } = write;
         let mut resource = self.0.get(&name).cloned().unwrap_or_default();
-        if let (Some(token), Some(greatest)) = (token, resource.greatest)
+        if let Some(token) = token
+            && let Some(greatest) = resource.greatest
             && token < greatest
         {
             return Answer::Refused(Refusal::StaleToken { token, greatest });
         }
+
         resource.value = value;
         resource.greatest = resource.greatest.max(token);
         self.0.insert(name, resource);

@@ -76,6 +76,7 @@ impl Statement {
         if self.before.is_some_and(|before| *now >= before) {
             return Row::Nothing;
         }
+
         Row::Value(match &self.value {
             Expression::Now => now.to_string().into(),
             Expression::Random => rng.random_range(0.0..1.0).to_string().into(),
@@ -113,8 +114,9 @@ impl FromStr for Statement {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let words = words(text)?;
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let owned_words = split_words(text)?;
+        let words: Vec<&str> = owned_words.iter().map(String::as_str).collect();
+
         let (clause, before) = match words.as_slice() {
             [clause @ .., "where", "now()", "<", before] => {
                 let wrong = || format!("expected microseconds since 1970, got \"{before}\"");
@@ -122,9 +124,10 @@ impl FromStr for Statement {
             }
             all => (all, None),
         };
-        let (name, value) = match clause {
+
+        let (key, value) = match clause {
             ["counter", key] => (*key, Expression::Sum(1)),
-            ["set", key, "=", value @ ..] => (*key, expression(key, value)?),
+            ["set", key, "=", value @ ..] => (*key, parse_expression(key, value)?),
             _ => {
                 return Err(format!(
                     "expected `set KEY = VALUE [where now() < MICROSECONDS]` or `counter KEY`, \
@@ -132,11 +135,13 @@ impl FromStr for Statement {
                 ));
             }
         };
-        Ok(Statement { key: key(name)?, value, before })
+
+        Ok(Statement { key: parse_key(key)?, value, before })
     }
 }
 
-fn expression(key: &str, words: &[&str]) -> Result<Expression, String> {
+/// Parses the words behind the `=` of a statement that sets `key`.
+fn parse_expression(key: &str, words: &[&str]) -> Result<Expression, String> {
     match words {
         ["now()"] => Ok(Expression::Now),
         ["rand()"] => Ok(Expression::Random),
@@ -155,7 +160,7 @@ fn expression(key: &str, words: &[&str]) -> Result<Expression, String> {
     }
 }
 
-fn key(word: &str) -> Result<Arc<str>, String> {
+fn parse_key(word: &str) -> Result<Arc<str>, String> {
     let fits = |letter: char| letter.is_alphanumeric() || "/_-.@:".contains(letter);
     if !word.chars().all(fits) || word.len() > KEY_BYTES_MAX {
         return Err(format!(
@@ -167,36 +172,39 @@ fn key(word: &str) -> Result<Arc<str>, String> {
 }
 
 /// Splits a statement into words. A string literal is one word that keeps only its opening quote.
-fn words(text: &str) -> Result<Vec<String>, String> {
+fn split_words(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
-    while let Some(first) = rest.chars().next() {
-        if first != '\'' {
-            let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-            words.push(rest[..end].to_string());
-            rest = rest[end..].trim_start();
-            continue;
-        }
-        let mut word = String::from('\'');
-        rest = &rest[1..];
-        loop {
-            let Some(end) = rest.find('\'') else {
-                return Err(format!("expected a closing quote, got \"{text}\""));
-            };
-            word.push_str(&rest[..end]);
-            rest = &rest[end + 1..];
-            match rest.strip_prefix('\'') {
-                Some(after) => {
-                    word.push('\'');
-                    rest = after;
-                }
-                None => break,
+    while !rest.is_empty() {
+        let (word, after) = match rest.strip_prefix('\'') {
+            Some(quoted) => split_literal(quoted)
+                .ok_or_else(|| format!("expected a closing quote, got \"{text}\""))?,
+            None => {
+                let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
+                (rest[..end].to_string(), &rest[end..])
             }
-        }
+        };
         words.push(word);
-        rest = rest.trim_start();
+        rest = after.trim_start();
     }
     Ok(words)
+}
+
+/// Reads a string literal from behind its opening quote. Returns its word and the text after it;
+/// `None` if it is not closed.
+fn split_literal(mut rest: &str) -> Option<(String, &str)> {
+    let mut word = String::from('\'');
+    loop {
+        let (part, after_quote) = rest.split_once('\'')?;
+        word.push_str(part);
+
+        // Two quotes in a row stand for one, and do not close the literal.
+        let Some(after_second) = after_quote.strip_prefix('\'') else {
+            return Some((word, after_quote));
+        };
+        word.push('\'');
+        rest = after_second;
+    }
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@ impl Change {
         if let Some(key) = &self.key {
             check("idempotency-key", key, IDEMPOTENCY_KEY_BYTES_MAX)?;
         }
+
         match &self.command {
             Command::Noop => Ok(()),
             Command::Delete { key } | Command::Increment { key, .. } => check_key(key),
@@ -73,17 +74,21 @@ impl Configuration {
         let valid = self.voters().next().is_some()
             && self.members().count() <= MEMBERS_MAX
             && self.members().all(|(node, _)| node.0 > 0);
-        let expected =
-            || format!("members: expected 1 to {MEMBERS_MAX} nodes, one of them a voter");
-        valid.then_some(()).ok_or_else(expected)
+        if !valid {
+            return Err(format!("members: expected 1 to {MEMBERS_MAX} nodes, one of them a voter"));
+        }
+        Ok(())
     }
 }
 
 /// Checks the time to live of a lock, in milliseconds, and returns it as commands hold it.
 pub(crate) fn checked_ttl(millis: u64) -> Result<u32, String> {
-    let (least, most) = (TTL_MIN.as_millis(), TTL_MAX.as_millis());
-    let valid = u32::try_from(millis).ok().filter(|_| (least..=most).contains(&millis.into()));
-    valid.ok_or_else(|| format!("ttl_ms: expected {least} to {most} milliseconds, got {millis}"))
+    let least = TTL_MIN.as_millis();
+    let most = TTL_MAX.as_millis();
+    match u32::try_from(millis) {
+        Ok(ttl) if (least..=most).contains(&u128::from(ttl)) => Ok(ttl),
+        _ => Err(format!("ttl_ms: expected {least} to {most} milliseconds, got {millis}")),
+    }
 }
 
 fn check_lock(command: &LockCommand) -> Result<(), String> {
@@ -96,6 +101,7 @@ fn check_lock(command: &LockCommand) -> Result<(), String> {
         LockCommand::Renew { holder, .. } | LockCommand::Release { holder, .. } => holder,
         LockCommand::Expire { .. } => return Ok(()),
     };
+
     if holder.is_empty() {
         return Err("holder: expected a name, got nothing".into());
     }
@@ -112,30 +118,45 @@ fn check_statement(statement: &Statement) -> Result<(), String> {
 
 fn check_transaction(transaction: &Transaction) -> Result<(), String> {
     let Transaction { compare, success, failure } = transaction;
-    for (field, count) in
-        [("compare", compare.len()), ("success", success.len()), ("failure", failure.len())]
-    {
-        if count > TRANSACTION_MAX {
-            return Err(format!("{field}: expected at most {TRANSACTION_MAX}, got {count}"));
-        }
-    }
-    let compared = compare.iter().map(|one| (&one.key, one.value.as_deref().unwrap_or_default()));
-    let changed = success.iter().chain(failure).map(|operation| match operation {
-        Operation::Get { key } | Operation::Delete { key } | Operation::Increment { key, .. } => {
-            (key, "")
-        }
-        Operation::Put { key, value } | Operation::Append { key, value } => (key, &**value),
-    });
+    check_count("compare", compare.len())?;
+    check_count("success", success.len())?;
+    check_count("failure", failure.len())?;
+
     let mut bytes = 0;
-    for (key, value) in compared.chain(changed) {
-        check_key(key).and(check_value(value))?;
-        bytes += key.len() + value.len();
+    for comparison in compare {
+        bytes += check_entry(&comparison.key, comparison.value.as_deref().unwrap_or_default())?;
     }
+    for operation in success.iter().chain(failure) {
+        bytes += match operation {
+            Operation::Get { key }
+            | Operation::Delete { key }
+            | Operation::Increment { key, .. } => check_entry(key, "")?,
+            Operation::Put { key, value } | Operation::Append { key, value } => {
+                check_entry(key, value)?
+            }
+        };
+    }
+
     if bytes > TRANSACTION_BYTES_MAX {
         let most = TRANSACTION_BYTES_MAX;
         return Err(format!("transaction: expected at most {most} bytes, got {bytes}"));
     }
     Ok(())
+}
+
+/// Checks the length of one of the lists in a transaction.
+fn check_count(field: &str, count: usize) -> Result<(), String> {
+    if count > TRANSACTION_MAX {
+        return Err(format!("{field}: expected at most {TRANSACTION_MAX}, got {count}"));
+    }
+    Ok(())
+}
+
+/// Checks a key and its value, and returns the bytes of both.
+pub(super) fn check_entry(key: &str, value: &str) -> Result<usize, String> {
+    check_key(key)?;
+    check_value(value)?;
+    Ok(key.len() + value.len())
 }
 
 pub(crate) fn check_key(key: &str) -> Result<(), String> {

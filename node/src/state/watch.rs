@@ -71,12 +71,31 @@ impl Values {
         Some(before)
     }
 
+    /// Writes a value, or deletes the key if it is `None`.
+    pub(super) fn set(&mut self, key: Arc<str>, value: Option<Arc<str>>) {
+        match value {
+            Some(value) => self.insert(key, value),
+            None => self.remove(&key),
+        };
+    }
+
+    /// The entries whose keys have a prefix, in key order.
+    pub(super) fn with_prefix<'a>(
+        &'a self,
+        prefix: &'a Arc<str>,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)> {
+        self.map.iter_from(prefix).take_while(move |(key, _)| key.starts_with(&**prefix))
+    }
+
     /// Returns the retained changes of the keys with a prefix, from a revision on.
     pub(super) fn changes(&self, prefix: &str, from: u64, applied: u64) -> Answer {
         let History { events, oldest, .. } = &self.history;
-        let events = events.range(events.partition_point(|event| event.revision < from)..);
-        let events = events.filter(|event| event.key.starts_with(prefix)).cloned().collect();
-        Answer::Changes { events, oldest: oldest.unwrap_or(applied + 1) }
+        let start = events.partition_point(|event| event.revision < from);
+        let matching = events.range(start..).filter(|event| event.key.starts_with(prefix));
+        Answer::Changes {
+            events: matching.cloned().collect(),
+            oldest: oldest.unwrap_or(applied + 1),
+        }
     }
 }
 
@@ -85,6 +104,7 @@ impl History {
         let event = Event { revision: self.revision, key, value };
         self.bytes += event.bytes();
         self.events.push_back(event);
+
         while self.bytes > HISTORY_BYTES_MAX
             && let Some(dropped) = self.events.pop_front()
         {

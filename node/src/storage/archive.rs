@@ -3,6 +3,7 @@
 //! They are evidence for operators and tools. The node only counts their lines.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -17,29 +18,35 @@ pub(crate) struct Archive {
 impl Archive {
     /// Opens or creates the directory, and counts the lines in it.
     pub(crate) fn open(disk: &Disk, dir: &Path) -> Result<(Self, u64)> {
-        let count = || -> std::io::Result<u64> {
-            fs::create_dir_all(dir)?;
-            let mut lines = 0;
-            for file in fs::read_dir(dir)? {
-                lines += fs::read(file?.path())?.iter().filter(|byte| **byte == b'\n').count();
-            }
-            Ok(lines as u64)
-        };
-        let lines = count().with_context(|| format!("cannot open {}", dir.display()))?;
+        let context = || format!("cannot open {}", dir.display());
+        fs::create_dir_all(dir).with_context(context)?;
+        let lines = count_lines(dir).with_context(context)?;
         Ok((Archive { disk: disk.clone(), dir: dir.to_owned() }, lines))
     }
 
     /// Writes a file, and returns when it is on disk.
     pub(crate) fn write(&self, name: &str, lines: &[u8]) -> Result<()> {
         let path = self.dir.join(name);
-        let write = || {
-            let file = self.disk.create(&path)?;
-            file.write_all_at(lines, 0)?;
-            file.sync_all()?;
-            self.disk.sync_dir(&self.dir)
-        };
-        write().with_context(|| format!("cannot archive truncated entries in {}", path.display()))
+        self.write_durably(&path, lines)
+            .with_context(|| format!("cannot archive truncated entries in {}", path.display()))
     }
+
+    fn write_durably(&self, path: &Path, lines: &[u8]) -> io::Result<()> {
+        let file = self.disk.create(path)?;
+        file.write_all_at(lines, 0)?;
+        file.sync_all()?;
+        self.disk.sync_dir(&self.dir)
+    }
+}
+
+/// Counts the lines of all files in a directory.
+fn count_lines(dir: &Path) -> io::Result<u64> {
+    let mut lines = 0;
+    for entry in fs::read_dir(dir)? {
+        let bytes = fs::read(entry?.path())?;
+        lines += bytes.iter().filter(|byte| **byte == b'\n').count();
+    }
+    Ok(lines as u64)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
@@ -28,13 +28,23 @@ use splitbrain_disk::Disk;
 
 const MAGIC: &[u8; 8] = b"SPLITSNP";
 const FORMAT_VERSION: u32 = 1;
+/// The number of header bytes that the checksum covers.
 const SUMMED: usize = 28;
 const HEADER_BYTES: usize = 32;
 
+/// The pause between two attempts on a full disk.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// The number of a saved snapshot and the size of its image.
-pub(crate) type SaveResult = io::Result<(u64, u64)>;
+/// A snapshot that is on disk.
+#[derive(Debug)]
+pub(crate) struct SavedSnapshot {
+    /// The number that was given to [`SnapshotFile::save`].
+    pub(crate) number: u64,
+    /// The size of its image.
+    pub(crate) bytes: u64,
+}
+
+pub(crate) type SaveResult = io::Result<SavedSnapshot>;
 
 /// The content of the file.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -82,39 +92,10 @@ impl SnapshotFile {
         let saved = read(&path, identity).with_context(|| format!("in {}", path.display()))?;
         // The rename may not be durable yet, if the last sync of the directory failed.
         disk.sync_dir(dir).with_context(|| format!("cannot sync {}", dir.display()))?;
-        let (sender, jobs) = mpsc::channel::<Job>();
-        let disk = disk.clone();
-        let body = move || {
-            let mut waiting = Vec::new();
-            let mut next = jobs.recv().ok();
-            while let Some(Job { number, encode, stands_alone, done }) = next.take() {
-                waiting.push(done);
-                let image = encode();
-                let result = loop {
-                    match write(&disk, &path, identity, stands_alone, &image) {
-                        Err(error) if is_full(&error) => warn!(
-                            "cannot save a snapshot: {error}; the log is kept, and the node tries again"
-                        ),
-                        result => break Some(result),
-                    }
-                    match jobs.recv_timeout(AGAIN_AFTER) {
-                        // A later snapshot would overwrite this one anyway.
-                        Ok(job) => next = Some(job),
-                        Err(RecvTimeoutError::Timeout) => continue,
-                        Err(RecvTimeoutError::Disconnected) => return,
-                    }
-                    break None;
-                };
-                let Some(result) = result else { continue };
-                let outcome = result.as_ref().copied().map_err(ToString::to_string);
-                // The receivers are gone if no caller waits, or if the process is ending.
-                written(result.map(|()| (number, image.len() as u64)));
-                for done in waiting.drain(..) {
-                    let _ = done.send(outcome.clone());
-                }
-                next = outcome.ok().and_then(|()| jobs.recv().ok());
-            }
-        };
+
+        let (sender, jobs) = mpsc::channel();
+        let writer = SnapshotWriter { disk: disk.clone(), path, identity, jobs };
+        let body = move || writer.run(written);
         thread::Builder::new().name("snapshot".into()).spawn(body).context("cannot start")?;
         Ok((SnapshotFile { sender }, saved))
     }
@@ -130,6 +111,76 @@ impl SnapshotFile {
         let (done, saving) = mpsc::channel();
         let _ = self.sender.send(Job { number, encode: Box::new(encode), stands_alone, done });
         Saving(saving)
+    }
+}
+
+/// The state of the thread.
+struct SnapshotWriter {
+    disk: Disk,
+    path: PathBuf,
+    identity: Identity,
+    jobs: Receiver<Job>,
+}
+
+/// How the attempts to write one snapshot have ended.
+enum WriteOutcome {
+    /// It is on disk, or has failed for another reason than a full disk.
+    Finished(io::Result<()>),
+    /// This later snapshot was queued while the disk was full.
+    Superseded(Job),
+    /// The [`SnapshotFile`] was dropped while the disk was full.
+    Stopped,
+}
+
+impl SnapshotWriter {
+    /// Saves the queued snapshots until one fails or the [`SnapshotFile`] is dropped.
+    fn run(self, written: impl Fn(SaveResult)) {
+        // The callers of the current snapshot and of those that it has superseded.
+        let mut waiting = Vec::new();
+        let mut next = self.jobs.recv().ok();
+        while let Some(Job { number, encode, stands_alone, done }) = next.take() {
+            waiting.push(done);
+            let image = encode();
+            let result = match self.write_with_retries(stands_alone, &image) {
+                WriteOutcome::Finished(result) => result,
+                WriteOutcome::Superseded(later) => {
+                    next = Some(later);
+                    continue;
+                }
+                WriteOutcome::Stopped => return,
+            };
+
+            let outcome = result.as_ref().copied().map_err(ToString::to_string);
+            written(result.map(|()| SavedSnapshot { number, bytes: image.len() as u64 }));
+            for done in waiting.drain(..) {
+                // The receiver is gone if no caller waits, or if the process is ending.
+                let _ = done.send(outcome.clone());
+            }
+
+            if outcome.is_err() {
+                return;
+            }
+            next = self.jobs.recv().ok();
+        }
+    }
+
+    /// Writes a snapshot, and tries again as long as the disk is full.
+    fn write_with_retries(&self, stands_alone: bool, image: &[u8]) -> WriteOutcome {
+        loop {
+            match write(&self.disk, &self.path, self.identity, stands_alone, image) {
+                Err(error) if is_full(&error) => warn!(
+                    "cannot save a snapshot: {error}; the log is kept, and the node tries again"
+                ),
+                result => return WriteOutcome::Finished(result),
+            }
+
+            match self.jobs.recv_timeout(AGAIN_AFTER) {
+                // A later snapshot would overwrite this one anyway.
+                Ok(later) => return WriteOutcome::Superseded(later),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return WriteOutcome::Stopped,
+            }
+        }
     }
 }
 
@@ -169,9 +220,19 @@ pub(crate) fn read(path: &Path, identity: Identity) -> Result<SnapshotFileConten
         }
         Err(error) => return Err(error).context("cannot read it"),
     };
+
     let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
         bail!("expected a snapshot of at least {HEADER_BYTES} bytes, got {}", bytes.len());
     };
+    let stands_alone = head[24] == 1;
+    check_header(head, identity, stands_alone)?;
+
+    bytes.drain(..HEADER_BYTES);
+    Ok(SnapshotFileContent { image: Some(bytes), stands_alone })
+}
+
+/// Checks that a header is intact, and that this version and this node wrote it.
+fn check_header(head: &[u8; HEADER_BYTES], identity: Identity, stands_alone: bool) -> Result<()> {
     ensure!(&head[..8] == MAGIC, "expected a snapshot, got another file");
     let version = &head[8..12];
     ensure!(
@@ -179,16 +240,16 @@ pub(crate) fn read(path: &Path, identity: Identity) -> Result<SnapshotFileConten
         "expected snapshot format {FORMAT_VERSION}, got {version:?}; help: start the version of \
          splitbrain that wrote it"
     );
+
     let sum = crc32c::crc32c(&head[..SUMMED]);
     ensure!(head[SUMMED..] == sum.to_le_bytes(), "expected header checksum {sum:08x}");
-    let stands_alone = head[24] == 1;
+
     ensure!(
         head[..SUMMED] == header(identity, stands_alone)[..SUMMED],
         "the snapshot belongs to another cluster or another node; help: start this node with its \
          own data directory, or with an empty one"
     );
-    bytes.drain(..HEADER_BYTES);
-    Ok(SnapshotFileContent { image: Some(bytes), stands_alone })
+    Ok(())
 }
 
 #[cfg(test)]
@@ -211,7 +272,8 @@ mod tests {
         assert_eq!(before, SnapshotFileContent::default());
         file.save(1, || vec![1], false);
         file.save(2, || vec![2, 2], true).wait().unwrap();
-        assert_eq!(written.try_iter().flatten().collect::<Vec<_>>(), [(1, 1), (2, 2)]);
+        let saved = written.try_iter().flatten().map(|saved| (saved.number, saved.bytes));
+        assert_eq!(saved.collect::<Vec<_>>(), [(1, 1), (2, 2)]);
         fs::write(dir.path().join("snapshot.tmp"), "half").unwrap();
         assert_eq!(
             open(dir.path()).1,

@@ -63,7 +63,7 @@ pub(crate) struct Hello {
 
 impl Hello {
     /// The receiver is set by [`Hello::addressed_to`].
-    pub(crate) fn of(
+    pub(crate) fn new(
         cluster: ClusterId,
         from: NodeId,
         clients: SocketAddr,
@@ -77,6 +77,7 @@ impl Hello {
         Hello { to, ..self }
     }
 
+    /// Checks that the sender speaks this protocol, belongs to this cluster, and means this node.
     pub(super) fn check(&self, cluster: ClusterId, me: NodeId) -> Result<(), FrameError> {
         if self.magic != MAGIC {
             return Err(FrameError::Magic);
@@ -84,6 +85,7 @@ impl Hello {
         if self.version != PROTOCOL_VERSION {
             return Err(FrameError::Version { got: self.version });
         }
+
         if self.cluster.name != cluster.name {
             return Err(FrameError::Cluster { expected: cluster.name, got: self.cluster.name });
         }
@@ -93,6 +95,7 @@ impl Hello {
         if self.cluster.members.zip(cluster.members).is_some_and(|(theirs, ours)| theirs != ours) {
             return Err(FrameError::Members { from: self.from });
         }
+
         if self.to != me {
             return Err(FrameError::Addressee { me, got: self.to });
         }
@@ -150,29 +153,43 @@ pub(super) async fn read(
     if length > limit {
         return Err(FrameError::Length { limit, got: length });
     }
+
+    // The first piece does not count against the budget.
     let mut payload = vec![0; length.min(PIECE_BYTES)];
     stream.read_exact(&mut payload).await?;
+
     let mut reserved: Option<OwnedSemaphorePermit> = None;
     while payload.len() < length {
-        let (start, piece) = (payload.len(), PIECE_BYTES.min(length - payload.len()));
-        let read_piece = async {
-            let permit = Arc::clone(budget).acquire_many_owned(piece as u32).await;
-            payload.resize(start + piece, 0);
-            stream.read_exact(&mut payload[start..]).await.map(|_| permit)
-        };
-        let permit =
-            timeout(PIECE_TIMEOUT, read_piece).await.map_err(|_| FrameError::Stalled)??;
-        let permit = permit.expect("the budget is never closed");
+        let size = PIECE_BYTES.min(length - payload.len());
+        let reading = read_piece(stream, &mut payload, size, budget);
+        let permit = timeout(PIECE_TIMEOUT, reading).await.map_err(|_| FrameError::Stalled)??;
         match &mut reserved {
             Some(reserved) => reserved.merge(permit),
             None => reserved = Some(permit),
         }
     }
+
     let got = crc32c::crc32c(&payload);
     if got != expected {
         return Err(FrameError::Checksum { expected, got });
     }
     Ok((payload, reserved))
+}
+
+/// Waits for `size` bytes of the budget, and then appends that many to the payload.
+async fn read_piece(
+    stream: &mut (impl AsyncRead + Unpin),
+    payload: &mut Vec<u8>,
+    size: usize,
+    budget: &Arc<Semaphore>,
+) -> std::io::Result<OwnedSemaphorePermit> {
+    let acquired = Arc::clone(budget).acquire_many_owned(size as u32).await;
+    let permit = acquired.expect("the budget is never closed");
+
+    let start = payload.len();
+    payload.resize(start + size, 0);
+    stream.read_exact(&mut payload[start..]).await?;
+    Ok(permit)
 }
 
 pub(super) fn decode_hello(payload: &[u8]) -> Result<Hello, FrameError> {
@@ -222,7 +239,7 @@ mod tests {
         let clients = SocketAddr::from(([0xff; 16], 7001));
         let cluster = ClusterId { name: u64::MAX, model: u64::MAX, members: Some(u64::MAX) };
         let last = NodeId(u16::MAX);
-        let hello = Hello::of(cluster, last, clients, clients).addressed_to(last);
+        let hello = Hello::new(cluster, last, clients, clients).addressed_to(last);
         assert!(encode(&hello).len() - HEADER_BYTES <= HELLO_BYTES_MAX);
 
         let at = |own| hello.check(own, last);

@@ -9,11 +9,12 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -123,49 +124,63 @@ impl Link {
     /// Queues a frame. Returns the receipts of the frames that this call dropped.
     pub(crate) fn send(&self, payload: &[u8], replaceable: bool, receipt: Option<u64>) -> Vec<u64> {
         let mut unsent = Vec::new();
-        let mut outbox = self.outbox();
+        let mut outbox = self.shared.outbox.lock();
         if !outbox.connected {
             self.shared.state.dropped.fetch_add(1, Relaxed);
             unsent.extend(receipt);
             return unsent;
         }
+
         if replaceable && outbox.frames.back().is_some_and(|last| last.replaceable) {
             outbox.pop_back();
         }
-        let bytes = crate::codec::frame(payload);
-        outbox.bytes += bytes.len();
-        outbox.frames.push_back(Frame { bytes, replaceable, receipt });
+        outbox.push_back(Frame { bytes: crate::codec::frame(payload), replaceable, receipt });
+
+        // A full queue drops its oldest frames, but never the new one.
         while outbox.bytes > QUEUE_BYTES_MAX && outbox.frames.len() > 1 {
             self.shared.state.dropped.fetch_add(1, Relaxed);
             unsent.extend(outbox.pop_front().and_then(|frame| frame.receipt));
         }
+
         drop(outbox);
         self.shared.wake.notify_one();
         unsent
     }
 
+    /// Connects again and again, until the link is retired or the inbox is closed.
     async fn keep_connected(self, hello: Hello, peer: Peer, inbox: Inbox) {
         let mut backoff = BACKOFF_FIRST;
         loop {
             if let Some(stream) = connect(peer.address, hello).await {
                 backoff = BACKOFF_FIRST;
-                info!("connected to {}", peer.node);
-                self.shared.state.connections.fetch_add(1, Relaxed);
-                self.set_connected(true);
-                let why = self.drain(stream).await;
-                info!("lost the connection to {}: {why}", peer.node);
-                let unsent = self.set_connected(false);
+                let unsent = self.use_connection(stream, peer.node).await;
                 // The queued frames were certainly not sent. Earlier ones may be lost.
-                if !report(&inbox, peer.node, unsent).await {
+                if !report_loss(&inbox, peer.node, unsent).await {
                     return;
                 }
             }
+
             if self.has_retired() {
-                return self.shared.ended.store(true, Relaxed);
+                self.shared.ended.store(true, Relaxed);
+                return;
             }
+
             sleep(backoff).await;
             backoff = (backoff * 2).min(BACKOFF_LAST);
         }
+    }
+
+    /// Accepts frames while a connection lasts. Returns the receipts of those that were still
+    /// queued at its end.
+    async fn use_connection(&self, stream: TcpStream, peer: NodeId) -> Vec<u64> {
+        info!("connected to {peer}");
+        self.shared.state.connections.fetch_add(1, Relaxed);
+        self.set_connected(true);
+
+        let why = self.drain(stream).await;
+
+        info!("lost the connection to {peer}: {why}");
+        self.set_connected(false)
     }
 
     /// Sends until the connection ends, and returns the reason.
@@ -173,27 +188,29 @@ impl Link {
         let (reader, mut writer) = stream.into_split();
         self.shared.reply_expected_since.store(0, Relaxed);
         tokio::select! {
-            why = ended(reader) => why,
+            why = wait_until_closed(reader) => why,
             why = self.write_frames(&mut writer) => why,
-            why = self.abandoned() => why,
+            why = self.wait_until_half_open() => why,
         }
     }
 
     /// Waits for a sign that the connection is half open, and returns it.
-    async fn abandoned(&self) -> String {
+    async fn wait_until_half_open(&self) -> String {
         let Shared { liveness, reply_expected_since, .. } = &*self.shared;
-        let made = Instant::now();
+        let connected_at = Instant::now();
         let mut dials = liveness.watch_dials();
+
         loop {
             tokio::select! {
                 // This cannot fail, because `liveness` owns the sender.
                 _ = dials.changed() => {
-                    if made.elapsed() >= SETTLED_AFTER {
+                    if connected_at.elapsed() >= SETTLED_AFTER {
                         return "the other node opened a new connection".to_string();
                     }
                 }
                 () = sleep(LISTEN_EVERY) => {}
             }
+
             let since = reply_expected_since.load(Relaxed);
             let silent = since > 0 && liveness.heard() < since;
             if silent && liveness.now() - since >= SILENT_AFTER.as_micros() as u64 {
@@ -202,6 +219,7 @@ impl Link {
         }
     }
 
+    /// Starts to measure the peer's silence, unless an earlier frame is still unanswered.
     fn expect_reply(&self) {
         let Shared { liveness, reply_expected_since, .. } = &*self.shared;
         let since = reply_expected_since.load(Relaxed);
@@ -210,6 +228,7 @@ impl Link {
         }
     }
 
+    /// Writes frames as they are queued. Returns the reason when a write fails.
     async fn write_frames(&self, writer: &mut OwnedWriteHalf) -> String {
         let mut buffer = Vec::new();
         loop {
@@ -227,7 +246,7 @@ impl Link {
     /// Moves whole frames into the buffer. Returns whether there were any.
     fn take_frames(&self, buffer: &mut Vec<u8>) -> bool {
         buffer.clear();
-        let mut outbox = self.outbox();
+        let mut outbox = self.shared.outbox.lock();
         while buffer.len() < WRITE_BYTES {
             let Some(frame) = outbox.pop_front() else { break };
             self.shared.state.sent.fetch_add(1, Relaxed);
@@ -243,19 +262,20 @@ impl Link {
     /// Empties the queue, and returns the receipts of its frames.
     fn set_connected(&self, connected: bool) -> Vec<u64> {
         self.shared.state.connected.store(connected, Relaxed);
-        let mut outbox = self.outbox();
+        let mut outbox = self.shared.outbox.lock();
         outbox.connected = connected;
         outbox.bytes = 0;
         self.shared.state.dropped.fetch_add(outbox.frames.len() as u64, Relaxed);
         outbox.frames.drain(..).filter_map(|frame| frame.receipt).collect()
     }
-
-    fn outbox(&self) -> MutexGuard<'_, Outbox> {
-        self.shared.outbox.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Outbox {
+    fn push_back(&mut self, frame: Frame) {
+        self.bytes += frame.bytes.len();
+        self.frames.push_back(frame);
+    }
+
     fn pop_front(&mut self) -> Option<Frame> {
         let frame = self.frames.pop_front()?;
         self.bytes -= frame.bytes.len();
@@ -269,8 +289,9 @@ impl Outbox {
     }
 }
 
-/// Returns false if the inbox is closed.
-async fn report(inbox: &Inbox, peer: NodeId, unsent: Vec<u64>) -> bool {
+/// Reports the unsent frames of a connection, and then its loss. Returns false if the inbox is
+/// closed.
+async fn report_loss(inbox: &Inbox, peer: NodeId, unsent: Vec<u64>) -> bool {
     for receipt in unsent {
         if inbox.send(Event::Unsent(receipt)).await.is_err() {
             return false;
@@ -279,18 +300,9 @@ async fn report(inbox: &Inbox, peer: NodeId, unsent: Vec<u64>) -> bool {
     inbox.send(Event::LinkLost(peer)).await.is_ok()
 }
 
+/// Opens a connection and sends the hello. Returns `None` if that fails or takes too long.
 async fn connect(address: SocketAddr, hello: Hello) -> Option<TcpStream> {
-    let attempt = async {
-        let mut stream = TcpStream::connect(address).await?;
-        if stream.local_addr()? == stream.peer_addr()? {
-            // The kernel can connect a socket to itself if no process listens on the port.
-            return Err(std::io::Error::other("the connection leads back to this node"));
-        }
-        stream.set_nodelay(true)?;
-        stream.write_all(&encode(&hello)).await?;
-        Ok(stream)
-    };
-    match timeout(STUCK_AFTER, attempt).await {
+    match timeout(STUCK_AFTER, try_connect(address, hello)).await {
         Ok(Ok(stream)) => Some(stream),
         Ok(Err(error)) => {
             debug!("no connection to {} at {address}: {error}", hello.to);
@@ -298,6 +310,18 @@ async fn connect(address: SocketAddr, hello: Hello) -> Option<TcpStream> {
         }
         Err(_) => None,
     }
+}
+
+async fn try_connect(address: SocketAddr, hello: Hello) -> std::io::Result<TcpStream> {
+    let mut stream = TcpStream::connect(address).await?;
+    if stream.local_addr()? == stream.peer_addr()? {
+        // The kernel can connect a socket to itself if no process listens on the port.
+        return Err(std::io::Error::other("the connection leads back to this node"));
+    }
+
+    stream.set_nodelay(true)?;
+    stream.write_all(&encode(&hello)).await?;
+    Ok(stream)
 }
 
 /// The timeout restarts with every byte that the peer accepts.
@@ -315,7 +339,7 @@ async fn write_all(writer: &mut OwnedWriteHalf, buffer: &[u8]) -> Result<(), Str
 }
 
 /// Waits until the peer closes the connection. A peer never writes to it.
-async fn ended(mut reader: OwnedReadHalf) -> String {
+async fn wait_until_closed(mut reader: OwnedReadHalf) -> String {
     let mut byte = [0; 1];
     match reader.read(&mut byte).await {
         Ok(0) => "the other node closed the connection".to_string(),
@@ -347,7 +371,7 @@ mod tests {
             let (inbox, inputs) = mpsc::channel(64);
             let liveness = Arc::<Liveness>::default();
             let peer = Peer { node: NodeId(2), address };
-            let hello = Hello::of(ClusterId::default(), NodeId(1), address, address)
+            let hello = Hello::new(ClusterId::default(), NodeId(1), address, address)
                 .addressed_to(NodeId(2));
             let link = Link::start(hello, peer, Arc::default(), inbox, Arc::clone(&liveness));
             SilentPeer { listener, liveness, link, _inputs: inputs }
@@ -361,7 +385,7 @@ mod tests {
 
         /// Waits for the connection, and sends a frame.
         async fn send(&self) {
-            while !self.link.outbox().connected {
+            while !self.link.shared.outbox.lock().connected {
                 sleep(Duration::from_millis(1)).await;
             }
             self.link.send(b"message", false, None);

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::{AdvertisedAddresses, Hello, Inbox, Link, LinkState, LivenessTable, Peer};
 use crate::state::Configuration;
@@ -29,17 +31,15 @@ pub(crate) struct AddressBook {
 }
 
 impl AddressBook {
-    fn to(&self, node: NodeId, members: &Configuration) -> Option<SocketAddr> {
-        let introduced = || {
-            let known = self.advertised.lock().unwrap_or_else(PoisonError::into_inner);
-            known.get(&node).map(|advertised| advertised.peers)
-        };
-        let added = || members.member(node).and_then(|member| member.address);
+    /// The address at which to dial a node; `None` if none is known or allowed.
+    fn look_up(&self, node: NodeId, members: &Configuration) -> Option<SocketAddr> {
         let dial = self.dial.get(&node).copied();
-        let address = dial.or_else(added).or_else(|| self.peers.get(&node).copied());
-        address
-            .or_else(introduced)
-            .filter(|address| self.allow_remote || address.ip().is_loopback())
+        let address = dial
+            .or_else(|| members.member(node)?.address)
+            .or_else(|| self.peers.get(&node).copied())
+            .or_else(|| self.advertised.lock().get(&node).map(|advertised| advertised.peers));
+
+        address.filter(|address| self.allow_remote || address.ip().is_loopback())
     }
 }
 
@@ -62,25 +62,35 @@ impl Links {
         inbox: Inbox,
         liveness: LivenessTable,
     ) -> Self {
-        let (members, states) = (Arc::default(), LinkStates::default());
-        Links { hello, addresses, members, open: BTreeMap::new(), states, inbox, liveness }
+        Links {
+            hello,
+            addresses,
+            members: Arc::default(),
+            open: BTreeMap::new(),
+            states: LinkStates::default(),
+            inbox,
+            liveness,
+        }
     }
 
     pub(crate) fn states(&self) -> LinkStates {
         Arc::clone(&self.states)
     }
 
+    /// Retires the links to nodes that are no members, and dials all other members.
     pub(crate) fn set_members(&mut self, members: Arc<Configuration>) {
         self.members = Arc::clone(&members);
+
         self.open.retain(|node, (_, link)| {
             let stays = members.member(*node).is_some();
             if !stays {
                 link.retire();
-                states(&self.states).remove(node);
+                self.states.lock().remove(node);
             }
             // A retired link keeps sending while its connection lasts.
             stays || !link.has_ended()
         });
+
         let me = self.hello.from;
         for (node, _) in members.members().filter(|(node, _)| *node != me) {
             self.dial(node);
@@ -106,30 +116,29 @@ impl Links {
 
     /// Starts a link, unless there is one to the node's current address.
     fn dial(&mut self, node: NodeId) {
-        let Some(address) = self.addresses.to(node, &self.members) else { return };
-        if let Some((before, link)) = self.open.get(&node) {
-            if *before == address && !link.has_retired() {
+        let Some(address) = self.addresses.look_up(node, &self.members) else { return };
+        if let Some((old_address, old_link)) = self.open.get(&node) {
+            if *old_address == address && !old_link.has_retired() {
                 return;
             }
-            link.retire();
+            old_link.retire();
         }
+
         let state = Arc::<LinkState>::default();
         let is_member = self.members.member(node).is_some();
         if is_member {
-            states(&self.states).insert(node, Arc::clone(&state));
+            self.states.lock().insert(node, Arc::clone(&state));
         }
+
         let hello = self.hello.addressed_to(node);
-        let (peer, liveness) = (Peer { node, address }, self.liveness.of(node));
-        let link = Link::start(hello, peer, state, self.inbox.clone(), liveness);
+        let liveness = self.liveness.get_or_insert(node);
+        let link = Link::start(hello, Peer { node, address }, state, self.inbox.clone(), liveness);
         if !is_member {
+            // It gets a single connection, and is not dialled again when that ends.
             link.retire();
         }
         self.open.insert(node, (address, link));
     }
-}
-
-fn states(of: &LinkStates) -> MutexGuard<'_, BTreeMap<NodeId, Arc<LinkState>>> {
-    of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -150,7 +159,7 @@ mod tests {
             let (dial, peers) = Default::default();
             let addresses = AddressBook { dial, peers, advertised, allow_remote };
             for node in [introduced, added] {
-                assert_eq!(addresses.to(node, &members), allow_remote.then_some(remote));
+                assert_eq!(addresses.look_up(node, &members), allow_remote.then_some(remote));
             }
         }
     }

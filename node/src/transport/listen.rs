@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::io::BufReader;
@@ -62,8 +62,10 @@ pub(crate) async fn listen(
     advertised: Arc<AdvertisedAddresses>,
     liveness: LivenessTable,
 ) {
-    let (budget, open) = (Arc::new(Semaphore::new(BUDGET_BYTES)), RefCell::default());
+    let budget = Arc::new(Semaphore::new(BUDGET_BYTES));
+    let open = RefCell::default();
     let listener = Rc::new(Listener { cluster, me, inbox, advertised, liveness, budget, open });
+
     let mut connections: Vec<Rc<Connection>> = Vec::new();
     while !listener.inbox.is_closed() {
         let stream = match socket.accept().await {
@@ -75,24 +77,37 @@ pub(crate) async fn listen(
                 continue;
             }
         };
-        // The task of a connection holds the other reference.
-        connections.retain(|connection| Rc::strong_count(connection) > 1);
-        if connections.len() >= CONNECTIONS_MAX {
-            connections.sort_by_key(|connection| connection.last_frame.get());
-            if connections[0].last_frame.get().elapsed() < IDLE_AFTER {
-                warn!("refused a connection: expected at most {CONNECTIONS_MAX} at a time");
-                continue;
-            }
-            connections.swap_remove(0).evict.notify_one();
+        if !make_room(&mut connections) {
+            warn!("refused a connection: expected at most {CONNECTIONS_MAX} at a time");
+            continue;
         }
-        let connection = Connection { last_frame: Instant::now().into(), evict: Notify::new() };
-        let connection = Rc::new(connection);
+
+        let last_frame = Cell::new(Instant::now());
+        let connection = Rc::new(Connection { last_frame, evict: Notify::new() });
         connections.push(Rc::clone(&connection));
         spawn_local(Rc::clone(&listener).serve(stream, connection));
     }
 }
 
+/// Returns whether there is room for one more connection. At the limit, evicts the one that was
+/// silent the longest, if it is idle.
+fn make_room(connections: &mut Vec<Rc<Connection>>) -> bool {
+    // The task of a connection holds the other reference, until it ends.
+    connections.retain(|connection| Rc::strong_count(connection) > 1);
+    if connections.len() < CONNECTIONS_MAX {
+        return true;
+    }
+
+    connections.sort_by_key(|connection| connection.last_frame.get());
+    if connections[0].last_frame.get().elapsed() < IDLE_AFTER {
+        return false;
+    }
+    connections.swap_remove(0).evict.notify_one();
+    true
+}
+
 impl Listener {
+    /// Reads from one connection until it ends or is evicted.
     async fn serve(self: Rc<Self>, stream: TcpStream, connection: Rc<Connection>) {
         let mut stream = BufReader::with_capacity(READ_BYTES, stream);
         let hello = match timeout(HELLO_WITHIN, self.read_hello(&mut stream)).await {
@@ -101,9 +116,12 @@ impl Listener {
             Ok(Err(FrameError::Io(_))) | Err(_) => return,
             Ok(Err(error)) => return warn!("refused a connection: {error}"),
         };
-        let (from, liveness) = (hello.from, self.register(&hello));
+
+        let from = hello.from;
+        let liveness = self.register(&hello);
         liveness.dialled();
         *self.open.borrow_mut().entry(from).or_default() += 1;
+
         tokio::select! {
             () = connection.evict.notified() => {}
             error = self.pass_on(&mut stream, from, &liveness, &connection) => match error {
@@ -112,30 +130,41 @@ impl Listener {
             },
         }
         drop(stream);
-        let left = *self.open.borrow_mut().entry(from).and_modify(|count| *count -= 1).or_default();
-        if left == 0 {
-            self.open.borrow_mut().remove(&from);
+
+        if self.count_closed(from) == 0 {
             // This fails only when the process is ending.
             let _ = self.inbox.send(Event::Closed(from)).await;
         }
+    }
+
+    /// Notes that a connection from a peer has closed. Returns how many of them are still open.
+    fn count_closed(&self, peer: NodeId) -> usize {
+        let mut open = self.open.borrow_mut();
+        let left = *open.entry(peer).and_modify(|count| *count -= 1).or_default();
+        if left == 0 {
+            open.remove(&peer);
+        }
+        left
     }
 
     /// The replica decides whether the sender is a member.
     async fn read_hello(&self, stream: &mut BufReader<TcpStream>) -> Result<Hello, FrameError> {
         let (payload, _) = read(stream, HELLO_BYTES_MAX, &self.budget).await?;
         let hello = decode_hello(&payload)?;
-        hello.check(self.cluster, self.me).map(|()| hello)
+        hello.check(self.cluster, self.me)?;
+        Ok(hello)
     }
 
     /// Remembers a peer's addresses. The table is limited, because senders can invent node numbers.
     fn register(&self, hello: &Hello) -> Arc<Liveness> {
-        let mut known = self.advertised.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.advertised.lock();
         let Hello { from, clients, peers, .. } = *hello;
         if known.len() >= CONNECTIONS_MAX && !known.contains_key(&from) {
             return Arc::default();
         }
+
         known.insert(from, HelloAddresses { clients, peers });
-        self.liveness.of(from)
+        self.liveness.get_or_insert(from)
     }
 
     /// Passes frames on until the connection ends, and returns the reason.
@@ -151,8 +180,10 @@ impl Listener {
                 Ok(frame) => frame,
                 Err(error) => return error,
             };
+
             liveness.on_frame();
             connection.last_frame.set(Instant::now());
+
             let delivery = Event::Frame { from, payload, _reserved: reserved };
             if self.inbox.send(delivery).await.is_err() {
                 return FrameError::Io(std::io::ErrorKind::BrokenPipe.into());

@@ -4,10 +4,11 @@
 //! 793, section 3.4). `listen.rs` writes it, and `link.rs` reads it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::types::NodeId;
@@ -56,8 +57,8 @@ impl Liveness {
 pub(crate) struct LivenessTable(Arc<Mutex<BTreeMap<NodeId, Arc<Liveness>>>>);
 
 impl LivenessTable {
-    pub(crate) fn of(&self, node: NodeId) -> Arc<Liveness> {
-        let mut liveness = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn get_or_insert(&self, node: NodeId) -> Arc<Liveness> {
+        let mut liveness = self.0.lock();
         Arc::clone(liveness.entry(node).or_default())
     }
 }

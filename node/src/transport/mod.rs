@@ -12,8 +12,9 @@ mod liveness;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use parking_lot::Mutex;
 
 pub(crate) use frame::{ClusterId, Hello};
 pub(crate) use link::Link;

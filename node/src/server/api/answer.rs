@@ -84,11 +84,16 @@ struct HeldContent {
 
 impl LockContent {
     fn new(done: Option<(LockAction, bool)>, held: Option<LockView>) -> Self {
-        let of = |act| done.filter(|(was, _)| *was == act).map(|(_, done)| done);
+        // Only the field of the action that was asked for is set.
+        let outcome_of = |wanted: LockAction| match done {
+            Some((action, succeeded)) if action == wanted => Some(succeeded),
+            _ => None,
+        };
+
         LockContent {
-            acquired: of(LockAction::Acquire),
-            renewed: of(LockAction::Renew),
-            released: of(LockAction::Release),
+            acquired: outcome_of(LockAction::Acquire),
+            renewed: outcome_of(LockAction::Renew),
+            released: outcome_of(LockAction::Release),
             holder: held.as_ref().map(|view| Arc::clone(&view.lock.holder)),
             held: held.map(|LockView { lock, left_ms }| HeldContent {
                 token: lock.token,
@@ -106,6 +111,7 @@ impl Body {
             Answer::Repeated { first, answer } => (*answer, Some(first)),
             answer => (answer, None),
         };
+
         Ok(Body {
             content: content(answer)?,
             node: source.node.to_string(),
@@ -122,6 +128,7 @@ impl Body {
     }
 }
 
+/// The fields of an answer in JSON. A refused command becomes an error.
 fn content(answer: Answer) -> Result<Content, ApiError> {
     Ok(match answer {
         Answer::Written => Content::Written {},

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use super::error::ApiError;
 use crate::request::Request;
 use crate::state::Query;
-use crate::types::Gtid;
+use crate::types::{EntryId, Gtid};
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
@@ -28,7 +28,8 @@ enum Consistency {
 }
 
 impl ReadParameters {
-    pub(super) fn request(self, query: Query) -> Result<Request, ApiError> {
+    /// The read with the chosen consistency. Fails if an option is missing or does not fit it.
+    pub(super) fn into_request(self, query: Query) -> Result<Request, ApiError> {
         let Self { consistency, max_staleness_ms, after, .. } = self;
         if max_staleness_ms.is_some() && consistency != Consistency::Bounded {
             let message = "max-staleness-ms: only works with consistency=bounded";
@@ -37,27 +38,34 @@ impl ReadParameters {
         if after.is_some() && consistency != Consistency::Session {
             return Err(ApiError::bad_request("after: only works with consistency=session"));
         }
+
         Ok(match consistency {
             Consistency::Linearizable => Request::Read(query),
             Consistency::Local => Request::ReadLocal(query),
             Consistency::Bounded => {
-                let max_staleness_ms = max_staleness_ms.ok_or_else(|| {
+                let Some(max_staleness_ms) = max_staleness_ms else {
                     let message = "consistency=bounded: expected max-staleness-ms, got nothing";
-                    ApiError::bad_request(message)
-                })?;
+                    return Err(ApiError::bad_request(message));
+                };
                 Request::ReadBounded { query, max_staleness_ms }
             }
             Consistency::Session => {
-                let after = after.ok_or_else(|| {
-                    let message = "consistency=session: expected after, the GTID in the answer to \
-                                   a write, got nothing";
-                    ApiError::bad_request(message)
-                })?;
-                let parsed = after.parse::<Gtid>();
-                let Gtid(after) =
-                    parsed.map_err(|why| ApiError::bad_request(format!("after: {why}")))?;
-                Request::ReadAfter { query, after }
+                Request::ReadAfter { query, after: parse_after(after.as_deref())? }
             }
         })
+    }
+}
+
+/// The entry that a read with `consistency=session` must see.
+fn parse_after(after: Option<&str>) -> Result<EntryId, ApiError> {
+    let Some(text) = after else {
+        let message =
+            "consistency=session: expected after, the GTID in the answer to a write, got nothing";
+        return Err(ApiError::bad_request(message));
+    };
+
+    match text.parse::<Gtid>() {
+        Ok(Gtid(entry)) => Ok(entry),
+        Err(why) => Err(ApiError::bad_request(format!("after: {why}"))),
     }
 }

@@ -1,7 +1,6 @@
 //! Error responses: a status, a code, a message, and whether the failure is definite.
 
 use std::net::SocketAddr;
-use std::sync::PoisonError;
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -26,27 +25,25 @@ pub(super) struct ApiError {
 }
 
 impl ApiError {
-    pub(super) fn bad_request(message: impl Into<String>) -> Self {
-        // The message may quote a large body, and errors are not charged to the memory budget.
-        let message = message.into().chars().take(1024).collect();
+    /// An error of a request that certainly had no effect.
+    fn definite(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
         ApiError {
-            status: StatusCode::BAD_REQUEST,
-            error: "bad-request".into(),
-            message,
+            status,
+            error: code.into(),
+            message: message.into(),
             definite: true,
             leader: None,
         }
     }
 
+    pub(super) fn bad_request(message: impl Into<String>) -> Self {
+        // The message may quote a large body, and errors are not charged to the memory budget.
+        let shortened: String = message.into().chars().take(1024).collect();
+        ApiError::definite(StatusCode::BAD_REQUEST, "bad-request", shortened)
+    }
+
     pub(super) fn overloaded(message: impl Into<String>) -> Self {
-        let status = StatusCode::SERVICE_UNAVAILABLE;
-        ApiError {
-            status,
-            error: "overloaded".into(),
-            message: message.into(),
-            definite: true,
-            leader: None,
-        }
+        ApiError::definite(StatusCode::SERVICE_UNAVAILABLE, "overloaded", message)
     }
 
     /// A write may still take effect.
@@ -66,114 +63,105 @@ impl ApiError {
         let status = StatusCode::SERVICE_UNAVAILABLE;
         ApiError { status, error: "stopping".into(), message, definite: !is_write, leader: None }
     }
-}
 
-impl ApiError {
+    /// A failure that the replica has reported. If it names a leader, its address is looked up.
     pub(super) fn failed(failure: Failure, advertised: &AdvertisedAddresses) -> Self {
-        let address = failure.leader.and_then(|leader| {
-            let known = advertised.lock().unwrap_or_else(PoisonError::into_inner);
+        let leader_address = failure.leader.and_then(|leader| {
+            let known = advertised.lock();
             known.get(&leader).map(|advertised| advertised.clients)
         });
-        let status = match failure.kind {
-            FailureKind::NotLeader if address.is_some() => StatusCode::TEMPORARY_REDIRECT,
-            FailureKind::NotLeader => StatusCode::MISDIRECTED_REQUEST,
-            FailureKind::ForwardLost => StatusCode::BAD_GATEWAY,
-            FailureKind::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            FailureKind::Unsupported => StatusCode::NOT_IMPLEMENTED,
-            FailureKind::NoReplica => StatusCode::MISDIRECTED_REQUEST,
-            FailureKind::BadRequest => StatusCode::BAD_REQUEST,
-            FailureKind::PositionLost => StatusCode::GONE,
-            FailureKind::ConfigurationRefused | FailureKind::ChangeInProgress => {
-                StatusCode::CONFLICT
-            }
-            FailureKind::NoLeader
-            | FailureKind::LeadershipLost
-            | FailureKind::NotEnoughReplicas
-            | FailureKind::QuorumMissed
-            | FailureKind::TooStale
-            | FailureKind::Learner
-            | FailureKind::Overloaded => StatusCode::SERVICE_UNAVAILABLE,
-        };
+
         ApiError {
-            status,
+            status: failure_status(failure.kind, leader_address),
             error: json!(failure.kind),
             message: failure.message.to_string(),
             definite: failure.definite,
-            leader: failure.leader.map(|leader| (leader, address)),
+            leader: failure.leader.map(|leader| (leader, leader_address)),
         }
+    }
+}
+
+fn failure_status(kind: FailureKind, leader_address: Option<SocketAddr>) -> StatusCode {
+    match kind {
+        FailureKind::NotLeader if leader_address.is_some() => StatusCode::TEMPORARY_REDIRECT,
+        FailureKind::NotLeader => StatusCode::MISDIRECTED_REQUEST,
+        FailureKind::ForwardLost => StatusCode::BAD_GATEWAY,
+        FailureKind::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+        FailureKind::Unsupported => StatusCode::NOT_IMPLEMENTED,
+        FailureKind::NoReplica => StatusCode::MISDIRECTED_REQUEST,
+        FailureKind::BadRequest => StatusCode::BAD_REQUEST,
+        FailureKind::PositionLost => StatusCode::GONE,
+        FailureKind::ConfigurationRefused | FailureKind::ChangeInProgress => StatusCode::CONFLICT,
+        FailureKind::NoLeader
+        | FailureKind::LeadershipLost
+        | FailureKind::NotEnoughReplicas
+        | FailureKind::QuorumMissed
+        | FailureKind::TooStale
+        | FailureKind::Learner
+        | FailureKind::Overloaded => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        let conflict = StatusCode::CONFLICT;
-        let (status, error, message) = match refusal {
-            Refusal::NotANumber => {
-                let message = "the value of the key is not an integer of 64 bits; help: write an \
-                               integer first";
-                (conflict, "not-a-number", message.to_string())
-            }
-            Refusal::Overflow => (
-                conflict,
-                "overflow",
-                "the sum does not fit into an integer of 64 bits".to_string(),
-            ),
-            Refusal::NotAList => {
-                let message = "the key holds no JSON array of strings; help: put one first";
-                (conflict, "not-a-list", message.to_string())
-            }
-            Refusal::TooLarge => {
-                let message = format!(
-                    "expected values of at most {VALUE_BYTES_MAX} bytes, and results of at most \
-                     {RESULTS_BYTES_MAX} bytes"
-                );
-                (StatusCode::PAYLOAD_TOO_LARGE, "too-large", message)
-            }
-            Refusal::KeyReused { first } => {
-                let message = format!(
-                    "entry {first} had this idempotency key and another request; help: take a new \
-                     key for every request, and the same one only to send a request again"
-                );
-                (StatusCode::UNPROCESSABLE_ENTITY, "key-reused", message)
-            }
-            Refusal::TooManyLocks => {
-                let message = format!(
-                    "expected at most {LOCKS_MAX} locks at a time; help: release one, or wait \
-                     until one expires"
-                );
-                (StatusCode::SERVICE_UNAVAILABLE, "too-many-locks", message)
-            }
-            Refusal::QuotaExceeded => {
-                let message = format!(
-                    "the store holds its maximum of {} MiB; help: delete keys",
-                    QUOTA_BYTES >> 20
-                );
-                (StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded", message)
-            }
-            Refusal::WrongType => {
-                let message = "values, counters (/add) and sequences (/increment) cannot share a \
-                               key; help: use another key";
-                (conflict, "wrong-type", message.to_string())
-            }
-            Refusal::TooManySiblings => {
-                let message = "the siblings of the key are too large; help: read them, and write \
-                               one value with the context of that read";
-                (conflict, "too-many-siblings", message.to_string())
-            }
-            Refusal::Busy | Refusal::NotPrepared => {
-                let message = "a key stayed locked by a transaction, or its range is being moved; \
-                               help: try again later";
-                (StatusCode::SERVICE_UNAVAILABLE, "busy", message.to_string())
-            }
-            Refusal::StaleToken { token, greatest } => {
-                let message = format!(
-                    "the resource has seen token {greatest}, got {token}; help: the lock has gone \
-                     to another holder; acquire it again"
-                );
-                (conflict, "stale-token", message)
-            }
+        let (status, code) = match refusal {
+            Refusal::NotANumber => (StatusCode::CONFLICT, "not-a-number"),
+            Refusal::Overflow => (StatusCode::CONFLICT, "overflow"),
+            Refusal::NotAList => (StatusCode::CONFLICT, "not-a-list"),
+            Refusal::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),
+            Refusal::KeyReused { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "key-reused"),
+            Refusal::TooManyLocks => (StatusCode::SERVICE_UNAVAILABLE, "too-many-locks"),
+            Refusal::QuotaExceeded => (StatusCode::INSUFFICIENT_STORAGE, "quota-exceeded"),
+            Refusal::WrongType => (StatusCode::CONFLICT, "wrong-type"),
+            Refusal::TooManySiblings => (StatusCode::CONFLICT, "too-many-siblings"),
+            Refusal::Busy | Refusal::NotPrepared => (StatusCode::SERVICE_UNAVAILABLE, "busy"),
+            Refusal::StaleToken { .. } => (StatusCode::CONFLICT, "stale-token"),
         };
-        ApiError { status, error: error.into(), message, definite: true, leader: None }
+        ApiError::definite(status, code, explain(refusal))
+    }
+}
+
+/// The message that tells a client why its command was refused.
+fn explain(refusal: Refusal) -> String {
+    match refusal {
+        Refusal::NotANumber => String::from(
+            "the value of the key is not an integer of 64 bits; help: write an integer first",
+        ),
+        Refusal::Overflow => String::from("the sum does not fit into an integer of 64 bits"),
+        Refusal::NotAList => {
+            String::from("the key holds no JSON array of strings; help: put one first")
+        }
+        Refusal::TooLarge => format!(
+            "expected values of at most {VALUE_BYTES_MAX} bytes, and results of at most \
+             {RESULTS_BYTES_MAX} bytes"
+        ),
+        Refusal::KeyReused { first } => format!(
+            "entry {first} had this idempotency key and another request; help: take a new key for \
+             every request, and the same one only to send a request again"
+        ),
+        Refusal::TooManyLocks => format!(
+            "expected at most {LOCKS_MAX} locks at a time; help: release one, or wait until one \
+             expires"
+        ),
+        Refusal::QuotaExceeded => {
+            format!("the store holds its maximum of {} MiB; help: delete keys", QUOTA_BYTES >> 20)
+        }
+        Refusal::WrongType => String::from(
+            "values, counters (/add) and sequences (/increment) cannot share a key; help: use \
+             another key",
+        ),
+        Refusal::TooManySiblings => String::from(
+            "the siblings of the key are too large; help: read them, and write one value with the \
+             context of that read",
+        ),
+        Refusal::Busy | Refusal::NotPrepared => String::from(
+            "a key stayed locked by a transaction, or its range is being moved; help: try again \
+             later",
+        ),
+        Refusal::StaleToken { token, greatest } => format!(
+            "the resource has seen token {greatest}, got {token}; help: the lock has gone to \
+             another holder; acquire it again"
+        ),
     }
 }
 
@@ -187,6 +175,7 @@ impl IntoResponse for ApiError {
         let Some((leader, address)) = self.leader else {
             return (self.status, Json(body)).into_response();
         };
+
         body["leader"] = leader.to_string().into();
         let mut response = (self.status, Json(body)).into_response();
         if let Some(address) = address {
@@ -199,19 +188,11 @@ impl IntoResponse for ApiError {
 pub(super) async fn no_such_page() -> ApiError {
     let message = "unknown path; expected /kv, /compare-and-set, /increment, /append, \
                    /transaction, /statement, /lock, /resource, /siblings, /add, /members, \
-                   /shards, /promote, /status, /metrics or /health"
-        .to_string();
-    ApiError {
-        status: StatusCode::NOT_FOUND,
-        error: "not-found".into(),
-        message,
-        definite: true,
-        leader: None,
-    }
+                   /shards, /promote, /status, /metrics or /health";
+    ApiError::definite(StatusCode::NOT_FOUND, "not-found", message)
 }
 
 pub(super) async fn no_such_method() -> ApiError {
-    let message = "this path does not support this method; help: see docs/http-api.md".to_string();
-    let status = StatusCode::METHOD_NOT_ALLOWED;
-    ApiError { status, error: "method-not-allowed".into(), message, definite: true, leader: None }
+    let message = "this path does not support this method; help: see docs/http-api.md";
+    ApiError::definite(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", message)
 }

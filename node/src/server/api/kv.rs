@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::answer::{Body, PlainBody};
 use super::consistency::ReadParameters;
 use super::error::ApiError;
-use super::{Call, IN_FLIGHT_MAX, Shared};
+use super::{HandlerCall, IN_FLIGHT_MAX, Shared};
 use crate::request::{Outcome, Request, Source, TIMEOUT_MAX};
 use crate::state::{Answer, Change, Command, IDEMPOTENCY_KEY_BYTES_MAX, Query};
 
@@ -65,9 +65,9 @@ pub(super) async fn list(
     parameters: ParsedQuery<ReadParameters>,
     headers: HeaderMap,
 ) -> ApiResult {
-    let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
+    let parameters = query_parameters(parameters)?;
     let prefix = parameters.prefix.clone().unwrap_or_default().into();
-    ask(&shared, &headers, parameters.request(Query::List { prefix })?).await
+    ask(&shared, &headers, parameters.into_request(Query::List { prefix })?).await
 }
 
 /// `PUT /kv/{key}`
@@ -125,11 +125,11 @@ pub(super) async fn read(
     query: Query,
     parameters: ParsedQuery<ReadParameters>,
 ) -> ApiResult {
-    let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
+    let parameters = query_parameters(parameters)?;
     if parameters.prefix.is_some() {
         return Err(ApiError::bad_request("prefix: only works with GET /kv"));
     }
-    ask(shared, headers, parameters.request(query)?).await
+    ask(shared, headers, parameters.into_request(query)?).await
 }
 
 /// Submits a request, and responds with its outcome.
@@ -146,12 +146,13 @@ pub(super) fn respond(
     source: Option<Source>,
     is_write: bool,
 ) -> ApiResult {
-    let body = match source {
+    let json = match source {
         Some(source) => serde_json::to_vec(&Body::new(answer, source)?),
         None => serde_json::to_vec(&PlainBody::new(answer, shared.me)?),
     };
-    let body = shared.budget.charge(body.expect("an answer is JSON"));
-    let body = body.map_err(|error| error.after_execution(is_write))?;
+
+    let charged = shared.budget.charge(json.expect("an answer is JSON"));
+    let body = charged.map_err(|error| error.after_execution(is_write))?;
     Ok(([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response())
 }
 
@@ -165,14 +166,18 @@ pub(super) async fn submit(
     let time_limit = time_limit(headers)?;
     let is_write = request.is_write();
     let _guard = InFlight::take(shared)?;
-    let (outcome, answer) = oneshot::channel();
-    if shared.calls.send(Call::Request { request, timeout: time_limit, reply: outcome }).is_err() {
+
+    let (reply, outcome) = oneshot::channel();
+    let call = HandlerCall::Request { request, timeout: time_limit, reply };
+    if shared.calls.send(call).is_err() {
         return Err(ApiError::stopping(false));
     }
-    match timeout(time_limit, answer).await {
+
+    match timeout(time_limit, outcome).await {
         Ok(Ok(Outcome::Done { answer, source })) => Ok((answer, Some(source))),
         Ok(Ok(Outcome::Answered(answer))) => Ok((answer, None)),
         Ok(Ok(Outcome::Failed(failure))) => Err(ApiError::failed(failure, &shared.advertised)),
+        // The event loop has dropped `reply`, possibly after it has started the request.
         Ok(Err(_)) => Err(ApiError::stopping(is_write)),
         Err(_) => Err(ApiError::timeout(is_write)),
     }
@@ -205,6 +210,12 @@ impl Drop for InFlight<'_> {
 pub(super) fn path_key(key: Key) -> Result<Arc<str>, ApiError> {
     let Path(key) = key.map_err(|error| ApiError::bad_request(error.body_text()))?;
     Ok(key.into())
+}
+
+pub(super) fn query_parameters<T>(parsed: ParsedQuery<T>) -> Result<T, ApiError> {
+    let Parameters(parameters) =
+        parsed.map_err(|error| ApiError::bad_request(error.body_text()))?;
+    Ok(parameters)
 }
 
 pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<Arc<str>>, ApiError> {

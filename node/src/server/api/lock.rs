@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
+use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
-use axum::extract::{Query as Parameters, State};
 use axum::http::HeaderMap;
 use serde::Deserialize;
 
 use super::Shared;
 use super::consistency::ReadParameters;
 use super::error::ApiError;
-use super::kv::{ApiResult, Key, ParsedQuery, parse, path_key, read, write};
+use super::kv::{ApiResult, Key, ParsedQuery, parse, path_key, query_parameters, read, write};
 use crate::state::{Command, LockCommand, Query, ResourceWrite, checked_ttl};
 
 const TOKEN_HEADER: &str = "fencing-token";
@@ -38,7 +38,7 @@ struct ResourceBody {
 }
 
 /// `GET /lock/{name}`
-pub(super) async fn look(
+pub(super) async fn read_lock(
     State(shared): State<Arc<Shared>>,
     name: Key,
     parameters: ParsedQuery<ReadParameters>,
@@ -83,8 +83,7 @@ pub(super) async fn release(
     headers: HeaderMap,
 ) -> ApiResult {
     let name = path_key(name)?;
-    let Parameters(Holder { holder, token }) =
-        parameters.map_err(|error| ApiError::bad_request(error.body_text()))?;
+    let Holder { holder, token } = query_parameters(parameters)?;
     let holder = holder.into();
     write(&shared, &headers, Command::Lock(LockCommand::Release { name, holder, token })).await
 }

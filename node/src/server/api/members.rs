@@ -29,13 +29,14 @@ pub(super) async fn add(
     body: Result<Bytes, BytesRejection>,
 ) -> ApiResult {
     let AddBody { node, peer } = parse(body, r#"{"node":"n4","peer":"127.0.0.1:7104"}"#)?;
-    let node = named(&node)?;
+    let node = parse_node(&node)?;
     if !shared.allow_remote && !peer.ip().is_loopback() {
         return Err(ApiError::bad_request(format!(
             "peer: expected a loopback address, because there is no encryption and no \
              authentication, got {peer}; help: start the nodes with --allow-remote"
         )));
     }
+
     let change = ConfigurationChange::Add { node, address: peer };
     ask(&shared, &headers, Request::Configure(change)).await
 }
@@ -47,10 +48,10 @@ pub(super) async fn remove(
     headers: HeaderMap,
 ) -> ApiResult {
     let Path(node) = node.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    let change = ConfigurationChange::Remove { node: named(&node)? };
+    let change = ConfigurationChange::Remove { node: parse_node(&node)? };
     ask(&shared, &headers, Request::Configure(change)).await
 }
 
-fn named(node: &str) -> Result<NodeId, ApiError> {
+fn parse_node(node: &str) -> Result<NodeId, ApiError> {
     node.parse().map_err(|error| ApiError::bad_request(format!("node: {error}")))
 }

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
+use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
-use axum::extract::{Query as Parameters, State};
 use axum::http::HeaderMap;
 use serde::Deserialize;
 
 use super::Shared;
 use super::error::ApiError;
-use super::kv::{ApiResult, Key, ParsedQuery, ask, idempotency_key, parse, path_key};
+use super::kv::{
+    ApiResult, Key, ParsedQuery, ask, idempotency_key, parse, path_key, query_parameters,
+};
 use super::operations::IncrementBody;
 use crate::request::{MergeableRequest, Request};
 
@@ -44,8 +46,9 @@ pub(super) async fn read_siblings(
     parameters: ParsedQuery<ReadParameters>,
     headers: HeaderMap,
 ) -> ApiResult {
-    let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
-    let (key, local) = (path_key(key)?, parameters.consistency == Consistency::Local);
+    let parameters = query_parameters(parameters)?;
+    let key = path_key(key)?;
+    let local = parameters.consistency == Consistency::Local;
     ask(&shared, &headers, Request::Mergeable(MergeableRequest::ReadSiblings { key, local })).await
 }
 
@@ -58,7 +61,8 @@ pub(super) async fn write_siblings(
 ) -> ApiResult {
     let key = path_key(key)?;
     let body: WriteBody = parse(body, r#"{"value":"7","context":null}"#)?;
-    let (value, context) = (body.value.into(), body.context.unwrap_or_default().into());
+    let value = body.value.into();
+    let context = body.context.unwrap_or_default().into();
     write(&shared, &headers, MergeableRequest::WriteSiblings { key, value, context }).await
 }
 

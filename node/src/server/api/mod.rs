@@ -44,7 +44,7 @@ const BODY_BYTES_MAX: usize = crate::state::TRANSACTION_BYTES_MAX;
 
 /// A call from an HTTP handler to the event loop.
 #[derive(Debug)]
-pub(crate) enum Call {
+pub(crate) enum HandlerCall {
     Request { request: Request, timeout: Duration, reply: oneshot::Sender<Outcome> },
     Status(oneshot::Sender<Status>),
 }
@@ -60,7 +60,7 @@ pub(crate) struct Shared {
     pub(crate) clock: Clock,
     pub(crate) links: LinkStates,
     pub(crate) advertised: Arc<AdvertisedAddresses>,
-    pub(crate) calls: mpsc::UnboundedSender<Call>,
+    pub(crate) calls: mpsc::UnboundedSender<HandlerCall>,
     pub(crate) flushes: AtomicU64,
     pub(crate) in_flight: AtomicUsize,
     pub(crate) budget: server::Budget,
@@ -78,6 +78,7 @@ pub(crate) async fn serve(
 fn router(shared: Arc<Shared>) -> Router {
     let single_leader = shared.model.single_leader();
     let redirects = single_leader.is_some_and(|settings| settings.routing == Routing::Redirect);
+
     let router = Router::new()
         .route("/kv", get(kv::list))
         .route("/kv/{*key}", get(kv::get).put(kv::put).delete(kv::delete))
@@ -90,7 +91,7 @@ fn router(shared: Arc<Shared>) -> Router {
         .route("/transaction", post(operations::transaction))
         .route(
             "/lock/{*name}",
-            get(lock::look).post(lock::acquire).put(lock::renew).delete(lock::release),
+            get(lock::read_lock).post(lock::acquire).put(lock::renew).delete(lock::release),
         )
         .route("/resource/{*name}", get(lock::read_resource).put(lock::write_resource))
         .route("/watch", get(watch::watch))
@@ -106,5 +107,6 @@ fn router(shared: Arc<Shared>) -> Router {
         .method_not_allowed_fallback(error::no_such_method)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(shared);
+
     if redirects { router.layer(from_fn(redirect::point_to_leader)) } else { router }
 }

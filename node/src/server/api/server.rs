@@ -64,16 +64,22 @@ impl Budget {
 
     /// Charges a response until its last byte is sent or its connection is closed.
     pub(super) fn charge(&self, body: Vec<u8>) -> Result<Bytes, ApiError> {
-        struct PermittedBody(Vec<u8>, #[expect(dead_code, reason = "held")] OwnedSemaphorePermit);
-        impl AsRef<[u8]> for PermittedBody {
-            fn as_ref(&self) -> &[u8] {
-                &self.0
-            }
-        }
         Ok(match self.reserve(body.len())? {
-            Some(permit) => Bytes::from_owner(PermittedBody(body, permit)),
+            Some(permit) => Bytes::from_owner(ChargedBody { bytes: body, _permit: permit }),
             None => body.into(),
         })
+    }
+}
+
+/// A response body that returns its share of the budget when it is dropped.
+struct ChargedBody {
+    bytes: Vec<u8>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for ChargedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 
@@ -90,9 +96,12 @@ pub(super) async fn serve(listener: TcpListener, router: Router, budget: Budget)
                 continue;
             }
         };
+
         // This fails only on a closed connection, which the first read reports.
         let _ = stream.set_nodelay(true);
-        let (router, budget) = (TowerToHyperService::new(router.clone()), budget.clone());
+
+        let router = TowerToHyperService::new(router.clone());
+        let budget = budget.clone();
         tokio::spawn(async move {
             let service = service_fn(|request| respond(&router, &budget, request));
             let mut builder = http1::Builder::new();
@@ -104,13 +113,17 @@ pub(super) async fn serve(listener: TcpListener, router: Router, budget: Budget)
     }
 }
 
+/// Reserves the size of a request's body, and passes the request to its handler.
 async fn respond(
     router: &TowerToHyperService<Router>,
     budget: &Budget,
     request: Request<Incoming>,
 ) -> Result<Response, Infallible> {
     let declared = request.body().size_hint().upper().and_then(|bytes| bytes.try_into().ok());
-    match budget.reserve(declared.unwrap_or(usize::MAX).min(BODY_BYTES_MAX)) {
+    // A body of unknown length counts as the largest one that is accepted.
+    let body_bytes = declared.unwrap_or(usize::MAX).min(BODY_BYTES_MAX);
+
+    match budget.reserve(body_bytes) {
         Ok(None) => router.call(request).await,
         // A client that never finishes its body must not keep its reservation for ever.
         Ok(Some(_reserved)) => timeout(2 * TIMEOUT_MAX, router.call(request))

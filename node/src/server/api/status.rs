@@ -1,7 +1,7 @@
 //! `GET /status`, `GET /members` and `GET /metrics`: the node's own view, without asking others.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError};
 
 use axum::Json;
 use axum::extract::State;
@@ -11,20 +11,20 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::error::ApiError;
-use super::{Call, Shared};
+use super::{HandlerCall, Shared};
 use crate::replica::{Metric, Status};
 use crate::transport::LinkState;
 use crate::types::WallTime;
 
-async fn of_replica(shared: &Shared) -> Result<Status, ApiError> {
+async fn replica_status(shared: &Shared) -> Result<Status, ApiError> {
     let (reply, status) = oneshot::channel();
     // If this fails, `reply` is dropped.
-    let _ = shared.calls.send(Call::Status(reply));
+    let _ = shared.calls.send(HandlerCall::Status(reply));
     status.await.map_err(|_| ApiError::stopping(false))
 }
 
 pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Result<Json<Value>, ApiError> {
-    let mut status = of_replica(&shared).await?.fields;
+    let mut status = replica_status(&shared).await?.fields;
     status["node"] = shared.me.to_string().into();
     status["version"] = env!("CARGO_PKG_VERSION").into();
     status["cluster"] = json!(shared.cluster);
@@ -37,7 +37,7 @@ pub(super) async fn status(State(shared): State<Arc<Shared>>) -> Result<Json<Val
 }
 
 pub(super) async fn members(State(shared): State<Arc<Shared>>) -> Result<Json<Value>, ApiError> {
-    Ok(Json(of_replica(&shared).await?.members))
+    Ok(Json(replica_status(&shared).await?.members))
 }
 
 /// The Prometheus text format, version 0.0.4.
@@ -45,7 +45,7 @@ pub(super) async fn metrics(
     State(shared): State<Arc<Shared>>,
 ) -> Result<impl IntoResponse, ApiError> {
     let mut text = String::new();
-    let metrics = of_replica(&shared).await?.metrics;
+    let metrics = replica_status(&shared).await?.metrics;
     for Metric { name, help, samples } in metrics.into_iter().chain(server_metrics(&shared)) {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         text += &format!("# HELP splitbrain_{name} {help}\n# TYPE splitbrain_{name} {kind}\n");
@@ -57,11 +57,13 @@ pub(super) async fn metrics(
 }
 
 fn server_metrics(shared: &Shared) -> [Metric; 6] {
-    let links = shared.links.lock().unwrap_or_else(PoisonError::into_inner);
+    let links = shared.links.lock();
     let per_link = |name, help, read: fn(&LinkState) -> u64| {
         Metric::per_peer(name, help, links.iter().map(|(peer, link)| (*peer, read(link))))
     };
-    let (flushes, in_flight) = (shared.flushes.load(Relaxed), shared.in_flight.load(Relaxed));
+    let flushes = shared.flushes.load(Relaxed);
+    let in_flight = shared.in_flight.load(Relaxed);
+
     [
         Metric::single("log_flushes_total", "batches the log has synced to disk", flushes),
         Metric::single("requests_in_flight", "client requests in progress", in_flight),

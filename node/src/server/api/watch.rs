@@ -6,14 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Query as Parameters, State};
+use axum::extract::State;
 use axum::http::HeaderMap;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use super::Shared;
-use super::error::ApiError;
-use super::kv::{ApiResult, InFlight, ParsedQuery, respond, submit};
+use super::kv::{ApiResult, InFlight, ParsedQuery, query_parameters, respond, submit};
 use crate::request::{Request, TIMEOUT_MAX};
 use crate::settings::Bug;
 use crate::state::{Answer, Query};
@@ -47,24 +46,27 @@ pub(super) async fn watch(
     parameters: ParsedQuery<WatchParameters>,
     headers: HeaderMap,
 ) -> ApiResult {
-    let Parameters(parameters) = parameters.map_err(|e| ApiError::bad_request(e.body_text()))?;
-    let WatchParameters { prefix, from, wait_ms, consistency } = parameters;
+    let WatchParameters { prefix, from, wait_ms, consistency } = query_parameters(parameters)?;
     // No change has revision 0.
     let from = from.max(1);
     let query = Query::Changes { prefix: prefix.into(), from };
     let deadline = Instant::now() + Duration::from_millis(wait_ms).min(TIMEOUT_MAX);
+
     loop {
         let request = match consistency {
             Consistency::Local => Request::ReadLocal(query.clone()),
             Consistency::Linearizable => Request::Read(query.clone()),
         };
         let (answer, source) = submit(&shared, &headers, request).await?;
+
         let answer = match answer {
+            // The node no longer has all changes from this revision on.
             Answer::Changes { oldest, .. }
                 if from < oldest && !shared.model.bugs().has(Bug::WatchIgnoresCompaction) =>
             {
                 Answer::Compacted { oldest }
             }
+            // Nothing has changed yet, and the client still waits.
             Answer::Changes { events, .. } if events.is_empty() && Instant::now() < deadline => {
                 let _waiting = InFlight::take(&shared)?;
                 sleep(PAUSE).await;

@@ -6,6 +6,7 @@ mod switch;
 
 use std::time::Duration;
 
+use super::rule::{DAY, Rule};
 use super::{Bugs, ConfigError, Fsync};
 
 pub use predict::Cause;
@@ -116,52 +117,52 @@ pub enum ReadRepair {
 impl EventualSettings {
     /// Returns [`ConfigError::Invalid`] for the first rule that the values break.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
+        match self.rules().into_iter().find(|rule| rule.is_broken) {
+            Some(rule) => Err(rule.refusal(&self.values())),
+            None => Ok(()),
+        }
+    }
+
+    fn rules(&self) -> [Rule; 5] {
         let quorums = match self.leaders {
             Leaders::Many(_) => None,
             Leaders::None(quorums) => Some(quorums),
         };
-        let day = Duration::from_secs(24 * 3600);
-        let rules: [(bool, &[&str], _, _); 5] = [
-            (
-                quorums.is_some() && self.conflicts == Conflicts::Arrival,
-                &["conflicts"],
-                "a read compares the answers of several replicas, which have no common order of \
-                 arrival",
-                "set conflicts=last-writer-wins or siblings, or leaders=many",
-            ),
-            (
-                quorums.is_some_and(|Leaderless { n, r, w, .. }| r.min(w) == 0 || r.max(w) > n),
-                &["n", "r", "w"],
-                "a request waits for at least one replica, and for at most all of them",
-                "set r and w between 1 and n",
-            ),
-            (
-                self.heartbeat.is_zero() || self.failure_timeout / 2 < self.heartbeat,
-                &["heartbeat", "failure-timeout"],
-                "a healthy node must be heard at least twice within the failure timeout",
-                "set heartbeat above 0ms, and failure-timeout to several times the heartbeat",
-            ),
-            (
-                self.failure_timeout.max(self.feed_interval) > day,
-                &["failure-timeout", "feed-interval"],
-                "the longest supported time is 24 hours",
-                "set both below 24 hours",
-            ),
-            (
-                self.snapshot_entries == 0,
-                &["snapshot-entries"],
-                "the node would save a snapshot all the time",
-                "set snapshot-entries above 0",
-            ),
-        ];
-        let Some((_, switches, why, help)) = rules.into_iter().find(|(broken, ..)| *broken) else {
-            return Ok(());
-        };
-        let values = self.values();
-        let shown =
-            switches.iter().filter_map(|switch| values.iter().find(|(name, _)| name == switch));
-        let shown: Vec<String> = shown.map(|(name, value)| format!("{name}={value}")).collect();
-        Err(ConfigError::Invalid { what: shown.join(", "), why, help })
+
+        [
+            Rule {
+                is_broken: quorums.is_some() && self.conflicts == Conflicts::Arrival,
+                switches: &["conflicts"],
+                why: "a read compares the answers of several replicas, which have no common order \
+                      of arrival",
+                help: "set conflicts=last-writer-wins or siblings, or leaders=many",
+            },
+            Rule {
+                is_broken: quorums
+                    .is_some_and(|Leaderless { n, r, w, .. }| r.min(w) == 0 || r.max(w) > n),
+                switches: &["n", "r", "w"],
+                why: "a request waits for at least one replica, and for at most all of them",
+                help: "set r and w between 1 and n",
+            },
+            Rule {
+                is_broken: self.heartbeat.is_zero() || self.failure_timeout / 2 < self.heartbeat,
+                switches: &["heartbeat", "failure-timeout"],
+                why: "a healthy node must be heard at least twice within the failure timeout",
+                help: "set heartbeat above 0ms, and failure-timeout to several times the heartbeat",
+            },
+            Rule {
+                is_broken: self.failure_timeout.max(self.feed_interval) > DAY,
+                switches: &["failure-timeout", "feed-interval"],
+                why: "the longest supported time is 24 hours",
+                help: "set both below 24 hours",
+            },
+            Rule {
+                is_broken: self.snapshot_entries == 0,
+                switches: &["snapshot-entries"],
+                why: "the node would save a snapshot all the time",
+                help: "set snapshot-entries above 0",
+            },
+        ]
     }
 
     pub(super) fn check_cluster(&self, nodes: usize) -> Result<(), ConfigError> {

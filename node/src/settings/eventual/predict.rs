@@ -21,12 +21,14 @@ pub enum Cause {
     LostDisk,
 }
 
+/// The predictions so far, each with the fault that it needs.
 #[derive(Default)]
-struct Found(Vec<(Cause, Prediction)>);
+struct Predictions(Vec<(Cause, Prediction)>);
 
-impl Found {
-    fn may(&mut self, anomaly: Anomaly, cause: Cause, switches: &[&'static str], why: &str) {
-        let (switches, without_faults) = (switches.to_vec(), cause == Cause::Concurrency);
+impl Predictions {
+    fn add(&mut self, anomaly: Anomaly, cause: Cause, switches: &[&'static str], why: &str) {
+        let switches = switches.to_vec();
+        let without_faults = cause == Cause::Concurrency;
         self.0.push((cause, Prediction { anomaly, switches, why: why.into(), without_faults }));
     }
 }
@@ -34,16 +36,22 @@ impl Found {
 impl EventualSettings {
     /// The anomalies that a cluster of this size may show, compared with a linearizable store.
     pub fn predict(&self, nodes: u16) -> Vec<(Cause, Prediction)> {
-        let mut found = Found::default();
-        self.predict_conflicts(nodes, &mut found);
+        let mut found = Predictions::default();
+        self.predict_conflicts(&mut found);
+        self.predict_clocks(nodes, &mut found);
         match self.leaders {
             Leaders::Many(own) => self.predict_leaders(own, &mut found),
-            Leaders::None(own) => self.predict_quorums(own, nodes, &mut found),
+            Leaders::None(own) => {
+                own.predict_stale_reads(nodes, &mut found);
+                self.predict_read_order(own, nodes, &mut found);
+                own.predict_lost_copies(nodes, &mut found);
+            }
         }
+
         if let Some(grace) = self.tombstone_grace {
             // In a ring, a delete passes through every node.
             let usual_lag = self.feed_interval * nodes.into() + self.failure_timeout;
-            found.may(
+            found.add(
                 Anomaly::Resurrected,
                 if grace > usual_lag { Cause::Outage } else { Cause::Concurrency },
                 &["tombstone-grace"],
@@ -51,8 +59,9 @@ impl EventualSettings {
                  back to the others",
             );
         }
+
         if self.fsync != Fsync::Always {
-            found.may(
+            found.add(
                 Anomaly::LostWrite,
                 Cause::Outage,
                 &["fsync"],
@@ -60,40 +69,50 @@ impl EventualSettings {
                  alone loses nothing",
             );
         }
+
         found.0
     }
 
-    fn predict_conflicts(&self, nodes: u16, found: &mut Found) {
+    /// Anomalies of concurrent writes to one key.
+    fn predict_conflicts(&self, found: &mut Predictions) {
         if self.conflicts != Conflicts::Siblings {
-            found.may(
+            found.add(
                 Anomaly::LostUpdate,
                 Cause::Concurrency,
                 &["conflicts"],
                 "of two writes that did not see each other, one is discarded",
             );
         }
+
         if self.counters == Counters::Register {
-            found.may(
+            found.add(
                 Anomaly::LostUpdate,
                 Cause::Concurrency,
                 &["counters"],
                 "two nodes add to the same total, and only one of their sums remains",
             );
         }
+
         if self.conflicts == Conflicts::Arrival {
-            found.may(
+            found.add(
                 Anomaly::Divergence,
                 Cause::Concurrency,
                 &["conflicts"],
                 "two leaders write the same key, and each then applies the write of the other",
             );
         }
+    }
+
+    /// Writes that are lost because a timestamp decides between them.
+    fn predict_clocks(&self, nodes: u16, found: &mut Predictions) {
+        // A write that first reads from a strict quorum takes a timestamp above all earlier ones.
         let reads_first = match self.leaders {
             Leaders::Many(_) => false,
             Leaders::None(own) => {
                 own.read_before_write && own.r + own.w > own.n && !own.has_fallbacks(nodes)
             }
         };
+
         if self.conflicts == Conflicts::LastWriterWins && !reads_first {
             let why = match self.timestamps {
                 Timestamps::Wall => {
@@ -105,37 +124,15 @@ impl EventualSettings {
                      not heard of that clock yet"
                 }
             };
-            found.may(Anomaly::LostWrite, Cause::Clock, &["conflicts", "timestamps"], why);
+            found.add(Anomaly::LostWrite, Cause::Clock, &["conflicts", "timestamps"], why);
         }
     }
 
-    fn predict_quorums(&self, own: Leaderless, nodes: u16, found: &mut Found) {
-        let Leaderless { n, r, w, .. } = own;
-        let has_fallbacks = own.has_fallbacks(nodes);
-        if r + w <= n {
-            let why = format!("a read from {r} of {n} replicas can miss a write that is on {w}");
-            found.may(Anomaly::StaleRead, Cause::Concurrency, &["n", "r", "w"], &why);
-        } else if r + w == n + 1 {
-            found.may(
-                Anomaly::StaleRead,
-                Cause::LostDisk,
-                &["n", "r", "w"],
-                "a read and a write can share only one replica; if it has lost its disk, it \
-                 answers without the write",
-            );
-        }
-        if has_fallbacks {
-            found.may(
-                Anomaly::StaleRead,
-                Cause::Outage,
-                &["sloppy-quorum"],
-                "a read and a write can reach different nodes, because others stand in for \
-                 replicas that are down",
-            );
-        }
+    /// Reads of `leaders=none` that follow no single order of the writes.
+    fn predict_read_order(&self, own: Leaderless, nodes: u16, found: &mut Predictions) {
         if self.conflicts == Conflicts::Siblings {
             self.predict_plain_writes(own, nodes, found);
-            found.may(
+            found.add(
                 Anomaly::NonLinearizable,
                 Cause::Concurrency,
                 &["conflicts"],
@@ -143,7 +140,7 @@ impl EventualSettings {
                  the writes",
             );
         } else if own.read_repair != ReadRepair::Blocking {
-            found.may(
+            found.add(
                 Anomaly::NonLinearizable,
                 Cause::Concurrency,
                 &["read-repair"],
@@ -151,35 +148,10 @@ impl EventualSettings {
                  read the old one",
             );
         }
-        if w == 1 {
-            found.may(
-                Anomaly::LostWrite,
-                Cause::LostDisk,
-                &["w"],
-                "an acknowledged write can be on one disk only, and is lost with it",
-            );
-        }
-        if has_fallbacks && !own.hinted_handoff {
-            found.may(
-                Anomaly::LostWrite,
-                Cause::Outage,
-                &["sloppy-quorum", "hinted-handoff"],
-                "a node that stands in for a replica acknowledges a write and never delivers it",
-            );
-        }
-        if !own.anti_entropy && n > 1 {
-            found.may(
-                Anomaly::Divergence,
-                Cause::Outage,
-                &["anti-entropy"],
-                "a replica that missed a write stays behind, unless a hint or a read repairs it; \
-                 the coordinator can crash before it stores a hint",
-            );
-        }
     }
 
     /// A write without a context replaces the siblings that its own read finds.
-    fn predict_plain_writes(&self, own: Leaderless, nodes: u16, found: &mut Found) {
+    fn predict_plain_writes(&self, own: Leaderless, nodes: u16, found: &mut Predictions) {
         let cause = if own.read_repair != ReadRepair::Blocking || own.r + own.w <= own.n {
             Cause::Concurrency
         } else if own.has_fallbacks(nodes) {
@@ -189,15 +161,17 @@ impl EventualSettings {
         } else {
             return;
         };
-        found.may(
+
+        found.add(
             Anomaly::Resurrected,
             cause,
             &["conflicts", "read-repair"],
             "a delete removes only the siblings that r replicas return; a value that an earlier \
              read found on another replica stays",
         );
+
         if self.timestamps == Timestamps::Wall && cause != Cause::LostDisk {
-            found.may(
+            found.add(
                 Anomaly::LostWrite,
                 Cause::Clock,
                 &["conflicts", "timestamps"],
@@ -207,31 +181,93 @@ impl EventualSettings {
         }
     }
 
-    fn predict_leaders(&self, own: MultiLeader, found: &mut Found) {
-        found.may(
+    fn predict_leaders(&self, own: MultiLeader, found: &mut Predictions) {
+        found.add(
             Anomaly::StaleRead,
             Cause::Concurrency,
             &["leaders"],
             "a leader answers from its own data, which lacks the latest writes of the others",
         );
-        found.may(
+
+        found.add(
             Anomaly::LostWrite,
             Cause::LostDisk,
             &["leaders"],
             "a leader acknowledges a write alone; if it loses its disk before it has sent the \
              write, no node has it",
         );
-        let forgets = "a leader that has lost data generates its numbers again";
-        let (cause, why) = match (own.auto_increment_offset, self.fsync) {
-            (false, _) => (Cause::Concurrency, "two leaders generate the same next number"),
-            (true, Fsync::Always) => (Cause::LostDisk, forgets),
-            (true, _) => (Cause::Outage, forgets),
+
+        let (cause, why) = if own.auto_increment_offset {
+            let data_loss =
+                if self.fsync == Fsync::Always { Cause::LostDisk } else { Cause::Outage };
+            (data_loss, "a leader that has lost data generates its numbers again")
+        } else {
+            (Cause::Concurrency, "two leaders generate the same next number")
         };
-        found.may(Anomaly::Duplicate, cause, &["auto-increment-offset"], why);
+        found.add(Anomaly::Duplicate, cause, &["auto-increment-offset"], why);
     }
 }
 
 impl Leaderless {
+    /// Reads whose quorum does not overlap that of an acknowledged write.
+    fn predict_stale_reads(self, nodes: u16, found: &mut Predictions) {
+        let Leaderless { n, r, w, .. } = self;
+        if r + w <= n {
+            let why = format!("a read from {r} of {n} replicas can miss a write that is on {w}");
+            found.add(Anomaly::StaleRead, Cause::Concurrency, &["n", "r", "w"], &why);
+        } else if r + w == n + 1 {
+            found.add(
+                Anomaly::StaleRead,
+                Cause::LostDisk,
+                &["n", "r", "w"],
+                "a read and a write can share only one replica; if it has lost its disk, it \
+                 answers without the write",
+            );
+        }
+
+        if self.has_fallbacks(nodes) {
+            found.add(
+                Anomaly::StaleRead,
+                Cause::Outage,
+                &["sloppy-quorum"],
+                "a read and a write can reach different nodes, because others stand in for \
+                 replicas that are down",
+            );
+        }
+    }
+
+    /// Writes that are lost, or that never reach some of their replicas.
+    fn predict_lost_copies(self, nodes: u16, found: &mut Predictions) {
+        if self.w == 1 {
+            found.add(
+                Anomaly::LostWrite,
+                Cause::LostDisk,
+                &["w"],
+                "an acknowledged write can be on one disk only, and is lost with it",
+            );
+        }
+
+        if self.has_fallbacks(nodes) && !self.hinted_handoff {
+            found.add(
+                Anomaly::LostWrite,
+                Cause::Outage,
+                &["sloppy-quorum", "hinted-handoff"],
+                "a node that stands in for a replica acknowledges a write and never delivers it",
+            );
+        }
+
+        if !self.anti_entropy && self.n > 1 {
+            found.add(
+                Anomaly::Divergence,
+                Cause::Outage,
+                &["anti-entropy"],
+                "a replica that missed a write stays behind, unless a hint or a read repairs it; \
+                 the coordinator can crash before it stores a hint",
+            );
+        }
+    }
+
+    /// Whether other nodes can stand in for replicas that are down.
     fn has_fallbacks(self, nodes: u16) -> bool {
         self.sloppy_quorum && nodes > self.n
     }

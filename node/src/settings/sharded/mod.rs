@@ -7,6 +7,7 @@ mod switch;
 
 use std::time::Duration;
 
+use super::rule::{DAY, Rule};
 use super::{ConfigError, Election, Routing, Settings};
 pub use crate::state::Partitioning;
 use crate::state::{GroupId, KEY_BYTES_MAX, Shard, ShardMap};
@@ -45,7 +46,7 @@ pub struct ShardedSettings {
 
 impl ShardedSettings {
     /// Four groups with these settings, and every protection of the shards on.
-    pub(super) fn of(groups: Settings) -> Self {
+    pub(super) fn new(groups: Settings) -> Self {
         ShardedSettings {
             groups,
             shards: 4,
@@ -105,15 +106,23 @@ impl ShardedSettings {
         if !self.splits.is_empty() {
             return ShardMap::new(&self.splits, self.shards);
         }
+
+        let splits: Vec<String> = (1..self.shards).map(|part| self.even_split(part)).collect();
+        ShardMap::new(&splits, self.shards)
+    }
+
+    /// Where the range with this number, counted from 0, starts with `splits=even`.
+    fn even_split(&self, part: u8) -> String {
+        let part = u32::from(part);
         let shards = u32::from(self.shards);
-        let split = |part: u32| match self.partitioning {
+        match self.partitioning {
             Partitioning::Hash => format!("{:04x}", part * 0x1_0000 / shards),
             Partitioning::Range => {
+                // The two-letter keys from `aa` to `zz` are divided evenly.
                 let pair = part * 26 * 26 / shards;
                 [pair / 26, pair % 26].map(|at| char::from(b'a' + at as u8)).iter().collect()
             }
-        };
-        ShardMap::new(&(1..shards).map(split).collect::<Vec<_>>(), self.shards)
+        }
     }
 
     /// The state of a group before its first entry.
@@ -124,50 +133,59 @@ impl ShardedSettings {
     /// Returns [`ConfigError::Invalid`] for the first rule that the values break.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.groups.check()?;
+
+        match self.rules().into_iter().find(|rule| rule.is_broken) {
+            Some(rule) => Err(rule.refusal(&self.values())),
+            None => Ok(()),
+        }
+    }
+
+    fn rules(&self) -> [Rule; 5] {
+        [
+            Rule {
+                is_broken: self.commit_delay >= self.in_doubt_timeout.unwrap_or(DAY),
+                switches: &["commit-delay", "in-doubt-timeout"],
+                why: "every transaction would be in doubt",
+                help: "set commit-delay to a fraction of in-doubt-timeout",
+            },
+            Rule {
+                is_broken: !self.has_valid_splits(),
+                switches: &["partitioning", "splits"],
+                why: "split points must ascend; they are keys, or with partitioning=hash slots \
+                      from 0000 to ffff",
+                help: "sort them, or set splits=even",
+            },
+            Rule {
+                is_broken: self
+                    .in_doubt_timeout
+                    .is_some_and(|timeout| timeout.is_zero() || timeout > DAY),
+                switches: &["in-doubt-timeout"],
+                why: "a transaction needs some time to commit, and the longest supported time is \
+                      24 hours",
+                help: "set it to several times the latency of a write, or to never",
+            },
+            Rule {
+                is_broken: self.groups.routing == Routing::Redirect,
+                switches: &["shards", "routing"],
+                why: "a node must be able to reach the leader of every group, to coordinate \
+                      transactions and moves",
+                help: "set routing=forward",
+            },
+            Rule {
+                is_broken: self.groups.election == Election::Lease,
+                switches: &["shards", "election"],
+                why: "a cluster has only one lock in the lock service, and each group would need \
+                      its own",
+                help: "set election=raft",
+            },
+        ]
+    }
+
+    /// Whether the split points are bounds of ranges, and ascend strictly.
+    fn has_valid_splits(&self) -> bool {
         let is_split = |split: &String| {
             (1..=KEY_BYTES_MAX).contains(&split.len()) && self.partitioning.is_bound(split)
         };
-        let day = Duration::from_secs(24 * 3600);
-        let rules: [(bool, &[&str], _, _); 5] = [
-            (
-                self.commit_delay >= self.in_doubt_timeout.unwrap_or(day),
-                &["commit-delay", "in-doubt-timeout"],
-                "every transaction would be in doubt",
-                "set commit-delay to a fraction of in-doubt-timeout",
-            ),
-            (
-                !self.splits.iter().all(is_split) || !self.splits.is_sorted_by(|a, b| a < b),
-                &["partitioning", "splits"],
-                "split points must ascend; they are keys, or with partitioning=hash slots from \
-                 0000 to ffff",
-                "sort them, or set splits=even",
-            ),
-            (
-                self.in_doubt_timeout.is_some_and(|timeout| timeout.is_zero() || timeout > day),
-                &["in-doubt-timeout"],
-                "a transaction needs some time to commit, and the longest supported time is 24 \
-                 hours",
-                "set it to several times the latency of a write, or to never",
-            ),
-            (
-                self.groups.routing == Routing::Redirect,
-                &["shards", "routing"],
-                "a node must be able to reach the leader of every group, to coordinate \
-                 transactions and moves",
-                "set routing=forward",
-            ),
-            (
-                self.groups.election == Election::Lease,
-                &["shards", "election"],
-                "a cluster has only one lock in the lock service, and each group would need its own",
-                "set election=raft",
-            ),
-        ];
-        let Some((_, switches, why, help)) = rules.into_iter().find(|(broken, ..)| *broken) else {
-            return Ok(());
-        };
-        let shown = self.values().into_iter().filter(|(name, _)| switches.contains(name));
-        let shown: Vec<String> = shown.map(|(name, value)| format!("{name}={value}")).collect();
-        Err(ConfigError::Invalid { what: shown.join(", "), why, help })
+        self.splits.iter().all(is_split) && self.splits.is_sorted_by(|a, b| a < b)
     }
 }

@@ -9,47 +9,79 @@ impl ShardedSettings {
     pub fn predict(&self, nodes: u16) -> Vec<Prediction> {
         let mut found = predict(&self.groups, self.group_size(nodes));
         // Idempotency keys are refused.
-        found.retain(|one| one.anomaly != Anomaly::Duplicate);
+        found.retain(|prediction| prediction.anomaly != Anomaly::Duplicate);
         if self.shards == 1 {
             return found;
         }
-        let loses_entries = found.iter().find(|one| one.anomaly == Anomaly::LostWrite);
-        let loses_entries = loses_entries.map(|one| one.switches.clone());
-        let mut may = |anomaly, switches: &[&'static str], without_faults, why: &str| {
-            let (switches, why) = (switches.to_vec(), why.to_string());
-            found.push(Prediction { anomaly, switches, why, without_faults });
-        };
-        if !self.checks_ownership {
-            let why = "after a move, a router with an old map sends writes to the previous owner, \
-                       where no later read looks for them";
-            may(Anomaly::LostWrite, &["ownership-check"], false, why);
-        }
-        if !self.freezes_first {
-            let why = "the source of a move acknowledges writes to keys that it has already copied, \
-                       and then deletes them";
-            may(Anomaly::LostWrite, &["move-order"], false, why);
-        }
-        if !self.locks_reads && !self.cross_shard_transactions {
-            let why = "a list reads each shard at another moment, so it can hold a write and lack \
-                       an earlier one";
-            may(Anomaly::NonLinearizable, &["cross-shard-reads"], true, why);
-        }
-        if !self.cross_shard_transactions {
-            return found;
-        }
-        if !self.locks_reads {
-            let why = "a read sees one shard before a transaction and another shard after it";
-            may(Anomaly::WrongTotal, &["cross-shard-reads"], true, why);
-        }
-        if !self.replicates_decision && self.in_doubt_timeout.is_some() {
-            let why = "the coordinator fails after it has committed one participant; the others \
-                       find no decision and abort";
-            may(Anomaly::WrongTotal, &["commit-decision", "in-doubt-timeout"], false, why);
-        }
-        if let Some(switches) = loses_entries {
-            let why = "one group loses its part of a transaction, and the others keep theirs";
-            may(Anomaly::WrongTotal, &switches, false, why);
+
+        // The switches that let a single group lose writes, if there are any.
+        let lost_write = found.iter().find(|prediction| prediction.anomaly == Anomaly::LostWrite);
+        let loses_entries = lost_write.map(|prediction| prediction.switches.clone());
+
+        self.predict_moves(&mut found);
+        if self.cross_shard_transactions {
+            self.predict_transactions(loses_entries.as_deref(), &mut found);
+        } else if !self.locks_reads {
+            found.push(Prediction::without_faults(
+                Anomaly::NonLinearizable,
+                &["cross-shard-reads"],
+                "a list reads each shard at another moment, so it can hold a write and lack an \
+                 earlier one",
+            ));
         }
         found
+    }
+
+    fn predict_moves(&self, found: &mut Vec<Prediction>) {
+        if !self.checks_ownership {
+            found.push(Prediction::with_faults(
+                Anomaly::LostWrite,
+                &["ownership-check"],
+                "after a move, a router with an old map sends writes to the previous owner, where \
+                 no later read looks for them",
+            ));
+        }
+
+        if !self.freezes_first {
+            found.push(Prediction::with_faults(
+                Anomaly::LostWrite,
+                &["move-order"],
+                "the source of a move acknowledges writes to keys that it has already copied, and \
+                 then deletes them",
+            ));
+        }
+    }
+
+    /// Anomalies of transactions across shards. `loses_entries` are the switches that let a single
+    /// group lose writes.
+    fn predict_transactions(
+        &self,
+        loses_entries: Option<&[&'static str]>,
+        found: &mut Vec<Prediction>,
+    ) {
+        if !self.locks_reads {
+            found.push(Prediction::without_faults(
+                Anomaly::WrongTotal,
+                &["cross-shard-reads"],
+                "a read sees one shard before a transaction and another shard after it",
+            ));
+        }
+
+        if !self.replicates_decision && self.in_doubt_timeout.is_some() {
+            found.push(Prediction::with_faults(
+                Anomaly::WrongTotal,
+                &["commit-decision", "in-doubt-timeout"],
+                "the coordinator fails after it has committed one participant; the others find no \
+                 decision and abort",
+            ));
+        }
+
+        if let Some(switches) = loses_entries {
+            found.push(Prediction::with_faults(
+                Anomaly::WrongTotal,
+                switches,
+                "one group loses its part of a transaction, and the others keep theirs",
+            ));
+        }
     }
 }

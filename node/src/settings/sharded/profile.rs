@@ -9,7 +9,7 @@ pub(in crate::settings) const PROFILES: [Profile<ShardedSettings>; 3] = [
         name: "sharded",
         meaning: "four Raft groups that divide the hash slots, with all protections on: \
                   transactions across shards are strictly serializable, also while ranges move",
-        row: || ShardedSettings::of(raft()),
+        row: || ShardedSettings::new(raft()),
     },
     Profile {
         name: "redis-cluster",
@@ -38,7 +38,7 @@ fn redis_cluster() -> ShardedSettings {
         shards: 3,
         cross_shard_transactions: false,
         locks_reads: false,
-        ..ShardedSettings::of(groups)
+        ..ShardedSettings::new(groups)
     }
 }
 
@@ -47,6 +47,6 @@ fn leased_ranges() -> ShardedSettings {
     ShardedSettings {
         partitioning: Partitioning::Range,
         splits: ["a4", "l2", "r2"].map(String::from).into(),
-        ..ShardedSettings::of(Settings { reads: Reads::Lease, ..raft() })
+        ..ShardedSettings::new(Settings { reads: Reads::Lease, ..raft() })
     }
 }

@@ -51,8 +51,10 @@ pub(in crate::settings) static SHARDED: &[Switch<ShardedSettings>] = &[
             splits => splits.join(","),
         },
         write: |settings, text| {
-            let splits = text.split(',').filter(|_| text != "even");
-            settings.splits = splits.map(String::from).collect();
+            settings.splits = match text {
+                "even" => Vec::new(),
+                splits => splits.split(',').map(String::from).collect(),
+            };
             Some(())
         },
     },

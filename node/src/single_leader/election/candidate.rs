@@ -10,8 +10,14 @@ use crate::single_leader::context::Context;
 use crate::single_leader::hard_state::Ballot;
 use crate::types::{EntryId, LeaderId, NodeId};
 
-/// An acceptor's last entry, and the ballot and leader that it has accepted.
-pub(crate) type Promise = (EntryId, Option<(Ballot, NodeId)>);
+/// What an acceptor reports in phase 1 of Paxos.
+#[derive(Debug)]
+pub(crate) struct Promise {
+    /// Its last entry.
+    pub(crate) last: EntryId,
+    /// The highest ballot that it has accepted, and the leader of that proposal.
+    pub(crate) accepted: Option<(Ballot, NodeId)>,
+}
 
 /// A candidate counts its own vote, promise or acceptance only when that is on disk.
 #[derive(Debug)]
@@ -61,9 +67,7 @@ impl Candidate {
         }
     }
 
-    /// Returns the leader to propose. A value that may have been chosen must be proposed again.
-    /// Otherwise `completeness` selects the best log of the quorum, as in Viewstamped Replication
-    /// (Liskov and Cowling, 2012, section 4.2).
+    /// Returns the leader to propose, once a quorum has promised.
     pub(crate) fn on_promise(
         &mut self,
         cx: &Context,
@@ -79,20 +83,35 @@ impl Candidate {
         if promises.len() < cx.votes_needed() {
             return None;
         }
-        let accepted = promises.values().filter_map(|(_, accepted)| *accepted).max();
-        let best = promises.iter().max_by_key(|(node, (last, _))| (*last, **node == cx.me));
-        Some(match (accepted, best) {
-            (Some((_, leader)), _) => leader,
-            (None, Some((node, _))) if cx.settings.completeness => *node,
-            (None, _) => cx.me,
-        })
+
+        // A value that may have been chosen must be proposed again.
+        let accepted = promises.values().filter_map(|promise| promise.accepted).max();
+        if let Some((_, leader)) = accepted {
+            return Some(leader);
+        }
+
+        // Otherwise `completeness` selects the best log of the quorum, as in Viewstamped
+        // Replication (Liskov and Cowling, 2012, section 4.2). This node wins a tie.
+        let best = promises.iter().max_by_key(|(node, promise)| (promise.last, **node == cx.me));
+        match best {
+            Some((node, _)) if cx.settings.completeness => Some(*node),
+            _ => Some(cx.me),
+        }
     }
 
     /// Returns the leader once it is chosen.
-    pub(crate) fn on_accepted(&mut self, cx: &Context, from: NodeId, of: Ballot) -> Option<NodeId> {
+    pub(crate) fn on_accepted(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        accepted_ballot: Ballot,
+    ) -> Option<NodeId> {
         let Candidate::Proposing { ballot, leader, accepted } = self else { return None };
-        (*ballot == of && cx.membership.is_voter(from) && count(cx, accepted, from))
-            .then_some(*leader)
+        if *ballot != accepted_ballot || !cx.membership.is_voter(from) {
+            return None;
+        }
+        let is_chosen = count(cx, accepted, from);
+        is_chosen.then_some(*leader)
     }
 }
 

@@ -23,17 +23,36 @@ use crate::types::{Now, millis};
 #[derive(Debug, Default)]
 pub(crate) struct LeaderLock {
     next_request: u64,
-    /// The requests without a response, and when they were sent.
-    pending: BTreeMap<u64, (LockRequest, Now)>,
-    /// The token and the expiry of the lock, while it is held.
-    held: Option<(u64, Now)>,
+    /// The requests without a response, by their number.
+    pending: BTreeMap<u64, PendingLockRequest>,
+    held: Option<HeldLock>,
     renew_at: Now,
     highest_released: u64,
 }
 
+#[derive(Debug)]
+struct PendingLockRequest {
+    request: LockRequest,
+    sent: Now,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct HeldLock {
+    /// The fencing token of the grant.
+    token: u64,
+    expiry: Now,
+}
+
 impl LeaderLock {
     fn has_token(&self, token: u64) -> bool {
-        self.held.is_some_and(|(held, _)| held == token)
+        self.held.is_some_and(|held| held.token == token)
+    }
+
+    /// Responses can be reordered, so a renewal never shortens the time of the lock.
+    fn extend_until(&mut self, expiry: Now) {
+        if let Some(held) = &mut self.held {
+            held.expiry = held.expiry.max(expiry);
+        }
     }
 }
 
@@ -51,37 +70,46 @@ impl Core {
         let Core { cx, lock, .. } = self;
         let number = lock.next_request;
         lock.next_request += 1;
-        lock.pending.retain(|_, (_, sent)| *sent + cx.settings.lock_ttl >= cx.now);
-        lock.pending.insert(number, (request, cx.now));
+
+        lock.pending.retain(|_, pending| pending.sent + cx.settings.lock_ttl >= cx.now);
+        lock.pending.insert(number, PendingLockRequest { request, sent: cx.now });
+
         cx.counters.election_messages += 1;
         cx.actions.push(Action::Lock { number, request });
     }
 
     pub(crate) fn on_lock_response(&mut self, number: u64, response: LockResponse) {
-        let Some((request, sent)) = self.lock.pending.remove(&number) else { return };
-        let expiry = sent + self.cx.settings.lock_ttl;
+        let Some(pending) = self.lock.pending.remove(&number) else { return };
+        let expiry = pending.sent + self.cx.settings.lock_ttl;
+
+        match pending.request {
+            LockRequest::Acquire => self.on_acquire_response(response, expiry),
+            LockRequest::Renew { token } if self.lock.has_token(token) => {
+                self.on_renew_response(response, expiry);
+            }
+            LockRequest::Renew { .. } | LockRequest::Release { .. } => {}
+        }
+    }
+
+    fn on_acquire_response(&mut self, response: LockResponse, expiry: Now) {
         let is_waiting = matches!(self.role, Role::Candidate(Candidate::Locking));
-        match (request, response) {
-            (LockRequest::Acquire, LockResponse::Held { token }) if !self.lock.has_token(token) => {
-                if is_waiting {
-                    self.on_lock_granted(token, expiry)
-                } else {
-                    self.release_token(token)
-                }
-            }
-            (LockRequest::Acquire, LockResponse::NotHeld) if is_waiting => {
-                self.become_idle("another holds the lock");
-            }
-            (LockRequest::Renew { token }, LockResponse::Held { .. })
-                if self.lock.has_token(token) =>
-            {
-                self.lock.held = self.lock.held.max(Some((token, expiry)));
-            }
-            (LockRequest::Renew { token }, LockResponse::NotHeld) if self.lock.has_token(token) => {
+        match response {
+            LockResponse::Held { token } if self.lock.has_token(token) => {}
+            LockResponse::Held { token } if is_waiting => self.on_lock_granted(token, expiry),
+            LockResponse::Held { token } => self.release_token(token),
+            LockResponse::NotHeld if is_waiting => self.become_idle("another holds the lock"),
+            LockResponse::NotHeld | LockResponse::Unknown => {}
+        }
+    }
+
+    fn on_renew_response(&mut self, response: LockResponse, expiry: Now) {
+        match response {
+            LockResponse::Held { .. } => self.lock.extend_until(expiry),
+            LockResponse::NotHeld => {
                 self.lock.held = None;
                 self.become_idle("its lock is gone");
             }
-            _ => {}
+            LockResponse::Unknown => {}
         }
     }
 
@@ -91,7 +119,8 @@ impl Core {
             self.cx.report(Event::StaleToken { token, epoch });
             return self.release_token(token);
         }
-        self.lock.held = Some((token, expiry));
+
+        self.lock.held = Some(HeldLock { token, expiry });
         self.lock.renew_at = self.cx.now;
         if self.cx.settings.majority { self.start_vote(token) } else { self.start_own_epoch(token) }
     }
@@ -102,7 +131,7 @@ impl Core {
     }
 
     pub(crate) fn release_lock(&mut self) {
-        if let Some((token, _)) = self.lock.held.take() {
+        if let Some(HeldLock { token, .. }) = self.lock.held.take() {
             self.release_token(token);
         }
     }
@@ -115,11 +144,13 @@ impl Core {
     }
 
     fn stop_serving_at(&self) -> Option<Now> {
-        Some(self.lock.held?.1.saturating_sub(self.cx.settings.lock_margin?))
+        let held = self.lock.held?;
+        let margin = self.cx.settings.lock_margin?;
+        Some(held.expiry.saturating_sub(margin))
     }
 
     pub(crate) fn renew_lock(&mut self) {
-        if let Some((token, _)) = self.lock.held
+        if let Some(HeldLock { token, .. }) = self.lock.held
             && self.is_leader()
             && self.cx.now >= self.lock.renew_at
         {
@@ -129,16 +160,20 @@ impl Core {
     }
 
     pub(crate) fn lock_timer(&self) -> Option<Now> {
-        let renew = (self.lock.held.is_some() && self.is_leader()).then_some(self.lock.renew_at);
-        [self.stop_serving_at(), renew].into_iter().flatten().min()
+        let must_renew = self.lock.held.is_some() && self.is_leader();
+        let renew_at = must_renew.then_some(self.lock.renew_at);
+        [self.stop_serving_at(), renew_at].into_iter().flatten().min()
     }
 
     /// The field `lease` of `/status`.
     pub(crate) fn lock_status(&self) -> Option<Value> {
-        (self.cx.settings.election == Election::Lease).then(|| {
-            let (token, expiry) = self.lock.held.unzip();
-            let left = expiry.unwrap_or_default().saturating_sub(self.cx.now);
-            json!({ "held": token.is_some(), "token": token, "left_ms": millis(left) })
-        })
+        if self.cx.settings.election != Election::Lease {
+            return None;
+        }
+
+        let token = self.lock.held.map(|held| held.token);
+        let expiry = self.lock.held.map_or(Now::ZERO, |held| held.expiry);
+        let left = expiry.saturating_sub(self.cx.now);
+        Some(json!({ "held": token.is_some(), "token": token, "left_ms": millis(left) }))
     }
 }

@@ -12,7 +12,7 @@ mod raft;
 mod ring;
 mod timer;
 
-pub(crate) use candidate::Candidate;
+pub(crate) use candidate::{Candidate, Promise};
 pub(crate) use lock::LeaderLock;
 pub(crate) use ring::Ring;
 pub(crate) use timer::ElectionTimer;
@@ -52,6 +52,7 @@ impl Core {
         self.timer.on_suspicion(suspected);
         self.cx.counters.elections_started += 1;
         self.cx.report(Event::Suspects(suspected));
+
         match self.cx.settings.election {
             Election::Raft | Election::Paxos => self.start_pre_vote(),
             Election::Lease => self.run_for_leader(0),
@@ -160,6 +161,7 @@ impl Core {
             self.cx.counters.elections_started += 1;
             self.force_election();
         }
+
         let source = self.source(self.cx.log.last_index());
         self.cx.reply(caller, Outcome::Done { answer: Answer::Written, source });
     }
@@ -190,7 +192,9 @@ impl Context {
     /// enough to intersect every set that could acknowledge: `votes + min-in-sync > voters`
     /// (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016).
     fn votes_needed(&self) -> usize {
-        let (voters, majority) = (self.membership.voters(), self.membership.majority());
+        let voters = self.membership.voters();
+        let majority = self.membership.majority();
+
         if self.has_bug(Bug::ElectByHalf) {
             voters / 2
         } else if self.settings.has_in_sync_set() && !self.settings.unclean_election {

@@ -22,13 +22,18 @@ impl Core {
 
     /// Phase 1a. The ballot is on disk before it is sent, so it is never used twice.
     pub(super) fn prepare(&mut self, forced: bool) {
-        let epoch = self.undecided_epoch();
-        // Only a forged ballot uses up the numbers of an epoch. The next epoch has new ones.
-        let next = self.cx.hard.acceptor(epoch).promised.number.checked_add(1);
-        let (epoch, number) = next.map_or((epoch + 1, 1), |number| (epoch, number));
+        let undecided = self.undecided_epoch();
+        let promised = self.cx.hard.acceptor(undecided).promised;
+        let (epoch, number) = match promised.number.checked_add(1) {
+            Some(number) => (undecided, number),
+            // Only a forged ballot uses up the numbers of an epoch. The next epoch has new ones.
+            None => (undecided + 1, 1),
+        };
         let ballot = Ballot { number, proposer: self.cx.me };
+
         self.become_candidate(Candidate::Preparing { ballot, promises: BTreeMap::new(), forced });
         self.cx.write_hard(self.cx.hard.promise(epoch, ballot));
+
         let configuration = self.cx.membership.id();
         self.request_votes(&Message::Prepare { epoch, ballot, configuration });
         self.after_vote_is_durable(AfterSync::OwnPromise(epoch, ballot));
@@ -48,30 +53,34 @@ impl Core {
             && self.admits_ballot(from, epoch, ballot)
         {
             self.cx.write_hard(self.cx.hard.promise(epoch, ballot));
-            let (last, accepted) = self.own_promise(epoch);
+            let Promise { last, accepted } = self.own_promise(epoch);
             let promise = Message::Promise { epoch, ballot, last, accepted };
             self.after_vote_is_durable(AfterSync::Send(from, promise));
         }
     }
 
     fn own_promise(&self, epoch: u64) -> Promise {
-        (self.cx.log.last(), self.cx.hard.acceptor(epoch).accepted)
+        Promise { last: self.cx.log.last(), accepted: self.cx.hard.acceptor(epoch).accepted }
     }
 
     /// Returns whether a ballot is current. If not, sends the proposer the reason.
     fn admits_ballot(&mut self, from: NodeId, epoch: u64, ballot: Ballot) -> bool {
         self.cx.counters.election_messages += 1;
         self.observe_epoch(epoch);
-        let (own_epoch, leader_id) = (self.cx.hard.epoch(), self.cx.hard.leader_id());
-        let promised = self.cx.hard.acceptor(own_epoch).promised;
+
+        let leader_id = self.cx.hard.leader_id();
         if epoch <= leader_id.epoch {
             self.cx.send(from, Message::Chosen { leader_id });
             return false;
         }
+
+        let own_epoch = self.cx.hard.epoch();
+        let promised = self.cx.hard.acceptor(own_epoch).promised;
         if (epoch, ballot) < (own_epoch, promised) {
             self.cx.send(from, Message::Nack { epoch: own_epoch, ballot: promised });
             return false;
         }
+
         if matches!(self.role, Role::Candidate(_)) {
             self.become_idle("a later ballot");
         }
@@ -140,6 +149,7 @@ impl Core {
         if leader_id.epoch < self.cx.hard.epoch() || leader_id <= self.cx.hard.leader_id() {
             return;
         }
+
         let forced =
             matches!(self.role, Role::Candidate(Candidate::Preparing { forced: true, .. }));
         if leader_id.node == self.cx.me {

@@ -15,8 +15,14 @@ use crate::single_leader::message::{Message, Position};
 use crate::single_leader::{Core, Role};
 use crate::types::{EntryId, NodeId, millis};
 
-/// Last entry, uptime and node number, as far as the method uses them. The highest wins.
-type Rank = (EntryId, u64, NodeId);
+/// A node's claim to lead. The fields are compared in this order, and the highest rank wins. A
+/// field that the method does not use is the same for all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    last: EntryId,
+    uptime_ms: u64,
+    pub(super) node: NodeId,
+}
 
 #[derive(Debug)]
 pub(crate) struct Poll {
@@ -39,16 +45,25 @@ impl Poll {
         self.positions.len() == self.asked
     }
 
-    /// The node to nominate and the highest epoch.
-    fn result(&self, cx: &Context) -> (NodeId, u64) {
-        let ranks =
-            self.positions.iter().map(|(node, one)| cx.rank(*node, one.last, one.uptime_ms));
-        let (.., best) = ranks.fold(self.own_rank, Ord::max);
+    /// The node to nominate.
+    fn nominee(&self, cx: &Context) -> NodeId {
+        let mut best = self.own_rank;
+        for (node, position) in &self.positions {
+            best = best.max(cx.rank(*node, position.last, position.uptime_ms));
+        }
+
         // A node that hears a leader ignores a nomination. That leader is outdated for this node,
         // or the poll would have ended, so it must start a new epoch itself.
-        let its_leader = self.positions.get(&best).and_then(|position| position.alive);
-        let nominee = its_leader.map(|leader| leader.node).filter(|node| *node != cx.me);
-        (nominee.unwrap_or(best), self.positions.values().map(|one| one.epoch).max().unwrap_or(0))
+        let its_leader = self.positions.get(&best.node).and_then(|position| position.alive);
+        match its_leader {
+            Some(leader) if leader.node != cx.me => leader.node,
+            _ => best.node,
+        }
+    }
+
+    /// The highest epoch in any response.
+    fn highest_epoch(&self) -> u64 {
+        self.positions.values().map(|position| position.epoch).max().unwrap_or(0)
     }
 }
 
@@ -56,7 +71,11 @@ impl Context {
     pub(super) fn rank(&self, node: NodeId, last: EntryId, uptime_ms: u64) -> Rank {
         let by_log = self.settings.completeness || self.settings.election == Election::MostRecent;
         let by_uptime = self.settings.election == Election::Seniority;
-        (if by_log { last } else { EntryId::ORIGIN }, if by_uptime { uptime_ms } else { 0 }, node)
+        Rank {
+            last: if by_log { last } else { EntryId::ORIGIN },
+            uptime_ms: if by_uptime { uptime_ms } else { 0 },
+            node,
+        }
     }
 
     fn own_rank(&self) -> Rank {
@@ -74,17 +93,20 @@ impl Context {
 }
 
 impl Core {
+    /// Asks the other voters for their positions, and waits for them for a limited time.
     pub(super) fn start_poll(&mut self) {
         let cx = &mut self.cx;
         let mut asked = cx.other_voters();
-        asked.retain(|node| !cx.highest_number_wins() || *node > cx.me);
-        let poll = Poll::new(cx, asked.len());
-        for node in &asked {
-            cx.send_for_election(
-                *node,
-                Message::PositionRequest { poll: poll.id, last: cx.log.last() },
-            );
+        if cx.highest_number_wins() {
+            asked.retain(|node| *node > cx.me);
         }
+
+        let poll = Poll::new(cx, asked.len());
+        let last = cx.log.last();
+        for node in &asked {
+            cx.send_for_election(*node, Message::PositionRequest { poll: poll.id, last });
+        }
+
         let window = if self.timer.has_met_leader {
             cx.settings.ask_window
         } else {
@@ -92,18 +114,25 @@ impl Core {
         };
         self.timer.deadline = cx.now + window;
         self.role = Role::Candidate(Candidate::Polling(poll));
+
         if asked.is_empty() {
             self.finish_poll();
         }
     }
 
     pub(crate) fn on_position_request(&mut self, from: NodeId, poll: u64, their_last: EntryId) {
-        let (alive, cx) = (self.recently_heard_leader(), &mut self.cx);
-        let (epoch, last, uptime_ms) = (cx.hard.epoch(), cx.log.last(), cx.uptime_ms());
-        cx.send_for_election(
-            from,
-            Message::Position(Position { poll, epoch, last, uptime_ms, alive }),
-        );
+        let alive = self.recently_heard_leader();
+        let cx = &mut self.cx;
+        let position = Position {
+            poll,
+            epoch: cx.hard.epoch(),
+            last: cx.log.last(),
+            uptime_ms: cx.uptime_ms(),
+            alive,
+        };
+        cx.send_for_election(from, Message::Position(position));
+
+        // A bully takes the election over from a lower node.
         if cx.settings.election == Election::Bully
             && cx.own_rank() > cx.rank(from, their_last, 0)
             && alive.is_none()
@@ -118,6 +147,7 @@ impl Core {
         if poll.id != position.poll {
             return;
         }
+
         let cx = &self.cx;
         let is_outranked = cx.settings.election == Election::Bully
             && cx.rank(from, position.last, position.uptime_ms) > poll.own_rank;
@@ -127,7 +157,8 @@ impl Core {
             Some(outdated) if is_outranked => self.nominate(outdated.node, cx.hard.epoch()),
             None if is_outranked => self.become_idle("a higher node answered"),
             _ => {
-                if poll.on_position(from, position) {
+                let is_complete = poll.on_position(from, position);
+                if is_complete {
                     self.finish_poll();
                 }
             }
@@ -136,8 +167,9 @@ impl Core {
 
     pub(super) fn finish_poll(&mut self) {
         if let Role::Candidate(Candidate::Polling(poll)) = &self.role {
-            let (best, epoch) = poll.result(&self.cx);
-            self.nominate(best, epoch);
+            let nominee = poll.nominee(&self.cx);
+            let epoch = poll.highest_epoch();
+            self.nominate(nominee, epoch);
         }
     }
 }

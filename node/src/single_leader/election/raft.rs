@@ -59,6 +59,7 @@ impl Core {
             self.timer.deadline = end;
             return;
         }
+
         match self.cx.settings.election {
             Election::Paxos => self.prepare(forced),
             Election::Lease => self.request_lock(),
@@ -75,20 +76,28 @@ impl Core {
 
     pub(crate) fn on_vote(&mut self, from: NodeId, epoch: u64, last: EntryId) {
         self.cx.counters.election_messages += 1;
-        if !self.backs_read_lease() {
-            self.observe_epoch(epoch);
-            let hard = self.cx.hard;
-            let may_repeat = |voted: NodeId| voted == from || self.cx.has_bug(Bug::VoteTwice);
-            let is_free = epoch > hard.epoch()
-                || (epoch == hard.epoch() && hard.voted_for().is_none_or(may_repeat));
-            if is_free && self.is_up_to_date(last) {
-                self.cx.write_hard(hard.vote(epoch, from));
-                self.reset_timer();
-                let reply = Message::VoteReply { epoch, granted: true };
-                return self.after_vote_is_durable(AfterSync::Send(from, reply));
-            }
+        if self.backs_read_lease() {
+            return self.refuse_vote(from);
         }
-        self.cx.send(from, Message::VoteReply { epoch: self.cx.hard.epoch(), granted: false });
+        self.observe_epoch(epoch);
+
+        let hard = self.cx.hard;
+        let may_repeat = |voted: NodeId| voted == from || self.cx.has_bug(Bug::VoteTwice);
+        let has_vote_left = epoch > hard.epoch()
+            || (epoch == hard.epoch() && hard.voted_for().is_none_or(may_repeat));
+        if !has_vote_left || !self.is_up_to_date(last) {
+            return self.refuse_vote(from);
+        }
+
+        self.cx.write_hard(hard.vote(epoch, from));
+        self.reset_timer();
+        let reply = Message::VoteReply { epoch, granted: true };
+        self.after_vote_is_durable(AfterSync::Send(from, reply));
+    }
+
+    fn refuse_vote(&mut self, candidate: NodeId) {
+        let epoch = self.cx.hard.epoch();
+        self.cx.send(candidate, Message::VoteReply { epoch, granted: false });
     }
 
     /// The election restriction. With `completeness=off` every log passes.

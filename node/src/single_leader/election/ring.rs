@@ -12,19 +12,27 @@ use crate::single_leader::message::{Message, RingToken};
 use crate::single_leader::{Core, Role};
 use crate::types::{NodeId, Now};
 
-/// The unacknowledged tokens by origin, each with its receiver and the time to skip that node.
+/// The unacknowledged tokens, by origin.
 #[derive(Debug, Default)]
-pub(crate) struct Ring(BTreeMap<NodeId, (RingToken, NodeId, Now)>);
+pub(crate) struct Ring(BTreeMap<NodeId, SentToken>);
+
+#[derive(Debug)]
+struct SentToken {
+    token: RingToken,
+    to: NodeId,
+    /// The time at which the receiver is skipped.
+    deadline: Now,
+}
 
 impl Ring {
     pub(crate) fn on_ack(&mut self, origin: NodeId, poll: u64) {
-        if self.0.get(&origin).is_some_and(|(token, ..)| token.poll == poll) {
+        if self.0.get(&origin).is_some_and(|sent| sent.token.poll == poll) {
             self.0.remove(&origin);
         }
     }
 
     pub(crate) fn next_timer(&self) -> Option<Now> {
-        self.0.values().map(|(.., deadline)| *deadline).min()
+        self.0.values().map(|sent| sent.deadline).min()
     }
 }
 
@@ -55,44 +63,52 @@ impl Core {
         }
         self.cx.send_for_election(to, Message::RingToken(token.clone()));
         let deadline = self.cx.now + self.cx.settings.ask_window / 2;
-        self.ring.0.insert(token.origin, (token, to, deadline));
+        self.ring.0.insert(token.origin, SentToken { token, to, deadline });
     }
 
+    /// The next higher node after `node`, or else the lowest.
     fn ring_successor(&self, node: NodeId) -> NodeId {
         let ring = self.cx.other_voters().into_iter().chain([self.cx.me]);
         ring.min_by_key(|other| (*other <= node, *other)).unwrap_or(self.cx.me)
     }
 
     pub(crate) fn on_ring_token(&mut self, from: NodeId, token: RingToken) {
-        let (me, RingToken { origin, poll, .. }) = (self.cx.me, &token);
-        if *origin != me && self.ring_successor(me) == me {
+        let me = self.cx.me;
+        let origin = token.origin;
+        if origin != me && self.ring_successor(me) == me {
             // This node does not know the members yet. Without an acknowledgement it is skipped.
             return;
         }
-        self.cx.send_for_election(from, Message::RingAck { origin: *origin, poll: *poll });
-        if *origin == me {
+
+        self.cx.send_for_election(from, Message::RingAck { origin, poll: token.poll });
+        if origin == me {
             return self.finish_ring(&token);
         }
-        let is_outranked =
-            *origin < me && matches!(self.role, Role::Candidate(Candidate::Polling(_)));
-        if !is_outranked && token.seen.iter().all(|(node, _)| *node != me) {
+
+        let has_own_token = matches!(self.role, Role::Candidate(Candidate::Polling(_)));
+        let is_outranked = has_own_token && origin < me;
+        let has_joined = token.seen.iter().any(|(node, _)| *node == me);
+        if !is_outranked && !has_joined {
             self.join_and_pass(token);
         }
     }
 
     /// Skips the successors that have timed out. A token whose origin is silent is dropped.
     pub(crate) fn tick_ring(&mut self) {
-        let (me, now) = (self.cx.me, self.cx.now);
-        let due: Vec<_> =
-            self.ring.0.extract_if(.., |_, (.., deadline)| *deadline <= now).collect();
-        for (origin, (token, silent, _)) in due {
+        let me = self.cx.me;
+        let now = self.cx.now;
+        let due: Vec<_> = self.ring.0.extract_if(.., |_, sent| sent.deadline <= now).collect();
+
+        for (origin, SentToken { token, to: silent, .. }) in due {
             let next = self.ring_successor(silent);
-            if silent != origin && (next != me || origin == me) {
+            let has_missed_origin = silent == origin || (next == me && origin != me);
+            if !has_missed_origin {
                 self.pass_token(next, token);
             }
         }
     }
 
+    /// This node's own token is back. Nominates the best node in it, unless a leader is alive.
     fn finish_ring(&mut self, token: &RingToken) {
         if !matches!(&self.role, Role::Candidate(Candidate::Polling(poll)) if poll.id == token.poll)
         {
@@ -101,7 +117,9 @@ impl Core {
         if token.alive.is_some_and(|leader| leader >= self.cx.hard.leader_id()) {
             return self.become_idle("a leader is alive");
         }
+
         let ranks = token.seen.iter().map(|(node, last)| self.cx.rank(*node, *last, 0));
-        self.nominate(ranks.max().map_or(self.cx.me, |(.., node)| node), token.epoch);
+        let best = ranks.max().map_or(self.cx.me, |rank| rank.node);
+        self.nominate(best, token.epoch);
     }
 }

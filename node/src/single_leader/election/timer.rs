@@ -34,7 +34,8 @@ pub(crate) struct ElectionTimer {
 
 impl ElectionTimer {
     pub(crate) fn force_election_at(&mut self, time: Now) {
-        (self.forces_election, self.deadline) = (true, time);
+        self.forces_election = true;
+        self.deadline = time;
     }
 
     pub(super) fn on_suspicion(&mut self, leader_id: Option<LeaderId>) {
@@ -55,15 +56,18 @@ impl Core {
     }
 
     fn tolerated_silence(&self) -> Duration {
-        let (settings, silences) = (&self.cx.settings, &self.timer.silences);
-        let (shortest, longest) = (settings.election_timeout, settings.suspicion_max);
-        if settings.suspicion == Suspicion::Adaptive
+        let settings = &self.cx.settings;
+        let silences = &self.timer.silences;
+        let shortest = settings.election_timeout;
+        let adapts = settings.suspicion == Suspicion::Adaptive
             && self.followed().is_some()
-            && silences.last.is_some()
-        {
-            return silences.threshold().unwrap_or(longest).clamp(shortest, longest);
+            && silences.last.is_some();
+        if !adapts {
+            return shortest;
         }
-        shortest
+
+        let longest = settings.suspicion_max;
+        silences.threshold().unwrap_or(longest).clamp(shortest, longest)
     }
 
     pub(crate) fn on_leader_heard(&mut self, leader_id: LeaderId) {
@@ -71,13 +75,18 @@ impl Core {
         if timer.suspected.take() == Some(leader_id) {
             cx.counters.false_suspicions += 1;
         }
+
         // A restarted bully takes over from a lower leader at once.
         let bullies = cx.highest_number_wins() && !timer.has_met_leader && leader_id.node < cx.me;
-        (timer.heard, timer.trusts_leader, timer.has_met_leader) = (cx.now, true, true);
+
+        timer.heard = cx.now;
+        timer.trusts_leader = true;
+        timer.has_met_leader = true;
         cx.membership.was_told_removed = false;
         if cx.settings.suspicion == Suspicion::Adaptive {
             timer.silences.on_message(cx.now, cx.settings.heartbeat, cx.settings.suspicion_max);
         }
+
         self.reset_timer();
         if bullies || self.timer.forces_election {
             self.timer.force_election_at(self.cx.now);
@@ -106,7 +115,7 @@ impl Core {
 
     fn leader_heard_within(&self, silence: Duration) -> Option<LeaderId> {
         let is_heard = self.timer.trusts_leader && self.cx.now - self.timer.heard < silence;
-        self.leader_id().filter(|_| is_heard || self.is_leader())
+        if is_heard || self.is_leader() { self.leader_id() } else { None }
     }
 
     /// With `reads=lease`, the future time until which this node must not vote (`leader/reads.rs`).
@@ -128,8 +137,27 @@ struct HeartbeatGaps {
     last: Option<Now>,
     sample_start: Now,
     longest: Duration,
-    /// Moving averages of the samples and of their deviation.
-    estimate: Option<(Duration, Duration)>,
+    estimate: Option<GapEstimate>,
+}
+
+/// Moving averages of the samples and of their deviation, with the weights of RFC 6298.
+#[derive(Clone, Copy, Debug)]
+struct GapEstimate {
+    mean: Duration,
+    deviation: Duration,
+}
+
+impl GapEstimate {
+    fn from_first_sample(sample: Duration) -> Self {
+        GapEstimate { mean: sample, deviation: sample / 2 }
+    }
+
+    fn with_sample(self, sample: Duration) -> Self {
+        GapEstimate {
+            mean: (7 * self.mean + sample) / 8,
+            deviation: (3 * self.deviation + self.mean.abs_diff(sample)) / 4,
+        }
+    }
 }
 
 impl HeartbeatGaps {
@@ -139,18 +167,19 @@ impl HeartbeatGaps {
             return;
         };
         self.longest = self.longest.max(now.saturating_sub(last)).min(cap);
+
         if now.saturating_sub(self.sample_start) >= heartbeat {
             self.sample_start = now;
             let sample = std::mem::take(&mut self.longest);
-            self.estimate =
-                Some(self.estimate.map_or((sample, sample / 2), |(mean, deviation)| {
-                    ((7 * mean + sample) / 8, (3 * deviation + mean.abs_diff(sample)) / 4)
-                }));
+            self.estimate = Some(match self.estimate {
+                Some(estimate) => estimate.with_sample(sample),
+                None => GapEstimate::from_first_sample(sample),
+            });
         }
     }
 
     fn threshold(&self) -> Option<Duration> {
-        self.estimate.map(|(mean, deviation)| mean + 4 * deviation)
+        self.estimate.map(|GapEstimate { mean, deviation }| mean + 4 * deviation)
     }
 }
 

@@ -16,10 +16,17 @@ use crate::types::{EntryId, LeaderId, NodeId};
 pub(crate) struct ChainPosition {
     leader_id: LeaderId,
     upstream: Option<NodeId>,
-    /// The next node, and the last index that was relayed to it.
-    downstream: Option<(NodeId, u64)>,
+    downstream: Option<Downstream>,
     /// The log is known to match the leader's up to this index.
     matched: u64,
+}
+
+/// The next node of the chain.
+#[derive(Clone, Copy, Debug)]
+struct Downstream {
+    node: NodeId,
+    /// The last index that was relayed to it, or that it is known to have.
+    relayed: u64,
 }
 
 impl ChainPosition {
@@ -29,15 +36,31 @@ impl ChainPosition {
 
     /// The node from which the entries of a leader come.
     pub(crate) fn upstream(&self, leader_id: LeaderId) -> NodeId {
-        self.upstream.filter(|_| self.leader_id == leader_id).unwrap_or(leader_id.node)
+        match self.upstream {
+            Some(upstream) if self.leader_id == leader_id => upstream,
+            _ => leader_id.node,
+        }
     }
 
     pub(crate) fn truncate_after(&mut self, index: u64) {
         self.matched = self.matched.min(index);
-        self.downstream = self.downstream.map(|(node, relayed)| (node, relayed.min(index)));
+        if let Some(downstream) = &mut self.downstream {
+            downstream.relayed = downstream.relayed.min(index);
+        }
     }
 
-    fn under(&mut self, leader_id: LeaderId) -> &mut Self {
+    /// Relays to `node`, which has the entries up to `held`. What it was already sent is not
+    /// repeated.
+    fn set_downstream(&mut self, node: NodeId, held: u64) {
+        let relayed = match self.downstream {
+            Some(current) if current.node == node => current.relayed.max(held),
+            _ => held,
+        };
+        self.downstream = Some(Downstream { node, relayed });
+    }
+
+    /// The position in the chain of this leader. That in the chain of another is forgotten.
+    fn for_leader(&mut self, leader_id: LeaderId) -> &mut Self {
         if self.leader_id != leader_id {
             *self = ChainPosition::unknown(leader_id);
         }
@@ -57,7 +80,7 @@ impl Follower {
         if cx.settings.topology == Topology::Star {
             return index;
         }
-        let chain = cx.chain.under(self.leader_id);
+        let chain = cx.chain.for_leader(self.leader_id);
         chain.matched = chain.matched.max(index).min(cx.log.last_index());
         chain.matched
     }
@@ -68,13 +91,14 @@ impl Follower {
         upstream: NodeId,
         downstream: Option<(NodeId, EntryId)>,
     ) {
-        let downstream = downstream.filter(|(node, _)| self.precedes(cx.me, *node));
-        let chain = cx.chain.under(self.leader_id);
+        let me = cx.me;
+        let chain = cx.chain.for_leader(self.leader_id);
         chain.upstream = Some(upstream);
-        chain.downstream = downstream.map(|(node, held)| match chain.downstream {
-            Some((same, relayed)) if same == node => (node, relayed.max(held.index)),
-            _ => (node, held.index),
-        });
+        match downstream {
+            Some((node, held)) if self.precedes(me, node) => chain.set_downstream(node, held.index),
+            _ => chain.downstream = None,
+        }
+
         self.relay(cx);
     }
 
@@ -97,21 +121,28 @@ impl Follower {
     /// Relays new entries without waiting for the disk. If they are already compacted, the leader
     /// notices the stall.
     pub(super) fn relay(&self, cx: &mut Context) {
-        let (leader_id, committed) = (self.leader_id, cx.freshness.leader_committed);
+        let leader_id = self.leader_id;
+        if cx.chain.leader_id != leader_id {
+            return;
+        }
+
+        let committed = cx.freshness.leader_committed;
         let matched = cx.chain.matched.min(cx.log.last_index());
-        while cx.chain.leader_id == leader_id
-            && let Some((to, relayed)) = cx.chain.downstream.filter(|(_, index)| *index < matched)
+        while let Some(Downstream { node, relayed }) = cx.chain.downstream
+            && relayed < matched
             && let Some(prev) = cx.log.id_at(relayed)
         {
-            let count = APPEND_ENTRIES_MAX.min((matched - relayed) as usize);
-            let entries = cx.log.slice(relayed + 1, count, APPEND_BYTES_MAX);
-            cx.counters.relayed += entries.len() as u64;
-            cx.chain.downstream = Some((to, relayed + entries.len() as u64));
-            cx.send(to, Message::Relayed { leader_id, prev, entries, committed });
+            let count_max = APPEND_ENTRIES_MAX.min((matched - relayed) as usize);
+            let entries = cx.log.slice(relayed + 1, count_max, APPEND_BYTES_MAX);
+            let count = entries.len() as u64;
+
+            cx.counters.relayed += count;
+            cx.chain.downstream = Some(Downstream { node, relayed: relayed + count });
+            cx.send(node, Message::Relayed { leader_id, prev, entries, committed });
         }
     }
 
-    fn precedes(&self, one: NodeId, other: NodeId) -> bool {
-        chain_order(self.leader_id.node, one) < chain_order(self.leader_id.node, other)
+    fn precedes(&self, node: NodeId, other: NodeId) -> bool {
+        chain_order(self.leader_id.node, node) < chain_order(self.leader_id.node, other)
     }
 }

@@ -45,6 +45,7 @@ impl Freshness {
         if self.rounds.back().is_some_and(|(last, _)| *last >= round) {
             return;
         }
+
         if self.rounds.len() >= ROUNDS_MAX {
             self.rounds = self.rounds.iter().copied().step_by(2).collect();
         }
@@ -56,7 +57,9 @@ impl Freshness {
         let known = self.rounds.partition_point(|(received, _)| *received <= round);
         let Some(last) = known.checked_sub(1) else { return };
         self.rounds.drain(..last);
-        self.pending.get_or_insert((committed, self.rounds[0].1));
+
+        let (_, arrived) = self.rounds[0];
+        self.pending.get_or_insert((committed, arrived));
     }
 
     pub(crate) fn on_applied(&mut self, index: u64) {

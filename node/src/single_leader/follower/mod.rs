@@ -13,7 +13,7 @@ pub(crate) use freshness::Freshness;
 use super::action::Event;
 use super::context::Context;
 use super::log::Entry;
-use super::message::Message;
+use super::message::{Message, RoundId};
 use crate::settings::{Bug, Level};
 use crate::types::{EntryId, LeaderId, NodeId};
 
@@ -37,20 +37,7 @@ impl Follower {
     pub(crate) fn on_message(&mut self, cx: &mut Context, from: NodeId, message: Message) {
         match message {
             Message::Append { round, prev, entries, committed, confirmed, .. } => {
-                cx.freshness.on_heartbeat(round, committed, cx.now);
-                if !matches_log(cx, prev) {
-                    let hint = cx.log.last_not_after(prev.index.saturating_sub(1), prev.leader_id);
-                    return self.send_mismatch(cx, round, prev.index, hint);
-                }
-                let Some(matched) = self.store(cx, prev, entries) else { return };
-                if !cx.barrier.is_flushed(cx.barrier.newest()) {
-                    // The entries wait for the disk, but the heartbeat response need not.
-                    self.send_alive(cx, round);
-                }
-                if committed <= matched && confirmed.boot_id == cx.boot_id {
-                    cx.freshness.on_confirmed(confirmed.round, committed);
-                }
-                self.on_stored(cx, round, matched, committed);
+                self.on_append(cx, round, prev, entries, committed, confirmed);
             }
             Message::Relayed { prev, entries, committed, .. } => {
                 self.on_relayed(cx, from, prev, entries, committed);
@@ -63,17 +50,48 @@ impl Follower {
         }
     }
 
+    /// Raft's `AppendEntries`. [`Message::Append`] explains the parameters.
+    fn on_append(
+        &mut self,
+        cx: &mut Context,
+        round: u64,
+        prev: EntryId,
+        entries: Vec<Entry>,
+        committed: u64,
+        confirmed: RoundId,
+    ) {
+        cx.freshness.on_heartbeat(round, committed, cx.now);
+        if !matches_log(cx, prev) {
+            let hint = cx.log.last_not_after(prev.index.saturating_sub(1), prev.leader_id);
+            return self.send_mismatch(cx, round, prev.index, hint);
+        }
+
+        let Some(matched) = self.store(cx, prev, entries) else { return };
+        if !cx.barrier.is_flushed(cx.barrier.newest()) {
+            // The entries wait for the disk, but the heartbeat response need not.
+            self.send_alive(cx, round);
+        }
+
+        // A confirmation for an earlier process of this node says nothing about this one.
+        if committed <= matched && confirmed.boot_id == cx.boot_id {
+            cx.freshness.on_confirmed(confirmed.round, committed);
+        }
+        self.on_stored(cx, round, matched, committed);
+    }
+
     /// Stores the entries that follow `prev`. Returns up to which index the log is now known to
     /// match the leader's, or `None` if the entries are refused.
     fn store(&self, cx: &mut Context, prev: EntryId, entries: Vec<Entry>) -> Option<u64> {
         if !entries.is_empty() && cx.is_log_full() {
             return None;
         }
+
         let last = prev.index + entries.len() as u64;
         for entry in entries {
             let before = entry.id.index - 1;
             match cx.log.id_at(entry.id.index) {
                 Some(id) if id == entry.id && !cx.has_bug(Bug::TruncateWithoutConflict) => continue,
+                // Another entry is at this index, so the log has diverged from here on.
                 Some(_) if cx.rejects_truncation(before, self.leader_id) => return None,
                 Some(_) => cx.truncate_after(before, self.leader_id),
                 None => {}
@@ -96,12 +114,15 @@ impl Follower {
                 self.send_matched(cx, round, upto);
             }
         }
+
         self.relay(cx);
+
         if cx.has_bug(Bug::CommitUnmatched) {
             cx.commit_as_follower(committed.min(cx.log.last_index()));
         }
         cx.commit_as_follower(committed.min(matched));
         cx.freshness.on_applied(cx.state.applied());
+
         if cx.settings.level == Level::Applied
             && let Some(upto) = cx.log.id_at(cx.state.applied().min(matched))
         {
@@ -110,7 +131,8 @@ impl Follower {
     }
 
     pub(crate) fn send_matched(&self, cx: &mut Context, round: u64, upto: EntryId) {
-        let (leader_id, boot_id) = (self.leader_id, cx.boot_id);
+        let leader_id = self.leader_id;
+        let boot_id = cx.boot_id;
         cx.send_after_sync(leader_id.node, Message::Matched { leader_id, round, boot_id, upto });
     }
 

@@ -7,19 +7,22 @@ use std::sync::Arc;
 use super::Follower;
 use crate::single_leader::action::{Computed, Event};
 use crate::single_leader::context::Context;
-use crate::single_leader::log::{IncomingSnapshot, Received, Snapshot};
+use crate::single_leader::log::{ImageId, IncomingSnapshot, Received, SharedBytes, Snapshot};
 use crate::single_leader::message::{Message, SnapshotChunk};
 use crate::single_leader::{Core, Role};
 use crate::types::EntryId;
 
 impl Follower {
+    /// Raft's `InstallSnapshot`: takes the chunk if this node needs the snapshot, and otherwise
+    /// tells the leader where its log stands.
     pub(super) fn on_snapshot_chunk(&mut self, cx: &mut Context, message: SnapshotChunk) {
-        let SnapshotChunk { leader_id, round, last, replaces, size, offset, chunk } = message;
+        let SnapshotChunk { leader_id, round, last, replaces, .. } = message;
         if cx.log.contains(last) {
             cx.snapshots.incoming = None;
             self.send_alive(cx, round);
             return self.send_matched(cx, round, last);
         }
+
         if !needs_snapshot(cx, last, replaces) {
             // The leader then either resumes after this node's commit index, or reports that it
             // never had that entry.
@@ -27,47 +30,61 @@ impl Follower {
             let Some(hint) = cx.log.id_at(cx.committed) else { return };
             return self.send_mismatch(cx, round, last.index, hint);
         }
-        if cx.rejects_truncation(last_shared(last, replaces), leader_id) {
-            return;
+
+        if !cx.rejects_truncation(last_shared(last, replaces), leader_id) {
+            self.store_chunk(cx, message);
         }
-        // Two leaders, or the same leader at different times, may encode the same state
-        // differently.
-        let id = (leader_id, last, size);
-        let known = cx.snapshots.incoming.take().filter(|incoming| incoming.id == id);
-        let mut incoming =
-            known.unwrap_or(IncomingSnapshot { id, bytes: 0, chunks: Vec::new(), decoding: None });
-        if offset == incoming.bytes && !chunk.0.is_empty() {
-            incoming.bytes += chunk.0.len() as u64;
-            incoming.chunks.push(chunk);
-        }
+    }
+
+    /// Adds a chunk to the incoming snapshot and acknowledges it. A complete snapshot is decoded.
+    fn store_chunk(&mut self, cx: &mut Context, message: SnapshotChunk) {
+        let SnapshotChunk { leader_id, round, last, replaces, size, offset, chunk } = message;
+        let id = ImageId { leader_id, last, size };
+        let mut incoming = match cx.snapshots.incoming.take() {
+            Some(incoming) if incoming.id == id => incoming,
+            _ => IncomingSnapshot::new(id),
+        };
+        incoming.add_chunk(offset, chunk);
+
         self.round = self.round.max(round);
         self.respond(cx, Message::SnapshotAck { leader_id, round, last, upto: incoming.bytes });
-        if incoming.bytes == size && !incoming.chunks.is_empty() && !cx.snapshots.is_saving() {
+
+        if incoming.is_ready_to_decode() && !cx.snapshots.is_saving() {
             incoming.decoding = Some(replaces);
             let chunks = std::mem::take(&mut incoming.chunks);
-            cx.compute(move || {
-                let image = chunks.iter().map(|chunk| &*chunk.0).collect::<Vec<_>>().concat();
-                let snapshot = Snapshot::decode(&image).ok().filter(|found| found.last == last);
-                Computed::Snapshot(last, snapshot.map(Arc::new))
-            });
+            cx.compute(move || Computed::Snapshot(last, decode_chunks(&chunks, last)));
         }
+
         // Keep the snapshot until it is on disk, so that the leader does not send it again.
         cx.snapshots.incoming = Some(incoming);
     }
 }
 
+/// `None` if the chunks are damaged, or if their snapshot does not end with `last`.
+fn decode_chunks(chunks: &[SharedBytes], last: EntryId) -> Option<Arc<Snapshot>> {
+    let image = chunks.iter().map(|chunk| &*chunk.0).collect::<Vec<_>>().concat();
+    Snapshot::decode(&image).ok().filter(|snapshot| snapshot.last == last).map(Arc::new)
+}
+
 impl Context {
+    /// Saves a received snapshot that a job has decoded; `None` if it was damaged.
     pub(crate) fn on_decoded(&mut self, last: EntryId, snapshot: Option<Arc<Snapshot>>) {
-        let incoming = self.snapshots.incoming.as_mut().filter(|incoming| incoming.id.1 == last);
-        match (incoming.and_then(|incoming| incoming.decoding.take()), snapshot) {
-            (Some(replaces), Some(snapshot)) => self.save_received(Received { snapshot, replaces }),
-            (Some(_), None) => {
+        let decoding = match &mut self.snapshots.incoming {
+            Some(incoming) if incoming.id.last == last => incoming.decoding.take(),
+            _ => None,
+        };
+        let Some(replaces) = decoding else {
+            // Another snapshot is being received by now.
+            return self.free(snapshot);
+        };
+
+        match snapshot {
+            Some(snapshot) => self.save_received(Received { snapshot, replaces }),
+            None => {
                 // The transfer starts again with the leader's next message.
                 self.snapshots.incoming = None;
                 self.report(Event::SnapshotDamaged(last));
             }
-            // Another snapshot is being received by now.
-            (None, snapshot) => self.free(snapshot),
         }
     }
 }
@@ -76,12 +93,19 @@ impl Core {
     /// Handles a received snapshot that has reached the disk. It replaces the log if it is still
     /// needed.
     pub(crate) fn install_snapshot(&mut self, Received { snapshot, replaces }: Received) {
-        let (is_leader, cx, last) = (self.is_leader(), &mut self.cx, snapshot.last);
+        let is_leader = self.is_leader();
+        let cx = &mut self.cx;
+        let last = snapshot.last;
         cx.snapshots.incoming = None;
+
+        // If the log has caught up meanwhile, the snapshot serves like one that this node took.
         if cx.log.contains(last) && last.index <= cx.committed {
             cx.snapshots.newest = snapshot;
             return;
         }
+
+        // A snapshot that is not installed must not stay on disk, where it would count after a
+        // crash.
         let shared = last_shared(last, replaces);
         if is_leader
             || cx.log.contains(last)
@@ -90,6 +114,7 @@ impl Core {
         {
             return cx.restore_newest_snapshot();
         }
+
         cx.reset_to(snapshot, shared);
         if let Role::Follower(follower) = &self.role {
             follower.send_matched(cx, follower.round, last);

@@ -7,11 +7,14 @@
 //! silent, far behind, or not replicating; the leader serves those itself. A follower that gets no
 //! entries from its parent is also served by the leader for a while. Parents never retransmit.
 
-use super::Leader;
+use std::time::Duration;
+
+use super::{Leader, Progress};
 use crate::settings::{CHAIN_TIMEOUT_HEARTBEATS, Topology};
 use crate::single_leader::context::Context;
 use crate::single_leader::follower::chain_order;
 use crate::single_leader::message::{APPEND_ENTRIES_MAX, Message};
+use crate::types::{EntryId, NodeId};
 
 /// After this many heartbeats, a bypassed follower is put into the chain again.
 const RETRY_HEARTBEATS: u32 = 20;
@@ -22,37 +25,64 @@ impl Leader {
         if cx.settings.topology == Topology::Star || cx.now < self.arrange_chain_at {
             return;
         }
-        let (now, heartbeat, last) = (cx.now, cx.settings.heartbeat, cx.log.last_index());
-        let timeout = CHAIN_TIMEOUT_HEARTBEATS * heartbeat;
-        self.arrange_chain_at = now + heartbeat;
+        let heartbeat = cx.settings.heartbeat;
+        self.arrange_chain_at = cx.now + heartbeat;
+
         let mut order = cx.membership.peers().to_vec();
         order.sort_unstable_by_key(|node| chain_order(cx.me, *node));
-        let (mut parent, mut has_gap) = (None, false);
-        for node in &order {
-            let progress = self.progress(*node);
-            let stalled = progress.track_stall(last, now);
+        self.assign_parents(cx, &order, heartbeat);
+
+        for node in order {
+            let upstream = self.progress(node).parent().unwrap_or(cx.me);
+            let downstream = self.downstream_of(cx, node);
+            cx.send(node, Message::ChainPosition { leader_id: self.id, upstream, downstream });
+        }
+    }
+
+    /// Links the followers that keep up, in this order. The first of them and all others get no
+    /// parent.
+    fn assign_parents(&mut self, cx: &Context, order: &[NodeId], heartbeat: Duration) {
+        let timeout = CHAIN_TIMEOUT_HEARTBEATS * heartbeat;
+        let mut tail = None;
+        let mut has_gap = false;
+
+        for &node in order {
+            let progress = self.progress(node);
+            let stalled = progress.track_stall(cx.log.last_index(), cx.now);
             if progress.parent().is_some() && stalled.is_some_and(|time| time >= timeout) {
                 // Only the first stalled follower is bypassed: those after it had nothing to get.
                 if has_gap {
                     progress.reset_stall();
                 } else {
-                    progress.bypass_until(now + RETRY_HEARTBEATS * heartbeat);
+                    progress.bypass_until(cx.now + RETRY_HEARTBEATS * heartbeat);
                 }
             }
-            let is_in_chain = progress.is_replicating()
-                && progress.matched() > 0
-                && last - progress.matched() <= APPEND_ENTRIES_MAX as u64
-                && now.saturating_sub(progress.heard()) < timeout
-                && !progress.is_bypassed(now);
-            progress.set_parent(if is_in_chain { parent.replace(*node) } else { None });
-            has_gap |= !is_in_chain;
-        }
-        for node in order {
-            let upstream = self.progress(node).parent().unwrap_or(cx.me);
-            let child = self.followers().find(|(_, one)| one.parent() == Some(node));
-            let downstream =
-                child.and_then(|(child, one)| Some((child, cx.log.id_at(one.matched())?)));
-            cx.send(node, Message::ChainPosition { leader_id: self.id, upstream, downstream });
+
+            if belongs_in_chain(cx, progress, timeout) {
+                progress.set_parent(tail);
+                tail = Some(node);
+            } else {
+                progress.set_parent(None);
+                has_gap = true;
+            }
         }
     }
+
+    /// The follower to which `node` relays, and the last entry that this follower is known to have.
+    fn downstream_of(&self, cx: &Context, node: NodeId) -> Option<(NodeId, EntryId)> {
+        let (child, progress) =
+            self.followers().find(|(_, progress)| progress.parent() == Some(node))?;
+        let held = cx.log.id_at(progress.matched())?;
+        Some((child, held))
+    }
+}
+
+/// Whether a follower replicates, lacks at most one message of entries, was heard within `timeout`,
+/// and is not bypassed.
+fn belongs_in_chain(cx: &Context, progress: &Progress, timeout: Duration) -> bool {
+    progress.is_replicating()
+        && progress.matched() > 0
+        && cx.log.last_index() - progress.matched() <= APPEND_ENTRIES_MAX as u64
+        && cx.now.saturating_sub(progress.heard()) < timeout
+        && !progress.is_bypassed(cx.now)
 }

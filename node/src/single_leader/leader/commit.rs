@@ -12,11 +12,13 @@
 //! the leader held at some time (Kafka's `replica.lag.time.max.ms`). Kafka stores the set in its
 //! controller. Here only the leader knows it, and elections use a larger quorum instead.
 
+use super::writes::AppliedWrite;
 use super::{Leader, nth_highest};
 use crate::request::{Acknowledgement, Outcome, Source};
 use crate::settings::{Bug, Fallback, Level, Replication, Settings, Standbys, WaitPoint};
 use crate::single_leader::action::Event;
 use crate::single_leader::context::Context;
+use crate::single_leader::log::AppliedEntry;
 use crate::types::{NodeId, Now};
 
 impl Leader {
@@ -24,6 +26,7 @@ impl Leader {
     pub(crate) fn on_progress(&mut self, cx: &mut Context) {
         self.admit_disks(cx);
         self.promote_learner(cx);
+
         if self.degraded && self.semi_sync_index(cx, cx.settings.level) >= self.acknowledged {
             self.degraded = false;
             self.waiting_since = None;
@@ -32,6 +35,7 @@ impl Leader {
         self.advance(cx);
     }
 
+    /// Raises the acknowledged index and the commit index as far as the confirmations allow.
     fn advance(&mut self, cx: &mut Context) {
         let level = cx.settings.level;
         let confirmed = self.confirmed_index(cx, level);
@@ -42,18 +46,27 @@ impl Leader {
             }
             WaitPoint::AfterSync => confirmed,
         };
-        // A later leader can still replace an entry of an earlier epoch that a majority holds (Raft
-        // paper, section 5.4.2 and figure 8).
-        let counts = |index| !commits_own_epoch(cx) || self.has_created(cx, index);
-        let commits = counts(committed);
-        if counts(confirmed) && confirmed > self.acknowledged {
+
+        if self.may_commit(cx, confirmed) && confirmed > self.acknowledged {
             self.acknowledged = confirmed;
             self.waiting_since = None;
         }
-        if commits {
+        if self.may_commit(cx, committed) {
             self.commit(cx, committed);
         }
-        while let Some((id, caller, answer)) = self.writes.pop_acknowledged(self.acknowledged) {
+        self.answer_acknowledged_writes(cx);
+    }
+
+    /// Whether confirmations suffice to commit the entry at an index. A later leader can still
+    /// replace an entry of an earlier epoch that a majority holds (Raft paper, section 5.4.2 and
+    /// figure 8).
+    fn may_commit(&self, cx: &Context, index: u64) -> bool {
+        !commits_own_epoch(cx) || self.has_created(cx, index)
+    }
+
+    fn answer_acknowledged_writes(&mut self, cx: &mut Context) {
+        while let Some(write) = self.writes.pop_acknowledged(self.acknowledged) {
+            let AppliedWrite { id, caller, answer } = write;
             let source = Source {
                 // The log may have compacted the entry by now.
                 gtid: Some(id),
@@ -72,7 +85,7 @@ impl Leader {
     fn commit(&mut self, cx: &mut Context, index: u64) {
         cx.raise_commit_index(index);
         while cx.state.applied() < cx.committed {
-            let (id, lock, mut answer) = cx.apply_next();
+            let AppliedEntry { id, lock, mut answer } = cx.apply_next();
             if let Some(name) = lock {
                 self.locks.update(&name, cx.state.lock(&name), cx.now);
                 self.locks.add_time_left(&name, &mut answer, cx.now);
@@ -88,22 +101,27 @@ impl Leader {
         match cx.settings.replication {
             _ if cx.has_bug(Bug::AcknowledgeBeforeReplication) => own,
             // The majority need not include the leader's own disk.
-            Replication::Quorum => self.majority_value(cx, own, |one| one.confirmed(level)),
+            Replication::Quorum => {
+                self.majority_value(cx, own, |progress| progress.confirmed(level))
+            }
             Replication::Async => own,
             Replication::SemiSync if self.degraded => own,
             Replication::SemiSync => own.min(self.semi_sync_index(cx, level)),
             Replication::Sync => followers
-                .filter(|(node, one)| one.is_voter() && is_standby(&cx.settings, *node))
-                .fold(own, |index, (_, one)| index.min(one.confirmed(level))),
+                .filter(|(node, progress)| progress.is_voter() && is_standby(&cx.settings, *node))
+                .map(|(_, progress)| progress.confirmed(level))
+                .fold(own, u64::min),
             Replication::Isr if self.has_too_few_in_sync(cx) => 0,
             Replication::Isr => followers
-                .filter(|(_, one)| one.is_in_sync())
-                .fold(own, |index, (_, one)| index.min(one.confirmed(level))),
+                .filter(|(_, progress)| progress.is_in_sync())
+                .map(|(_, progress)| progress.confirmed(level))
+                .fold(own, u64::min),
         }
     }
 
+    /// The last index that `replicas` followers have confirmed.
     fn semi_sync_index(&self, cx: &Context, level: Level) -> u64 {
-        let confirmed = self.followers.values().map(|one| one.confirmed(level));
+        let confirmed = self.followers.values().map(|progress| progress.confirmed(level));
         nth_highest(cx.settings.replicas.into(), confirmed)
     }
 
@@ -132,7 +150,7 @@ impl Leader {
     }
 
     pub(super) fn has_too_few_in_sync(&self, cx: &Context) -> bool {
-        let size = || 1 + self.followers.values().filter(|one| one.is_in_sync()).count();
+        let size = || 1 + self.followers.values().filter(|progress| progress.is_in_sync()).count();
         cx.settings.has_in_sync_set() && size() < cx.settings.min_in_sync.into()
     }
 
@@ -140,6 +158,7 @@ impl Leader {
         if !cx.settings.has_in_sync_set() {
             return;
         }
+
         // A follower applies only committed entries, and nothing is committed while the set is too
         // small. So it must be able to rejoin with entries that it has not applied.
         let level = match cx.settings.level {
@@ -148,6 +167,7 @@ impl Leader {
         };
         let progress = self.progress(node);
         progress.track_lag(level, cx.log.last_index(), cx.now);
+
         let keeps_up = progress.counts() && progress.lag(cx.now) <= cx.settings.replica_lag;
         if !progress.is_in_sync() && keeps_up && progress.confirmed(level) >= cx.committed {
             progress.join_in_sync_set();
@@ -159,6 +179,7 @@ impl Leader {
         if !cx.settings.has_in_sync_set() {
             return;
         }
+
         let mut has_shrunk = false;
         for (node, progress) in &mut self.followers {
             if progress.is_in_sync() && progress.lag(cx.now) > cx.settings.replica_lag {

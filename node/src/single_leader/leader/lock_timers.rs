@@ -11,10 +11,16 @@ use crate::types::Now;
 
 #[derive(Debug, Default)]
 pub(crate) struct LockTimers {
-    /// For each lock, the index of its last renewal and its expiry.
-    by_name: BTreeMap<Arc<str>, (u64, Now)>,
+    by_name: BTreeMap<Arc<str>, LockTimer>,
     /// The locks whose expiry is not yet proposed.
     by_expiry: BTreeSet<(Now, Arc<str>)>,
+}
+
+#[derive(Debug)]
+struct LockTimer {
+    /// The index of the lock's last renewal.
+    renewed: u64,
+    expiry: Now,
 }
 
 impl LockTimers {
@@ -27,15 +33,18 @@ impl LockTimers {
 
     /// Restarts the timer of a lock that was renewed, or removes that of a free lock.
     pub(crate) fn update(&mut self, name: &Arc<str>, lock: Option<&Lock>, now: Now) {
-        if self.by_name.get(name).map(|(renewed, _)| *renewed) == lock.map(|lock| lock.renewed) {
+        let known_renewal = self.by_name.get(name).map(|timer| timer.renewed);
+        if known_renewal == lock.map(|lock| lock.renewed) {
             return;
         }
-        if let Some((_, expiry)) = self.by_name.remove(name) {
-            self.by_expiry.remove(&(expiry, Arc::clone(name)));
+
+        if let Some(old) = self.by_name.remove(name) {
+            self.by_expiry.remove(&(old.expiry, Arc::clone(name)));
         }
         if let Some(lock) = lock {
-            self.by_name.insert(Arc::clone(name), (lock.renewed, now + lock.ttl()));
-            self.by_expiry.insert((now + lock.ttl(), Arc::clone(name)));
+            let expiry = now + lock.ttl();
+            self.by_name.insert(Arc::clone(name), LockTimer { renewed: lock.renewed, expiry });
+            self.by_expiry.insert((expiry, Arc::clone(name)));
         }
     }
 
@@ -45,15 +54,17 @@ impl LockTimers {
 
     /// Returns the command that ends an expired lock, once for each.
     pub(crate) fn take_expired(&mut self, now: Now) -> Option<LockCommand> {
-        self.next_expiry().filter(|expiry| *expiry <= now)?;
+        if self.next_expiry()? > now {
+            return None;
+        }
         let (_, name) = self.by_expiry.pop_first()?;
-        let (renewed, _) = *self.by_name.get(&name)?;
+        let renewed = self.by_name.get(&name)?.renewed;
         Some(LockCommand::Expire { name, renewed })
     }
 
     pub(crate) fn add_time_left(&self, name: &str, answer: &mut Answer, now: Now) {
         if let Answer::Lock { held: Some(view), .. } = answer
-            && let Some((renewed, expiry)) = self.by_name.get(name)
+            && let Some(LockTimer { renewed, expiry }) = self.by_name.get(name)
             && *renewed == view.lock.renewed
         {
             let left = expiry.saturating_sub(now).as_millis();

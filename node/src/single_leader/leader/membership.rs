@@ -11,7 +11,7 @@ use crate::single_leader::context::Context;
 use crate::single_leader::message::Message;
 use crate::single_leader::routing::Caller;
 use crate::state::{Command, Configuration, MEMBERS_MAX, Member};
-use crate::types::NodeId;
+use crate::types::{NodeId, Now};
 
 /// A learner becomes a voter when it lacks at most this many entries. That is tens of milliseconds
 /// of writes, for which the new majority may have to wait.
@@ -33,43 +33,26 @@ impl Leader {
         }
     }
 
+    /// The configuration after a change, or the reason why the change is not possible now.
     fn next_configuration(
         &self,
         cx: &Context,
         change: ConfigurationChange,
     ) -> Result<Configuration, Failure> {
-        let refused = |why: String| Failure::definite(FailureKind::ConfigurationRefused, why);
-        let busy = |why: String| {
-            Failure::definite(
-                FailureKind::ChangeInProgress,
-                format!("{why}; help: ask again later"),
-            )
+        let next = changed_configuration(cx, change)?;
+        let removed = match change {
+            ConfigurationChange::Add { .. } => None,
+            ConfigurationChange::Remove { node } => Some(node),
         };
-        let current = cx.membership.configuration();
-        let (next, removed) = match change {
-            ConfigurationChange::Add { node, .. } if cx.membership.contains(node) => {
-                return Err(refused(format!("{node} is already a member")));
-            }
-            ConfigurationChange::Add { node, address } => {
-                (current.with(node, Member { voter: false, address: Some(address) }), None)
-            }
-            ConfigurationChange::Remove { node } if !cx.membership.contains(node) => {
-                return Err(refused(format!("{node} is not a member")));
-            }
-            ConfigurationChange::Remove { node } => (current.without(node), Some(node)),
-        };
-        if next.members().count() > MEMBERS_MAX {
-            return Err(refused(format!("expected at most {MEMBERS_MAX} members")));
-        }
-        // An added node counts as the voter that it will become.
-        let voters = next.members().filter(|(_, member)| member.voter || removed.is_none());
-        let voters: Vec<u16> = voters.map(|(node, _)| node.0).collect();
-        let allowed = cx.settings.check_change(cx.membership.voters(), &voters);
-        allowed.map_err(|error| refused(error.to_string()))?;
-        let learner = current.learner();
-        if let Some(learner) = learner.filter(|learner| removed != Some(*learner)) {
+
+        // While a learner catches up, the only possible change is its removal.
+        let learner = cx.membership.configuration().learner();
+        if let Some(learner) = learner
+            && removed != Some(learner)
+        {
             return Err(busy(format!("{learner} is being added and has not caught up")));
         }
+
         if cx.has_bug(Bug::ChangeTwiceAtOnce) {
             return Ok(next);
         }
@@ -80,14 +63,31 @@ impl Leader {
                 cx.membership.id().index
             )));
         }
-        let (heard, needed) = (self.responsive_voters(cx, &next), next.voters().count() / 2 + 1);
-        match removed {
-            Some(node) if learner.is_none() && heard < needed => Err(refused(format!(
-                "without {node} the majority is {needed} nodes, but only {heard} of the remaining \
-                 nodes answer; help: bring one back first"
-            ))),
-            _ => Ok(next),
+
+        if let Some(voter) = removed
+            && learner.is_none()
+        {
+            self.check_remaining_majority(cx, &next, voter)?;
         }
+        Ok(next)
+    }
+
+    /// Refuses to remove a voter unless a majority of the remaining ones responds.
+    fn check_remaining_majority(
+        &self,
+        cx: &Context,
+        next: &Configuration,
+        removed: NodeId,
+    ) -> Result<(), Failure> {
+        let heard = self.responsive_voters(cx, next);
+        let needed = next.voters().count() / 2 + 1;
+        if heard < needed {
+            return Err(refused(format!(
+                "without {removed} the majority is {needed} nodes, but only {heard} of the \
+                 remaining nodes answer; help: bring one back first"
+            )));
+        }
+        Ok(())
     }
 
     /// Whether a majority has the current configuration and an entry of this leader on disk.
@@ -101,11 +101,17 @@ impl Leader {
     /// and then no majority would be left to undo the change.
     fn responsive_voters(&self, cx: &Context, next: &Configuration) -> usize {
         let since = cx.now.saturating_sub(cx.settings.election_timeout_max());
-        let is_responsive = |node: &NodeId| match self.followers.get(node) {
-            Some(one) => one.counts() && one.disk().is_some() && one.heard() >= since,
-            None => *node == cx.me,
-        };
-        next.voters().filter(is_responsive).count()
+        next.voters().filter(|node| self.is_responsive(*node, since)).count()
+    }
+
+    /// Whether a node is this leader, or a follower that counts and has responded since that time.
+    fn is_responsive(&self, node: NodeId, since: Now) -> bool {
+        match self.followers.get(&node) {
+            Some(progress) => {
+                progress.counts() && progress.disk().is_some() && progress.heard() >= since
+            }
+            None => node == self.id.node,
+        }
     }
 
     /// Makes `followers` match a configuration that was just appended.
@@ -118,6 +124,7 @@ impl Leader {
         }
     }
 
+    /// Makes the learner a voter, if it has caught up and its disk is admitted.
     pub(super) fn promote_learner(&mut self, cx: &mut Context) {
         let Some(node) = cx.membership.configuration().learner() else { return };
         let Some(progress) = self.followers.get(&node) else { return };
@@ -125,6 +132,7 @@ impl Leader {
             && progress.matched() >= cx.membership.id().index
             && progress.marker().is_none()
             && progress.disk().is_some_and(|disk| disk.votes);
+
         if is_ready
             && self.may_change_members(cx)
             && let Some(member) = cx.membership.configuration().member(node)
@@ -143,8 +151,8 @@ impl Leader {
 
     /// The voter with the longest log.
     pub(crate) fn successor(&self) -> Option<NodeId> {
-        let voters = self.followers().filter(|(_, one)| one.counts());
-        voters.max_by_key(|(_, one)| one.matched()).map(|(node, _)| node)
+        let voters = self.followers().filter(|(_, progress)| progress.counts());
+        voters.max_by_key(|(_, progress)| progress.matched()).map(|(node, _)| node)
     }
 
     pub(super) fn on_disk_seen(&mut self, cx: &mut Context, from: NodeId, disk: Disk) {
@@ -160,17 +168,21 @@ impl Leader {
 
     /// Admits each new disk whose marker is on that disk and on a majority of the others.
     pub(super) fn admit_disks(&mut self, cx: &mut Context) {
-        if self.followers.values().all(|one| one.marker().is_none()) {
+        if self.followers.values().all(|progress| progress.marker().is_none()) {
             return;
         }
+
         let replicated = if cx.settings.majority {
             self.majority_value(cx, cx.durable, Progress::matched)
         } else {
             cx.durable
         };
+
         for node in cx.membership.peers().to_vec() {
             let progress = self.progress(node);
-            if progress.marker().is_some_and(|marker| replicated.min(progress.matched()) >= marker)
+            if let Some(marker) = progress.marker()
+                && replicated >= marker
+                && progress.matched() >= marker
             {
                 progress.admit_disk();
                 cx.report(Event::DiskAdmitted(node));
@@ -185,4 +197,45 @@ impl Leader {
             cx.send(to, Message::Admitted { leader_id: self.id, incarnation });
         }
     }
+}
+
+/// Applies a change to the current configuration. Fails if the result is never allowed.
+fn changed_configuration(
+    cx: &Context,
+    change: ConfigurationChange,
+) -> Result<Configuration, Failure> {
+    let current = cx.membership.configuration();
+    let next = match change {
+        ConfigurationChange::Add { node, .. } if cx.membership.contains(node) => {
+            return Err(refused(format!("{node} is already a member")));
+        }
+        ConfigurationChange::Add { node, address } => {
+            current.with(node, Member { voter: false, address: Some(address) })
+        }
+        ConfigurationChange::Remove { node } if !cx.membership.contains(node) => {
+            return Err(refused(format!("{node} is not a member")));
+        }
+        ConfigurationChange::Remove { node } => current.without(node),
+    };
+    if next.members().count() > MEMBERS_MAX {
+        return Err(refused(format!("expected at most {MEMBERS_MAX} members")));
+    }
+
+    // An added node counts as the voter that it will become.
+    let voters: Vec<u16> = match change {
+        ConfigurationChange::Add { .. } => next.members().map(|(node, _)| node.0).collect(),
+        ConfigurationChange::Remove { .. } => next.voters().map(|node| node.0).collect(),
+    };
+    let allowed = cx.settings.check_change(cx.membership.voters(), &voters);
+    allowed.map_err(|error| refused(error.to_string()))?;
+    Ok(next)
+}
+
+fn refused(why: String) -> Failure {
+    Failure::definite(FailureKind::ConfigurationRefused, why)
+}
+
+/// The failure of a change that must wait for an earlier one.
+fn busy(why: String) -> Failure {
+    Failure::definite(FailureKind::ChangeInProgress, format!("{why}; help: ask again later"))
 }

@@ -25,7 +25,7 @@ use super::log::{Entry, SharedBytes};
 use super::routing::Caller;
 use crate::request::{Failure, FailureKind, Request, RoleName, Source};
 use crate::settings::{Bug, Demote, Level, LogFormat};
-use crate::state::{Change, Command};
+use crate::state::{ApplyContext, Change, Command};
 use crate::types::{EntryId, LeaderId, NodeId, Now};
 use lock_timers::LockTimers;
 use reads::WaitingReads;
@@ -80,8 +80,11 @@ impl Leader {
         cx.write_hard(cx.hard.recognize(id));
         cx.counters.elections_won += 1;
         cx.report(Event::Leads(id));
-        let (last, now) = (cx.log.last_index(), cx.now);
+
+        let last = cx.log.last_index();
+        let now = cx.now;
         let progress = |node| Progress::up_to_date(last + 1, now, cx.membership.is_voter(node));
+
         Leader {
             id,
             epoch_start: last,
@@ -116,6 +119,7 @@ impl Leader {
     /// Fails all waiting requests. A later leader may still commit the writes.
     pub(crate) fn step_down(self, cx: &mut Context, why: &'static str) {
         cx.report(Event::StepsDown { epoch: self.id.epoch, why });
+
         let message = "the leader lost its leadership before the request was confirmed";
         let failure = Failure::definite(FailureKind::LeadershipLost, message);
         let definite = cx.has_bug(Bug::DefiniteWhenUnknown);
@@ -147,11 +151,8 @@ impl Leader {
 
     /// Sends one message per follower and starts one round for all reads of the batch.
     pub(crate) fn finish_batch(&mut self, cx: &mut Context) {
-        if cx.now >= self.expire_at {
-            self.expire_at = cx.now + EXPIRE_EVERY;
-            self.writes.expire(cx.now);
-            self.reads.expire(cx.now);
-        }
+        self.expire_requests(cx.now);
+
         if self.reads_need_a_round(cx) {
             self.heartbeat(cx);
         }
@@ -160,7 +161,31 @@ impl Leader {
         if awaits_apply && self.announced_commit < cx.committed {
             self.heartbeat(cx);
         }
+
         self.replicate(cx);
+        self.await_own_disk(cx);
+
+        // The semi-sync timeout runs while any entry is unacknowledged.
+        if self.acknowledged < cx.log.last_index() {
+            self.waiting_since = Some(self.waiting_since.unwrap_or(cx.now));
+        } else {
+            self.waiting_since = None;
+        }
+
+        self.serve_reads_without_round(cx);
+    }
+
+    /// Forgets the requests of clients that have timed out, at most once per [`EXPIRE_EVERY`].
+    fn expire_requests(&mut self, now: Now) {
+        if now >= self.expire_at {
+            self.expire_at = now + EXPIRE_EVERY;
+            self.writes.expire(now);
+            self.reads.expire(now);
+        }
+    }
+
+    /// Arranges for the new entries to count as durable once they are on this node's disk.
+    fn await_own_disk(&mut self, cx: &mut Context) {
         let last = cx.log.last();
         if self.sync_requested < last.index {
             self.sync_requested = last.index;
@@ -168,9 +193,6 @@ impl Leader {
                 self.on_progress(cx);
             }
         }
-        let is_waiting = self.acknowledged < cx.log.last_index();
-        self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(cx.now));
-        self.serve_reads_without_round(cx);
     }
 
     pub(crate) fn next_timer(&self, cx: &Context) -> Now {
@@ -180,28 +202,38 @@ impl Leader {
 
     /// Runs the timers. An error is the reason why the leader must step down.
     pub(crate) fn tick(&mut self, cx: &mut Context) -> Result<(), &'static str> {
-        let (now, grace) = (cx.now, 2 * cx.settings.heartbeat);
+        let now = cx.now;
         if self.demote_at.is_some_and(|at| now >= at) {
             return Err("steps down for a later leader");
         }
+
         // If this process was paused, the responses of its followers wait in its sockets. The
         // pause must not count as their silence.
+        let grace = 2 * cx.settings.heartbeat;
         let was_paused = now.saturating_sub(self.heartbeat_at) > grace;
         if was_paused && let Some(since) = &mut self.waiting_since {
-            *since += now.saturating_sub(self.heartbeat_at.max(*since));
+            let pause = now.saturating_sub(self.heartbeat_at.max(*since));
+            *since += pause;
         }
         self.check_fallback(cx);
+
         while let Some(expiry) = self.locks.take_expired(now) {
             self.append(cx, &Command::Lock(expiry).into());
         }
+
+        // The rest is done once per heartbeat.
         if now < self.heartbeat_at {
             return Ok(());
         }
         if was_paused {
+            // Each follower gets at least `grace` before it counts as silent or as lagging.
             let heard = (now + grace).saturating_sub(cx.settings.election_timeout_max());
             let caught_up = now.saturating_sub(cx.settings.replica_lag.saturating_sub(grace));
-            self.followers.values_mut().for_each(|one| one.excuse_silence(heard, caught_up));
+            for progress in self.followers.values_mut() {
+                progress.excuse_silence(heard, caught_up);
+            }
         }
+
         if self.has_lost_majority(cx) {
             return Err("has lost contact to a majority");
         }
@@ -213,8 +245,9 @@ impl Leader {
     /// Check-quorum (Raft thesis, section 6.2).
     fn has_lost_majority(&self, cx: &Context) -> bool {
         let since = cx.now.saturating_sub(cx.settings.election_timeout_max());
-        let heard = self.followers.values().filter(|one| one.counts() && one.heard() >= since);
-        let heard = heard.count() + usize::from(cx.membership.is_voter(cx.me));
+        let voters = self.followers.values().filter(|progress| progress.counts());
+        let heard_followers = voters.filter(|progress| progress.heard() >= since).count();
+        let heard = heard_followers + usize::from(cx.membership.is_voter(cx.me));
         cx.settings.majority && heard < cx.membership.majority()
     }
 
@@ -248,6 +281,7 @@ impl Leader {
                            more nodes have caught up";
             return cx.fail(caller, Failure::definite(FailureKind::NotEnoughReplicas, message));
         }
+
         if !cx.settings.idempotency {
             change.key = None;
         }
@@ -257,6 +291,7 @@ impl Leader {
             write.token = None;
         }
         change.command = in_log_format(cx, change.command);
+
         let id = self.append(cx, &change);
         if cx.has_bug(Bug::CompareBeforeReplication) {
             cx.answer_early(id, &change);
@@ -282,9 +317,9 @@ impl Leader {
     }
 
     /// The highest value that a majority of the voters has reached.
-    fn majority_value(&self, cx: &Context, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
+    fn majority_value(&self, cx: &Context, own: u64, value: impl Fn(&Progress) -> u64) -> u64 {
         let own = if cx.membership.is_voter(cx.me) { own } else { 0 };
-        let followers = self.followers.values().filter(|one| one.counts()).map(of);
+        let followers = self.followers.values().filter(|progress| progress.counts()).map(value);
         nth_highest(cx.membership.majority(), followers.chain([own]))
     }
 
@@ -312,7 +347,7 @@ fn in_log_format(cx: &mut Context, command: Command) -> Command {
     if !as_row {
         return Command::Statement(statement);
     }
-    let row = statement
-        .row(&mut crate::state::ApplyContext { now: cx.wall.0, rng: &mut cx.statement_rng });
+
+    let row = statement.row(&mut ApplyContext { now: cx.wall.0, rng: &mut cx.statement_rng });
     Command::Row { statement, row }
 }

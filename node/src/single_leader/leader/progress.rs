@@ -33,8 +33,7 @@ pub(crate) struct Progress {
     confirmed_round: RoundId,
 
     in_sync: bool,
-    /// The leader's last index at some time, which the follower must reach next.
-    target: (u64, Now),
+    target: LagTarget,
     /// The time at which the last target that the follower reached was set.
     caught_up: Now,
 
@@ -56,6 +55,13 @@ pub(crate) struct Progress {
     stalled_since: Option<Now>,
     /// Until then the follower stays out of the chain.
     bypassed_until: Now,
+}
+
+/// The leader's last index at some time, which the follower must reach next.
+#[derive(Clone, Debug)]
+struct LagTarget {
+    index: u64,
+    set_at: Now,
 }
 
 #[derive(Clone, Debug)]
@@ -106,11 +112,18 @@ pub(crate) enum MatchOutcome {
 
 /// The result of [`Progress::on_mismatch`].
 pub(crate) struct Rewind {
-    /// The follower has lost confirmed entries: its old and its new last index.
-    pub(crate) lost: Option<(u64, u64)>,
+    pub(crate) lost: Option<LostEntries>,
     /// A committed entry of the follower that this leader never had.
     pub(crate) diverged: Option<EntryId>,
     pub(crate) needs_snapshot: bool,
+}
+
+/// A follower has lost entries that it had confirmed.
+pub(crate) struct LostEntries {
+    /// The last index that it had confirmed.
+    pub(crate) confirmed: u64,
+    /// The last index that it can still have.
+    pub(crate) left: u64,
 }
 
 impl Progress {
@@ -128,7 +141,7 @@ impl Progress {
             answered_before_round: RoundId::default(),
             confirmed_round: RoundId::default(),
             in_sync: false,
-            target: (next - 1, now),
+            target: LagTarget { index: next - 1, set_at: now },
             caught_up: now,
             voter,
             disk: None,
@@ -174,6 +187,7 @@ impl Progress {
         self.next += entries;
     }
 
+    /// The follower has the leader's log on disk up to an entry.
     pub(crate) fn on_matched(&mut self, log: &Log, upto: EntryId) -> MatchOutcome {
         let snapshot = self.transfer().map(|transfer| transfer.last);
         // An index alone would not show that the response is about this leader's entry.
@@ -181,9 +195,12 @@ impl Progress {
             return MatchOutcome::Ignored;
         }
         self.matched = self.matched.max(upto.index);
+
+        // The follower needs the snapshot until it has reached its end, or the start of the log.
         if snapshot.is_some_and(|last| upto.index < log.base().index.min(last.index)) {
             return MatchOutcome::StillInTransfer;
         }
+
         let transfer = match std::mem::replace(&mut self.mode, Mode::Replicate) {
             Mode::Replicate => {
                 self.next = self.next.max(self.matched + 1);
@@ -204,7 +221,8 @@ impl Progress {
         self.applied = self.applied.max(index);
     }
 
-    /// The follower lacks the entry at `prev`. Returns `None` if the response is outdated.
+    /// The follower lacks the entry at `prev`, so it is probed further back. `Message::Mismatch`
+    /// explains `hint`. Returns `None` if the response is outdated.
     pub(crate) fn on_mismatch(
         &mut self,
         log: &Log,
@@ -212,33 +230,51 @@ impl Progress {
         prev: u64,
         hint: EntryId,
     ) -> Option<Rewind> {
-        let is_compacted = hint.index >= prev;
-        let is_expected = match &self.mode {
-            Mode::Transfer(transfer) => is_compacted && prev == transfer.last.index,
-            Mode::Probe => prev == self.next - 1,
-            Mode::Replicate => true,
-        };
-        // A mismatch in a later round than the last match is not a delayed message: the follower
-        // has lost entries, because its log was not synced or its end was damaged.
-        let is_news = round > self.answered.round;
-        if !is_expected || (self.matched > 0 && prev <= self.matched && !is_news) {
+        let follower_has_compacted = hint.index >= prev;
+        if !self.expects_mismatch(prev, follower_has_compacted) {
             return None;
         }
-        let guess =
-            if is_compacted { hint } else { log.last_not_after(hint.index, hint.leader_id) };
-        let lost = (is_news && guess.index < self.matched).then_some((self.matched, guess.index));
-        if lost.is_some() {
-            (self.matched, self.applied) = (0, 0);
+
+        // A mismatch in a later round than the last match is not a delayed message: the follower
+        // has lost entries, because its log was not synced or its end was damaged.
+        let is_later_round = round > self.answered.round;
+        let was_matched = self.matched > 0 && prev <= self.matched;
+        if was_matched && !is_later_round {
+            return None;
+        }
+
+        // The last entry that both logs may share.
+        let guess = if follower_has_compacted {
+            hint
+        } else {
+            log.last_not_after(hint.index, hint.leader_id)
+        };
+        let mut lost = None;
+        if is_later_round && guess.index < self.matched {
+            lost = Some(LostEntries { confirmed: self.matched, left: guess.index });
+            self.matched = 0;
+            self.applied = 0;
         }
         self.received = self.matched;
         self.mode = Mode::Probe;
+
+        // Probing cannot go back into the compacted part of either log, so a snapshot is needed.
         let base = log.base().index;
-        let has_diverged = is_compacted && !log.contains(guess) && guess.index >= base;
-        if !has_diverged {
-            self.next = guess.index.max(self.matched) + 1;
+        if follower_has_compacted && guess.index >= base && !log.contains(guess) {
+            return Some(Rewind { lost, diverged: Some(guess), needs_snapshot: true });
         }
-        let needs_snapshot = has_diverged || (!is_compacted && prev <= base);
-        Some(Rewind { lost, diverged: has_diverged.then_some(guess), needs_snapshot })
+        self.next = guess.index.max(self.matched) + 1;
+        let needs_snapshot = !follower_has_compacted && prev <= base;
+        Some(Rewind { lost, diverged: None, needs_snapshot })
+    }
+
+    /// Whether a mismatch at `prev` can be the response to what the leader sends in this mode.
+    fn expects_mismatch(&self, prev: u64, follower_has_compacted: bool) -> bool {
+        match &self.mode {
+            Mode::Transfer(transfer) => follower_has_compacted && prev == transfer.last.index,
+            Mode::Probe => prev == self.next - 1,
+            Mode::Replicate => true,
+        }
     }
 
     // Snapshots
@@ -265,8 +301,12 @@ impl Progress {
 
     /// Returns whether the transfer was waiting for this image.
     pub(crate) fn on_encoded(&mut self, last: EntryId, image: &SharedBytes) -> bool {
-        let waiting = self.transfer_of(last).filter(|transfer| transfer.image.0.is_empty());
-        waiting.map(|transfer| transfer.image = image.clone()).is_some()
+        let Some(transfer) = self.transfer_of(last) else { return false };
+        let is_waiting = transfer.image.0.is_empty();
+        if is_waiting {
+            transfer.image = image.clone();
+        }
+        is_waiting
     }
 
     pub(crate) fn on_chunk_sent(&mut self, round: u64) {
@@ -334,9 +374,9 @@ impl Progress {
 
     /// Sets a new target if the last one is reached; `last` is the leader's last index.
     pub(crate) fn track_lag(&mut self, level: Level, last: u64, now: Now) {
-        if self.confirmed(level) >= self.target.0 {
-            self.caught_up = self.target.1;
-            self.target = (last, now);
+        if self.confirmed(level) >= self.target.index {
+            self.caught_up = self.target.set_at;
+            self.target = LagTarget { index: last, set_at: now };
         }
     }
 
@@ -381,22 +421,28 @@ impl Progress {
     /// `next`.
     pub(crate) fn on_disk_seen(&mut self, disk: Disk, next: u64, now: Now) -> DiskChange {
         let before = self.disk.replace(disk);
-        let is_same = before.is_none_or(|before| before.incarnation == disk.incarnation);
-        if is_same && disk.votes {
-            self.marker = self.marker.filter(|_| self.disk_replaced);
-            DiskChange::None
-        } else if is_same && before.is_some() {
-            if self.marker.is_none() { DiskChange::UnawareOfAdmission } else { DiskChange::None }
-        } else {
+        let is_replaced = before.is_some_and(|before| before.incarnation != disk.incarnation);
+        let is_unknown_non_voter = before.is_none() && !disk.votes;
+        if is_replaced || is_unknown_non_voter {
             *self = Progress {
                 disk: Some(disk),
-                disk_replaced: !is_same,
+                disk_replaced: is_replaced,
                 marker: Some(next),
                 heard: self.heard,
                 ..Progress::probing(next, now, self.voter)
             };
-            DiskChange::New
+            return DiskChange::New;
         }
+
+        if !disk.votes && self.marker.is_none() {
+            return DiskChange::UnawareOfAdmission;
+        }
+        // A disk that votes needs no admission, unless its claim may be a delayed one of an old
+        // disk.
+        if disk.votes && !self.disk_replaced {
+            self.marker = None;
+        }
+        DiskChange::None
     }
 
     pub(crate) fn admit_disk(&mut self) {
@@ -415,9 +461,14 @@ impl Progress {
 
     /// Updates and returns for how long the follower has lacked entries without receiving any.
     pub(crate) fn track_stall(&mut self, last: u64, now: Now) -> Option<Duration> {
-        let has_moved = self.matched > std::mem::replace(&mut self.matched_before, self.matched);
-        let since = self.stalled_since.filter(|_| !has_moved).unwrap_or(now);
-        self.stalled_since = (self.matched < last).then_some(since);
+        let has_moved = self.matched > self.matched_before;
+        self.matched_before = self.matched;
+
+        if self.matched >= last {
+            self.stalled_since = None;
+        } else if has_moved || self.stalled_since.is_none() {
+            self.stalled_since = Some(now);
+        }
         self.stalled_since.map(|since| now - since)
     }
 

@@ -119,12 +119,14 @@ impl Leader {
             return;
         }
         let confirmed = self.majority_value(cx, self.round, Progress::round);
+
         if let Some((_, start)) = self.unconfirmed_round.take_if(|(round, _)| *round <= confirmed) {
             self.confirmed_at = Some(start);
             if self.knows_commit_index(cx) {
                 self.followers.values_mut().for_each(Progress::on_round_confirmed);
             }
         }
+
         // A leader applies when it commits, so the read index of each of these is applied.
         let rounds = self.reads.confirming.partition_point(|(round, _)| *round <= confirmed);
         let reads: Vec<_> = self.reads.confirming.drain(..rounds).collect();
@@ -172,8 +174,10 @@ impl Leader {
     /// An upper bound on the age of the state. Without `majority` or `fencing` it covers only the
     /// writes of this leader.
     pub(crate) fn staleness(&self, cx: &Context) -> Option<Duration> {
-        let confirmed = self.last_confirmed(cx).filter(|_| self.knows_commit_index(cx));
-        confirmed.map(|at| cx.now.saturating_sub(at))
+        if !self.knows_commit_index(cx) {
+            return None;
+        }
+        self.last_confirmed(cx).map(|at| cx.now.saturating_sub(at))
     }
 
     pub(crate) fn answer_read(&self, cx: &mut Context, caller: Caller, query: &Query) {

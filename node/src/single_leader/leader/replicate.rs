@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use super::Leader;
-use super::progress::{Disk, MatchOutcome};
+use super::progress::{Disk, LostEntries, MatchOutcome};
+use super::{Leader, Progress};
 use crate::single_leader::action::{Computed, Event};
 use crate::single_leader::context::Context;
-use crate::single_leader::log::SharedBytes;
+use crate::single_leader::log::{Log, SharedBytes};
 use crate::single_leader::message::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, Message, SnapshotChunk};
 use crate::types::{EntryId, NodeId};
 
@@ -28,6 +28,7 @@ impl Leader {
         self.heartbeat_at = cx.now + cx.settings.heartbeat;
         self.on_round_started(cx);
         self.arrange_chain(cx);
+
         for at in 0..cx.membership.peers().len() {
             self.send_append(cx, cx.membership.peers()[at], true);
         }
@@ -43,7 +44,6 @@ impl Leader {
     /// Sends one message if there are entries to send, or if it is a heartbeat. Returns whether
     /// more entries may follow at once.
     fn send_append(&mut self, cx: &mut Context, to: NodeId, is_heartbeat: bool) -> bool {
-        let (leader_id, round, log) = (self.id, self.round, &cx.log);
         let progress = self.progress(to);
         if progress.transfer().is_some() {
             if is_heartbeat {
@@ -51,60 +51,63 @@ impl Leader {
             }
             return false;
         }
-        if progress.next() <= log.base().index {
+        if progress.next() <= cx.log.base().index {
+            // The next entry is compacted.
             self.start_transfer(cx, to, None);
             return false;
         }
-        let (sent, matched) = (progress.next() - 1, progress.matched());
-        let sends_entries = sent < log.last_index()
-            && progress.is_replicating()
-            && progress.parent().is_none()
-            && sent - matched < WINDOW_ENTRIES_MAX
-            && log.bytes_upto(sent) - log.bytes_upto(matched) < WINDOW_BYTES_MAX;
-        if !is_heartbeat && !sends_entries {
-            return false;
+
+        if may_send_entries(&cx.log, progress) {
+            self.send_entries(cx, to, APPEND_ENTRIES_MAX);
+            return self.progress(to).next() <= cx.log.last_index();
         }
-        let count = if sends_entries { APPEND_ENTRIES_MAX } else { 0 };
-        let entries = log.slice(sent + 1, count, APPEND_BYTES_MAX);
-        let Some(prev) = log.id_at(sent) else {
-            cx.stop_for_missing_entry(sent, "this leader has sent it");
-        };
-        progress.on_sent(entries.len() as u64);
-        let has_more = sends_entries && progress.next() <= log.last_index();
-        let (committed, confirmed) = (cx.committed, progress.confirmed_round());
-        cx.send(to, Message::Append { leader_id, round, prev, entries, committed, confirmed });
-        has_more
+        if is_heartbeat {
+            self.send_entries(cx, to, 0);
+        }
+        false
     }
 
-    pub(crate) fn on_response(&mut self, cx: &mut Context, from: NodeId, message: Message) {
-        let (disk, message) = match message {
-            Message::WithIncarnation { incarnation, votes, response } => {
-                let Some(message) = response.message() else { return };
-                (Disk { incarnation: Some(incarnation), votes }, message)
-            }
-            message => (Disk { incarnation: None, votes: true }, message),
+    /// Sends an `Append` with at most `count_max` of the follower's next entries.
+    fn send_entries(&mut self, cx: &mut Context, to: NodeId, count_max: usize) {
+        let leader_id = self.id;
+        let round = self.round;
+        let progress = self.progress(to);
+
+        let sent = progress.next() - 1;
+        let Some(prev) = cx.log.id_at(sent) else {
+            cx.stop_for_missing_entry(sent, "this leader has sent it");
         };
+        let entries = cx.log.slice(sent + 1, count_max, APPEND_BYTES_MAX);
+        progress.on_sent(entries.len() as u64);
+
+        let committed = cx.committed;
+        let confirmed = progress.confirmed_round();
+        cx.send(to, Message::Append { leader_id, round, prev, entries, committed, confirmed });
+    }
+
+    /// Handles a follower's response. It identifies the follower's disk, may answer a heartbeat
+    /// round, and may report a position.
+    pub(crate) fn on_response(&mut self, cx: &mut Context, from: NodeId, message: Message) {
+        let Some((disk, response)) = untag(message) else { return };
         // A response to an earlier epoch of this node must change nothing.
-        if message.responds_to() != Some(self.id) || !self.followers.contains_key(&from) {
+        if response.responds_to() != Some(self.id) || !self.followers.contains_key(&from) {
             return;
         }
         self.on_disk_seen(cx, from, disk);
-        let answered = match message {
-            Message::Alive { round, boot_id, .. } | Message::Matched { round, boot_id, .. } => {
-                Some((round, Some(boot_id)))
-            }
-            Message::Mismatch { round, .. } | Message::SnapshotAck { round, .. } => {
-                Some((round, None))
-            }
-            _ => None,
-        };
-        if let Some((round, boot_id)) = answered {
+
+        if let Some((round, boot_id)) = answered_round(&response) {
             if round > self.round {
                 return cx.reject(from, "the response is to a round that was never started");
             }
             self.progress(from).on_round_answered(cx.now, round, boot_id);
             self.confirm_rounds(cx);
         }
+
+        self.on_reported_position(cx, from, response);
+    }
+
+    /// Handles what a response says about the follower's log, or about its part of a snapshot.
+    fn on_reported_position(&mut self, cx: &mut Context, from: NodeId, message: Message) {
         let progress = self.progress(from);
         match message {
             Message::Matched { upto, .. } => self.on_matched(cx, from, upto),
@@ -147,6 +150,7 @@ impl Leader {
                 }
             }
         }
+
         self.on_follower_progress(cx, from);
     }
 
@@ -166,9 +170,10 @@ impl Leader {
         let Some(rewind) = self.progress(from).on_mismatch(&cx.log, round, prev, hint) else {
             return;
         };
-        if let Some((confirmed, left)) = rewind.lost {
+        if let Some(LostEntries { confirmed, left }) = rewind.lost {
             cx.report(Event::LostEntries { node: from, confirmed, left });
         }
+
         if rewind.needs_snapshot {
             self.start_transfer(cx, from, rewind.diverged);
         } else {
@@ -179,11 +184,14 @@ impl Leader {
     fn start_transfer(&mut self, cx: &mut Context, to: NodeId, replaces: Option<EntryId>) {
         let Some(snapshot) = cx.snapshot_to_send() else { return };
         let last = snapshot.last;
+
+        // The image is encoded only once for all followers that get this snapshot.
         let mut others = self.followers.values().filter_map(|other| other.transfer());
         let shared = others.find(|other| other.last == last).map(|other| other.image.clone());
         let is_shared = shared.is_some();
         self.progress(to).start_transfer(last, replaces, shared.unwrap_or_default());
         cx.counters.snapshots_sent += 1;
+
         if is_shared {
             self.send_first_chunk(cx, to);
         } else {
@@ -203,7 +211,8 @@ impl Leader {
         if let Some(transfer) = self.progress(to).transfer()
             && !transfer.image.0.is_empty()
         {
-            let (last, bytes) = (transfer.last, transfer.image.0.len() as u64);
+            let last = transfer.last;
+            let bytes = transfer.image.0.len() as u64;
             cx.report(Event::SendsSnapshot { last, to, bytes });
             self.send_chunk(cx, to, CHUNK_BYTES);
         }
@@ -211,9 +220,11 @@ impl Leader {
 
     /// Sends at most `bytes_max` bytes. An empty chunk only asks for the follower's position.
     fn send_chunk(&mut self, cx: &mut Context, to: NodeId, bytes_max: usize) {
-        let (leader_id, round) = (self.id, self.round);
+        let leader_id = self.id;
+        let round = self.round;
         let progress = self.progress(to);
         let Some(transfer) = progress.transfer() else { return };
+
         let rest = &transfer.image.0[transfer.acked as usize..];
         let chunk = SnapshotChunk {
             leader_id,
@@ -224,9 +235,45 @@ impl Leader {
             offset: transfer.acked,
             chunk: SharedBytes(Arc::from(&rest[..rest.len().min(bytes_max)])),
         };
+
         if bytes_max > 0 {
             progress.on_chunk_sent(round);
         }
         cx.send(to, Message::Snapshot(chunk));
+    }
+}
+
+/// Whether a follower lacks entries, gets them from the leader itself, and has room in its window.
+fn may_send_entries(log: &Log, progress: &Progress) -> bool {
+    let sent = progress.next() - 1;
+    let matched = progress.matched();
+    sent < log.last_index()
+        && progress.is_replicating()
+        && progress.parent().is_none()
+        && sent - matched < WINDOW_ENTRIES_MAX
+        && log.bytes_upto(sent) - log.bytes_upto(matched) < WINDOW_BYTES_MAX
+}
+
+/// Separates a response from the disk that sent it. A disk that took part in the bootstrap does not
+/// tag its responses. Returns `None` if the inner message is malformed.
+fn untag(message: Message) -> Option<(Disk, Message)> {
+    match message {
+        Message::WithIncarnation { incarnation, votes, response } => {
+            Some((Disk { incarnation: Some(incarnation), votes }, response.message()?))
+        }
+        message => Some((Disk { incarnation: None, votes: true }, message)),
+    }
+}
+
+/// The heartbeat round that a response answers, and the follower's boot id if the response has it.
+fn answered_round(response: &Message) -> Option<(u64, Option<u64>)> {
+    match response {
+        Message::Alive { round, boot_id, .. } | Message::Matched { round, boot_id, .. } => {
+            Some((*round, Some(*boot_id)))
+        }
+        Message::Mismatch { round, .. } | Message::SnapshotAck { round, .. } => {
+            Some((*round, None))
+        }
+        _ => None,
     }
 }

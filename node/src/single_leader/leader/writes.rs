@@ -10,8 +10,16 @@ use crate::types::{EntryId, Now};
 #[derive(Debug, Default)]
 pub(crate) struct WaitingWrites {
     appended: VecDeque<(EntryId, Caller)>,
-    applied: VecDeque<(EntryId, Caller, Answer)>,
+    applied: VecDeque<AppliedWrite>,
     answer_bytes: u64,
+}
+
+/// A write that is applied, and whose caller gets the answer once it is acknowledged.
+#[derive(Debug)]
+pub(crate) struct AppliedWrite {
+    pub(crate) id: EntryId,
+    pub(crate) caller: Caller,
+    pub(crate) answer: Answer,
 }
 
 impl WaitingWrites {
@@ -25,24 +33,25 @@ impl WaitingWrites {
             && let Some((_, caller)) = self.appended.pop_front()
         {
             self.answer_bytes += size(&answer);
-            self.applied.push_back((id, caller, answer));
+            self.applied.push_back(AppliedWrite { id, caller, answer });
         }
     }
 
     /// Removes the oldest applied write if its index is acknowledged.
-    pub(crate) fn pop_acknowledged(
-        &mut self,
-        acknowledged: u64,
-    ) -> Option<(EntryId, Caller, Answer)> {
-        self.applied.front().filter(|(id, ..)| id.index <= acknowledged)?;
-        self.applied.pop_front().inspect(|(.., answer)| self.answer_bytes -= size(answer))
+    pub(crate) fn pop_acknowledged(&mut self, acknowledged: u64) -> Option<AppliedWrite> {
+        if self.applied.front()?.id.index > acknowledged {
+            return None;
+        }
+        let write = self.applied.pop_front()?;
+        self.answer_bytes -= size(&write.answer);
+        Some(write)
     }
 
     /// Forgets the clients that have timed out. Their entries stay in the log.
     pub(crate) fn expire(&mut self, now: Now) {
         self.appended.retain(|(_, caller)| caller.deadline > now);
-        self.applied.retain(|(_, caller, _)| caller.deadline > now);
-        self.answer_bytes = self.applied.iter().map(|(.., answer)| size(answer)).sum();
+        self.applied.retain(|write| write.caller.deadline > now);
+        self.answer_bytes = self.applied.iter().map(|write| size(&write.answer)).sum();
     }
 
     /// The memory of the writes that are applied and not acknowledged; 0 if there are none.
@@ -51,7 +60,7 @@ impl WaitingWrites {
     }
 
     pub(crate) fn into_callers(self) -> impl Iterator<Item = Caller> {
-        let applied = self.applied.into_iter().map(|(_, caller, _)| caller);
+        let applied = self.applied.into_iter().map(|write| write.caller);
         applied.chain(self.appended.into_iter().map(|(_, caller)| caller))
     }
 }

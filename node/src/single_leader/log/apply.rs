@@ -14,14 +14,41 @@ use crate::single_leader::context::Context;
 use crate::state::{Answer, ApplyContext, Change, Command, Query, State};
 use crate::types::{EntryId, LeaderId, Now};
 
-/// The committed entries that wait to be applied: index and time, oldest first.
+/// The committed entries that wait to be applied, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct DelayedApply(VecDeque<(u64, Now)>);
+pub(crate) struct DelayedApply(VecDeque<DelayedEntry>);
+
+#[derive(Debug)]
+struct DelayedEntry {
+    index: u64,
+    /// When it is applied.
+    due: Now,
+}
 
 impl DelayedApply {
     pub(crate) fn next_timer(&self) -> Option<Now> {
-        self.0.front().map(|(_, due)| *due)
+        self.0.front().map(|entry| entry.due)
     }
+
+    /// Entries are applied in order, so an entry is never due before the previous one.
+    fn push(&mut self, index: u64, due: Now) {
+        let previous = self.0.back().map_or(Now::ZERO, |entry| entry.due);
+        self.0.push_back(DelayedEntry { index, due: due.max(previous) });
+    }
+
+    /// Removes the entries that are due, and returns the index of the last one.
+    fn take_due(&mut self, now: Now) -> Option<u64> {
+        let count = self.0.partition_point(|entry| entry.due <= now);
+        self.0.drain(..count).next_back().map(|entry| entry.index)
+    }
+}
+
+/// The result of [`Context::apply_next`].
+pub(crate) struct AppliedEntry {
+    pub(crate) id: EntryId,
+    /// The name of the lock that its command concerns.
+    pub(crate) lock: Option<Arc<str>>,
+    pub(crate) answer: Answer,
 }
 
 impl Context {
@@ -36,12 +63,15 @@ impl Context {
     pub(crate) fn truncate_after(&mut self, index: u64, leader_id: LeaderId) {
         self.check_truncation(index);
         self.drop_snapshots_after(index);
-        self.delayed.0.retain(|(at, _)| *at <= index);
+        self.delayed.0.retain(|entry| entry.index <= index);
         self.chain.truncate_after(index);
-        if self.archive_after(index, leader_id) {
+
+        let removed_configuration = self.archive_after(index, leader_id);
+        if removed_configuration {
             self.reload_configuration();
         }
         self.barrier.write(WalRecord::Truncate(index));
+
         self.durable = self.durable.min(index);
         self.committed = self.committed.min(index);
         if self.state.applied() > index {
@@ -57,7 +87,9 @@ impl Context {
         let entries = self.log.truncate_after(index);
         let Some(after) = entries.first().map(|first| first.id.index - 1) else { return false };
         let has_configuration = entries.iter().any(|entry| entry.change.is_configuration());
-        let (committed, count) = (self.committed, entries.len() as u64);
+
+        let committed = self.committed;
+        let count = entries.len() as u64;
         self.counters.truncated += count;
         self.report(Event::Truncated {
             after,
@@ -71,9 +103,9 @@ impl Context {
     /// Rebuilds the state after an index from the base snapshot and the log.
     fn state_at(&mut self, index: u64) -> State {
         let mut state = self.snapshots.base.state.clone();
-        let env = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
+        let context = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
         for entry in self.log.after(0).take_while(|entry| entry.id.index <= index) {
-            state.apply_in(entry.id.index, entry.change.decode(), env);
+            state.apply_in(entry.id.index, entry.change.decode(), context);
         }
         state
     }
@@ -83,27 +115,27 @@ impl Context {
         self.committed = self.committed.max(index);
     }
 
+    /// Commits the entries up to `index`, and applies them now or after `apply-delay`.
     pub(crate) fn commit_as_follower(&mut self, index: u64) {
-        let (before, delay) = (self.committed, self.settings.apply_delay);
+        let before = self.committed;
         if index <= before {
             return;
         }
         self.raise_commit_index(index);
+
+        let delay = self.settings.apply_delay;
         if delay.is_zero() {
             return self.apply_upto(index);
         }
         for entry in self.log.after(before).take_while(|entry| entry.id.index <= index) {
-            let due = self.now + delay.saturating_sub(self.wall.since(entry.written));
-            let previous = self.delayed.0.back().map_or(Now::ZERO, |(_, due)| *due);
-            self.delayed.0.push_back((entry.id.index, due.max(previous)));
+            let age = self.wall.since(entry.written);
+            self.delayed.push(entry.id.index, self.now + delay.saturating_sub(age));
         }
         self.apply_due();
     }
 
     pub(crate) fn apply_due(&mut self) {
-        let due = self.delayed.0.partition_point(|(_, due)| *due <= self.now);
-        let last = self.delayed.0.drain(..due).next_back();
-        if let Some((index, _)) = last {
+        if let Some(index) = self.delayed.take_due(self.now) {
             self.apply_upto(index);
         }
     }
@@ -114,21 +146,24 @@ impl Context {
         }
     }
 
-    /// Applies one committed entry. Returns its id, the lock that it concerns, and its answer.
-    pub(crate) fn apply_next(&mut self) -> (EntryId, Option<Arc<str>>, Answer) {
+    /// Applies one committed entry.
+    pub(crate) fn apply_next(&mut self) -> AppliedEntry {
         let index = self.state.applied() + 1;
         let Some(entry) = self.log.get(index) else {
             self.stop_for_missing_entry(index, "it is committed");
         };
-        let (id, change) = (entry.id, entry.change.decode());
+
+        let id = entry.id;
+        let change = entry.change.decode();
         let lock = match &change.command {
             Command::Lock(command) => Some(Arc::clone(command.name())),
             _ => None,
         };
-        let env = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
-        let answer = self.state.apply_in(index, change, env);
+
+        let context = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
+        let answer = self.state.apply_in(index, change, context);
         self.counters.applied += 1;
-        (id, lock, self.early_answers.remove(&id).unwrap_or(answer))
+        AppliedEntry { id, lock, answer: self.early_answers.remove(&id).unwrap_or(answer) }
     }
 
     /// With `promote-by=applied` a new leader drops what it has not applied, even if that was
@@ -156,9 +191,9 @@ impl Context {
 
     /// For the bug `apply-twice`.
     pub(crate) fn apply_log_uncounted(&mut self) {
-        let env = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
+        let context = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
         for entry in self.log.after(self.state.applied()) {
-            self.state.apply_uncounted(entry.change.decode(), env);
+            self.state.apply_uncounted(entry.change.decode(), context);
         }
     }
 
@@ -166,8 +201,8 @@ impl Context {
     pub(super) fn state_without_last_entry(&mut self) -> State {
         let applied = self.state.applied();
         let mut state = self.state_at(applied - 1);
-        let env = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
-        state.apply_in(applied, Command::Noop.into(), env);
+        let context = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
+        state.apply_in(applied, Command::Noop.into(), context);
         state
     }
 }

@@ -39,6 +39,18 @@ pub(crate) struct Snapshots {
     pub(crate) purge: Option<u64>,
 }
 
+/// Why a snapshot is written to disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SaveReason {
+    /// This node has taken it.
+    Own,
+    /// It came from a leader, so it counts even if the log does not reach it.
+    Received,
+    /// It overwrites one that does not fit the log. Later records must wait for that.
+    Restore,
+}
+
+/// The snapshot that is on its way to the disk.
 #[derive(Debug)]
 enum Saving {
     Own(Arc<Snapshot>),
@@ -55,13 +67,44 @@ pub(crate) struct Received {
 /// A snapshot that is being received.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
-    /// Its sender, last entry and size.
-    pub(crate) id: (LeaderId, EntryId, u64),
+    pub(crate) id: ImageId,
+    /// The number of bytes that have arrived.
     pub(crate) bytes: u64,
     /// Empty again once the job that decodes them has started.
     pub(crate) chunks: Vec<SharedBytes>,
     /// While that job runs, the value for [`Received::replaces`].
     pub(crate) decoding: Option<Option<EntryId>>,
+}
+
+/// Identifies the image of a snapshot. Its last entry is not enough: two leaders, or the same
+/// leader at different times, may encode the same state differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ImageId {
+    /// The sender.
+    pub(crate) leader_id: LeaderId,
+    /// The last entry in the snapshot.
+    pub(crate) last: EntryId,
+    /// The length of the image.
+    pub(crate) size: u64,
+}
+
+impl IncomingSnapshot {
+    pub(crate) fn new(id: ImageId) -> Self {
+        IncomingSnapshot { id, bytes: 0, chunks: Vec::new(), decoding: None }
+    }
+
+    /// Ignores a chunk that is empty, or that does not continue the bytes so far.
+    pub(crate) fn add_chunk(&mut self, offset: u64, chunk: SharedBytes) {
+        if offset == self.bytes && !chunk.0.is_empty() {
+            self.bytes += chunk.0.len() as u64;
+            self.chunks.push(chunk);
+        }
+    }
+
+    /// Whether all chunks have arrived, and no job has taken them yet.
+    pub(crate) fn is_ready_to_decode(&self) -> bool {
+        self.bytes == self.id.size && !self.chunks.is_empty()
+    }
 }
 
 impl Snapshots {
@@ -82,33 +125,42 @@ impl Snapshots {
     pub(crate) fn is_saving(&self) -> bool {
         self.saving.is_some()
     }
+
+    fn is_decoding(&self) -> bool {
+        self.incoming.as_ref().is_some_and(|incoming| incoming.decoding.is_some())
+    }
 }
 
 impl Context {
-    /// The interval grows with the state, so that a large one is not saved all the time.
+    /// Takes a snapshot and starts to save it, if one is due.
     pub(crate) fn maybe_snapshot(&mut self) {
-        let (applied, saved) = (self.state.applied(), self.snapshots.newest.last.index);
-        let is_decoding =
-            self.snapshots.incoming.as_ref().is_some_and(|one| one.decoding.is_some());
-        if self.snapshots.is_saving() || is_decoding || applied > self.durable || applied <= saved {
+        let applied = self.state.applied();
+        let saved = self.snapshots.newest.last.index;
+        let is_busy = self.snapshots.is_saving() || self.snapshots.is_decoding();
+        if is_busy || applied > self.durable || applied <= saved {
             return;
         }
+
+        // The interval grows with the state, so that a large one is not saved all the time.
+        let entries_max = self.settings.snapshot_entries.max(self.state.len() as u64);
+        let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes);
         let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
-        let is_due = applied - saved >= self.settings.snapshot_entries.max(self.state.len() as u64)
-            || bytes >= SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes)
+        let is_due = applied - saved >= entries_max
+            || bytes >= bytes_max
             || self.is_log_nearly_full()
             || std::mem::take(&mut self.snapshots.is_requested);
-        if is_due && let Some(mut snapshot) = self.take_snapshot() {
-            if self.has_bug(Bug::SnapshotWithoutKeys) {
-                snapshot.state.forget_keys();
-            }
-            if self.has_bug(Bug::SnapshotWithoutLastEntry) {
-                snapshot.state = self.state_without_last_entry();
-            }
-            let snapshot = Arc::new(snapshot);
-            self.save(Arc::clone(&snapshot), false, false);
-            self.snapshots.saving = Some(Saving::Own(snapshot));
+        if !is_due {
+            return;
         }
+
+        let Some(mut snapshot) = self.take_snapshot() else { return };
+        if self.has_bug(Bug::SnapshotWithoutKeys) {
+            snapshot.state.forget_keys();
+        }
+        if self.has_bug(Bug::SnapshotWithoutLastEntry) {
+            snapshot.state = self.state_without_last_entry();
+        }
+        self.save_own(Arc::new(snapshot));
     }
 
     /// Compacts the log up to the newest snapshot, as a restart does, and takes the next one soon.
@@ -116,10 +168,12 @@ impl Context {
         if self.snapshots.is_saving() || self.snapshots.incoming.is_some() {
             return;
         }
+
         let newest = Arc::clone(&self.snapshots.newest);
         let last = newest.last;
         let obsolete = std::mem::replace(&mut self.snapshots.base, newest);
         self.free(obsolete);
+
         if last.index > self.log.base().index {
             self.log.compact(last);
         }
@@ -141,14 +195,22 @@ impl Context {
         if fits { Some(Arc::clone(newest)) } else { self.take_snapshot().map(Arc::new) }
     }
 
-    fn save(&mut self, snapshot: Arc<Snapshot>, received: bool, blocks_log: bool) {
+    fn save(&mut self, snapshot: Arc<Snapshot>, reason: SaveReason) {
+        let received = reason == SaveReason::Received;
+        let blocks_log = reason == SaveReason::Restore;
+
         self.snapshots.number += 1;
         let number = self.snapshots.number;
         self.actions.push(Action::Save { number, snapshot, received, blocks_log });
     }
 
+    fn save_own(&mut self, snapshot: Arc<Snapshot>) {
+        self.save(Arc::clone(&snapshot), SaveReason::Own);
+        self.snapshots.saving = Some(Saving::Own(snapshot));
+    }
+
     pub(crate) fn save_received(&mut self, received: Received) {
-        self.save(Arc::clone(&received.snapshot), true, false);
+        self.save(Arc::clone(&received.snapshot), SaveReason::Received);
         self.snapshots.saving = Some(Saving::Received(received));
     }
 
@@ -157,28 +219,39 @@ impl Context {
         if let Some(Saving::Received(_)) = self.snapshots.saving.take() {
             self.snapshots.incoming = None;
         }
-        self.save(Arc::clone(&self.snapshots.newest), false, true);
+        self.save(Arc::clone(&self.snapshots.newest), SaveReason::Restore);
     }
 
     /// Compacts the log after an own snapshot. Returns a received one for the caller to install.
     pub(crate) fn on_saved(&mut self, number: u64, bytes: u64) -> Option<Received> {
-        let snapshots = &mut self.snapshots;
-        let saved = snapshots.saving.take_if(|_| number == snapshots.number)?;
-        snapshots.bytes = bytes;
-        let snapshot = match saved {
-            Saving::Own(snapshot) => snapshot,
-            Saving::Received(received) => return Some(received),
-        };
-        let last = snapshot.last;
-        let previous = std::mem::replace(&mut snapshots.newest, snapshot);
-        let (base, obsolete) = (previous.last, std::mem::replace(&mut snapshots.base, previous));
-        self.report(Event::SnapshotSaved { last, bytes });
+        if number != self.snapshots.number {
+            // A later save overwrites this one.
+            return None;
+        }
+        let saved = self.snapshots.saving.take()?;
+        self.snapshots.bytes = bytes;
+
+        match saved {
+            Saving::Own(snapshot) => {
+                self.report(Event::SnapshotSaved { last: snapshot.last, bytes });
+                self.rotate_snapshots(snapshot);
+                None
+            }
+            Saving::Received(received) => Some(received),
+        }
+    }
+
+    /// Makes a snapshot the newest and the previous one the base, and compacts the log up to there.
+    fn rotate_snapshots(&mut self, newest: Arc<Snapshot>) {
+        let previous = std::mem::replace(&mut self.snapshots.newest, newest);
+        let base = previous.last;
+        let obsolete = std::mem::replace(&mut self.snapshots.base, previous);
         self.free(obsolete);
+
         if base.index > self.log.base().index {
             self.log.compact(base);
             self.purge_upto(base.index);
         }
-        None
     }
 
     /// The hard state and the disk's identity may be in purged records, so they are written again.
@@ -192,7 +265,7 @@ impl Context {
     pub(super) fn drop_snapshots_after(&mut self, index: u64) {
         let snapshots = &mut self.snapshots;
         let hits_saving =
-            matches!(&snapshots.saving, Some(Saving::Own(one)) if one.last.index > index);
+            matches!(&snapshots.saving, Some(Saving::Own(own)) if own.last.index > index);
         let hits_newest = snapshots.newest.last.index > index;
         if hits_newest {
             snapshots.newest = Arc::clone(&snapshots.base);
@@ -207,6 +280,7 @@ impl Context {
         let last = snapshot.last;
         self.archive_after(shared, self.hard.leader_id());
         self.barrier.write(WalRecord::Reset(last));
+
         let mut log = Log::starting_after(last);
         log.restore_epochs(&snapshot.epochs);
         let obsolete = (
@@ -216,8 +290,13 @@ impl Context {
             std::mem::replace(&mut self.snapshots.newest, snapshot),
         );
         self.free(obsolete);
-        (self.committed, self.durable, self.delayed) = (last.index, 0, DelayedApply::default());
+
+        self.committed = last.index;
+        // Nothing counts as durable until the `Reset` record is on disk.
+        self.durable = 0;
+        self.delayed = DelayedApply::default();
         self.reload_configuration();
+
         self.counters.snapshots_installed += 1;
         self.report(Event::SnapshotInstalled(last));
         self.purge_upto(last.index);

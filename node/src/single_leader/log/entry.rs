@@ -40,7 +40,7 @@ impl SharedBytes {
     }
 
     /// Encodes a message that is nested in another.
-    pub(crate) fn of(message: &Message) -> Self {
+    pub(crate) fn from_message(message: &Message) -> Self {
         SharedBytes(Arc::from(crate::codec::encode(message)))
     }
 

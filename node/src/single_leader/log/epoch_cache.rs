@@ -22,7 +22,7 @@ impl EpochCache {
 
     /// Whether a decoded cache is ordered and ends by an index.
     pub(crate) fn is_valid_upto(&self, index: u64) -> bool {
-        self.0.is_sorted_by(|one, next| one.index < next.index)
+        self.0.is_sorted_by(|previous, next| previous.index < next.index)
             && self.0.iter().all(|first| (1..=index).contains(&first.index))
     }
 
@@ -48,16 +48,20 @@ impl EpochCache {
     /// The entries in `after + 1..=upto`, written like MySQL's `Executed_Gtid_Set`:
     /// `n1@1:1-17,n2@2:18`.
     pub(crate) fn gtids(&self, after: u64, upto: u64) -> String {
+        // The entries of a leader end where those of the next one start.
         let ends = self.0.iter().skip(1).map(|next| next.index - 1).chain([u64::MAX]);
+
         let mut sources: BTreeMap<LeaderId, String> = BTreeMap::new();
         for (EntryId { leader_id, index }, end) in self.0.iter().zip(ends) {
-            let (first, last) = ((after + 1).max(*index), end.min(upto));
-            if first <= last && *leader_id != LeaderId::NONE {
-                let name = || format!("{}@{}", leader_id.node, leader_id.epoch);
-                let range =
-                    if first < last { format!(":{first}-{last}") } else { format!(":{first}") };
-                sources.entry(*leader_id).or_insert_with(name).push_str(&range);
+            let first = (after + 1).max(*index);
+            let last = end.min(upto);
+            if first > last || *leader_id == LeaderId::NONE {
+                continue;
             }
+
+            let name = || format!("{}@{}", leader_id.node, leader_id.epoch);
+            let range = if first < last { format!(":{first}-{last}") } else { format!(":{first}") };
+            sources.entry(*leader_id).or_insert_with(name).push_str(&range);
         }
         sources.into_values().collect::<Vec<_>>().join(",")
     }

@@ -12,8 +12,8 @@ mod snapshot;
 
 use std::collections::VecDeque;
 
-pub(crate) use apply::DelayedApply;
-pub(crate) use compaction::{IncomingSnapshot, Received, Snapshots};
+pub(crate) use apply::{AppliedEntry, DelayedApply};
+pub(crate) use compaction::{ImageId, IncomingSnapshot, Received, Snapshots};
 pub(crate) use entry::{Entry, SharedBytes};
 pub(crate) use epoch_cache::EpochCache;
 #[cfg(test)]
@@ -57,8 +57,13 @@ impl Default for Log {
 
 impl Log {
     pub(crate) fn starting_after(base: EntryId) -> Self {
-        let (epochs, slots) = (EpochCache::default(), VecDeque::new());
-        Log { base, base_end: 0, epochs, slots, compacted: 0 }
+        Log {
+            base,
+            base_end: 0,
+            epochs: EpochCache::default(),
+            slots: VecDeque::new(),
+            compacted: 0,
+        }
     }
 
     /// Takes the history up to the base from a snapshot.

@@ -92,6 +92,7 @@ impl WalRecord {
         if version != RECORD_VERSION {
             return Err(ReplayError::Version { at, found: version });
         }
+
         let record = match kind {
             KIND_ENTRY => postcard::from_bytes(body).map(WalRecord::Entry),
             KIND_HARD => postcard::from_bytes(body).map(WalRecord::Hard),
@@ -119,17 +120,21 @@ pub(crate) struct RecoveredState {
 impl RecoveredState {
     /// Decodes and replays what was found on disk. `visit` sees every record in order.
     pub(crate) fn decode(startup: &Startup, visit: impl FnMut(&WalRecord)) -> anyhow::Result<Self> {
-        let snapshot = startup.snapshot.as_deref().map(Snapshot::decode).transpose();
-        let snapshot =
-            Arc::new(snapshot.context("cannot read the file snapshot")?.unwrap_or_default());
-        let saved = Saved { snapshot, received: startup.snapshot_stands_alone };
-        let records = startup.records.iter().enumerate();
-        let records: Result<Vec<_>, _> =
-            records.map(|(at, one)| WalRecord::decode(at, one.kind, &one.payload)).collect();
-        let records = records.inspect(|records| records.iter().for_each(visit));
-        records
-            .and_then(|records| Self::replay(saved, startup.purged, records))
-            .context("cannot replay the log")
+        const CANNOT_REPLAY: &str = "cannot replay the log";
+
+        let snapshot = match &startup.snapshot {
+            Some(image) => Snapshot::decode(image).context("cannot read the file snapshot")?,
+            None => Snapshot::default(),
+        };
+        let saved = Saved { snapshot: Arc::new(snapshot), received: startup.snapshot_stands_alone };
+
+        let mut records = Vec::new();
+        for (at, Record { kind, payload }) in startup.records.iter().enumerate() {
+            records.push(WalRecord::decode(at, *kind, payload).context(CANNOT_REPLAY)?);
+        }
+        records.iter().for_each(visit);
+
+        Self::replay(saved, startup.purged, records).context(CANNOT_REPLAY)
     }
 
     /// With `purged`, earlier records were deleted, so the first entry can have any index. Fails on
@@ -139,52 +144,29 @@ impl RecoveredState {
         purged: bool,
         records: impl IntoIterator<Item = WalRecord>,
     ) -> Result<Self, ReplayError> {
-        let (mut hard, mut disk) = (HardState::default(), DiskIdentity::default());
-        let mut log = (!purged).then(Log::default);
-        for (at, record) in records.into_iter().enumerate() {
-            match record {
-                WalRecord::Hard(now) => hard = now,
-                WalRecord::Disk(now) => disk = now,
-                WalRecord::Reset(base) => log = Some(Log::starting_after(base)),
-                WalRecord::Truncate(after) => match &mut log {
-                    Some(log) if log.base().index <= after => {
-                        drop(log.truncate_after(after));
-                    }
-                    // The truncation refers to purged entries.
-                    log => *log = Some(Log::starting_after(unknown(after))),
-                },
-                WalRecord::Entry(entry) => {
-                    let found = entry.id.index;
-                    let first = || Log::starting_after(unknown(found.saturating_sub(1)));
-                    let log = log.get_or_insert_with(first);
-                    let expected = log.last_index() + 1;
-                    if found != expected {
-                        return Err(ReplayError::Hole { at, expected, found });
-                    }
-                    log.push(entry);
-                }
-            }
-        }
+        let ReplayedRecords { hard, disk, log } = ReplayedRecords::replay(purged, records)?;
         let Saved { snapshot, received } = saved;
         let last = snapshot.last;
         let mut log = log.unwrap_or_else(|| Log::starting_after(last));
-        let base = log.base();
+
+        // Make the log continue right after the snapshot. Of a purged entry, only the index can be
+        // compared.
         let mut needs_reset = false;
-        let nameless = base.index == last.index && base == unknown(base.index);
-        if nameless || log.contains(last) {
+        if log.contains(last) || log.base() == purged_id(last.index) {
             log.compact(last);
         } else if received {
             // The node crashed between saving the snapshot and resetting the log.
             log = Log::starting_after(last);
             needs_reset = true;
         } else {
-            let (first, end) = (base.index + 1, log.last_index());
-            return Err(ReplayError::Apart { first, last: end, snapshot: last });
+            let first = log.base().index + 1;
+            return Err(ReplayError::Apart { first, last: log.last_index(), snapshot: last });
         }
+        log.restore_epochs(&snapshot.epochs);
+
         // Without fsync the record of the epoch can be lost while the snapshot survives. An epoch
         // must not be started twice.
-        hard = hard.enter(log.last().leader_id.epoch);
-        log.restore_epochs(&snapshot.epochs);
+        let hard = hard.enter(log.last().leader_id.epoch);
         Ok(RecoveredState { hard, disk, snapshot, log, needs_reset })
     }
 
@@ -199,8 +181,66 @@ impl RecoveredState {
     }
 }
 
+/// The state that the records give by themselves, without the snapshot.
+struct ReplayedRecords {
+    hard: HardState,
+    disk: DiskIdentity,
+    /// `None` if earlier records were purged, and no remaining one shows where the log starts.
+    log: Option<Log>,
+}
+
+impl ReplayedRecords {
+    /// Fails on a gap between entries.
+    fn replay(
+        purged: bool,
+        records: impl IntoIterator<Item = WalRecord>,
+    ) -> Result<Self, ReplayError> {
+        let mut replayed = ReplayedRecords {
+            hard: HardState::default(),
+            disk: DiskIdentity::default(),
+            log: if purged { None } else { Some(Log::default()) },
+        };
+
+        for (at, record) in records.into_iter().enumerate() {
+            match record {
+                WalRecord::Hard(hard) => replayed.hard = hard,
+                WalRecord::Disk(disk) => replayed.disk = disk,
+                WalRecord::Reset(base) => replayed.log = Some(Log::starting_after(base)),
+                WalRecord::Truncate(after) => replayed.truncate_after(after),
+                WalRecord::Entry(entry) => replayed.append(at, entry)?,
+            }
+        }
+        Ok(replayed)
+    }
+
+    fn truncate_after(&mut self, index: u64) {
+        if let Some(log) = &mut self.log
+            && log.base().index <= index
+        {
+            log.truncate_after(index);
+        } else {
+            // The truncation refers to purged entries.
+            self.log = Some(Log::starting_after(purged_id(index)));
+        }
+    }
+
+    /// `at` is the number of the entry's record. After a purge, the first entry starts the log.
+    fn append(&mut self, at: usize, entry: Entry) -> Result<(), ReplayError> {
+        let found = entry.id.index;
+        let previous = purged_id(found.saturating_sub(1));
+        let log = self.log.get_or_insert_with(|| Log::starting_after(previous));
+
+        let expected = log.last_index() + 1;
+        if found != expected {
+            return Err(ReplayError::Hole { at, expected, found });
+        }
+        log.push(entry);
+        Ok(())
+    }
+}
+
 /// The id of a purged entry, of which only the index is known.
-fn unknown(index: u64) -> EntryId {
+fn purged_id(index: u64) -> EntryId {
     EntryId { leader_id: LeaderId::NONE, index }
 }
 

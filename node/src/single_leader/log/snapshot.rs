@@ -60,6 +60,7 @@ impl Snapshot {
             image[0] = SHARD_IMAGE_VERSION;
             image.extend(codec::encode(shard));
         }
+
         let sum = crc32c::crc32c(&image[5..]);
         image[1..5].copy_from_slice(&sum.to_le_bytes());
         image
@@ -75,18 +76,26 @@ impl Snapshot {
         if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
             return Err(ImageError::Damaged);
         }
-        let valid = |Snapshot { last, epochs, state, .. }: &Snapshot| {
-            last.index == state.applied() && epochs.is_valid_upto(last.index) && state.is_valid()
-        };
-        let with_shard = |(mut snapshot, shard): (Snapshot, Shard)| {
-            snapshot.state.set_shard(shard);
-            snapshot
-        };
+
         let snapshot = match version {
             IMAGE_VERSION => codec::decode_within(body, IMAGE_STRUCTURE_MAX),
-            _ => codec::decode_within(body, IMAGE_STRUCTURE_MAX).map(with_shard),
+            _ => Snapshot::decode_with_shard(body),
         };
-        snapshot.filter(valid).ok_or(ImageError::Damaged)
+        snapshot.filter(Snapshot::is_valid).ok_or(ImageError::Damaged)
+    }
+
+    /// Decodes the body of an image with [`SHARD_IMAGE_VERSION`].
+    fn decode_with_shard(body: &[u8]) -> Option<Self> {
+        let (mut snapshot, shard): (Snapshot, Shard) =
+            codec::decode_within(body, IMAGE_STRUCTURE_MAX)?;
+        snapshot.state.set_shard(shard);
+        Some(snapshot)
+    }
+
+    /// Whether the parts of a decoded snapshot fit together.
+    fn is_valid(&self) -> bool {
+        let index = self.last.index;
+        index == self.state.applied() && self.epochs.is_valid_upto(index) && self.state.is_valid()
     }
 }
 

@@ -69,7 +69,7 @@ impl DiskStatus {
                 Message::WithIncarnation {
                     incarnation,
                     votes: self.votes,
-                    response: SharedBytes::of(&message),
+                    response: SharedBytes::from_message(&message),
                 }
             }
             _ => message,
@@ -78,10 +78,13 @@ impl DiskStatus {
 }
 
 impl Core {
+    /// Adopts the identity that the node has found at its start. A new disk gets an incarnation.
     pub(crate) fn load_disk_identity(&mut self, identity: DiskIdentity, may_bootstrap: bool) {
-        let (cx, votes) = (&mut self.cx, identity.votes());
-        let bootstrap = (may_bootstrap && !votes).then(Bootstrap::default);
+        let cx = &mut self.cx;
+        let votes = identity.votes();
+        let bootstrap = if may_bootstrap && !votes { Some(Bootstrap::default()) } else { None };
         cx.disk = DiskStatus { identity, votes, bootstrap };
+
         if cx.disk.identity.incarnation.is_none() {
             cx.disk.identity.incarnation = Some(cx.rng.random_range(1..u64::MAX));
             cx.barrier.write(cx.disk.record());
@@ -96,6 +99,7 @@ impl Core {
         if self.cx.disk.bootstrap.is_none() {
             return self.become_idle("suspects its leader");
         }
+
         self.timer.deadline = self.cx.now + self.cx.settings.heartbeat;
         self.try_bootstrap();
         for peer in self.cx.membership.peers().to_vec() {
@@ -130,11 +134,13 @@ impl Core {
             }
             self.try_bootstrap();
         }
+
         if asks {
             self.send_bootstrap(from, false);
         }
     }
 
+    /// Becomes a voter if all other initial members have heard of this disk while they were empty.
     fn try_bootstrap(&mut self) {
         if let Some(Bootstrap { heard, heard_by }) = &self.cx.disk.bootstrap
             && heard_by.len() == self.cx.membership.peers().len()

@@ -115,6 +115,7 @@ impl Context {
         if let Some(entry) = last.cloned() {
             return self.configure_by(&entry);
         }
+
         let initial = || (0, Arc::clone(&self.membership.initial));
         let (index, members) = self.snapshots.base.state.configuration().unwrap_or_else(initial);
         self.configure(members, self.log.epochs().id_at(index).unwrap_or(EntryId::ORIGIN));
@@ -124,7 +125,9 @@ impl Context {
         let nodes = members.members().map(|(node, _)| node);
         self.membership.peers = nodes.filter(|node| *node != self.me).collect();
         self.membership.voters = members.voters().count();
-        (self.membership.current, self.membership.id) = (Arc::clone(&members), id);
+        self.membership.current = Arc::clone(&members);
+        self.membership.id = id;
+
         self.invariants = Invariants::of(&self.settings, self.membership.voters);
         self.actions.push(Action::Members(members));
     }
@@ -143,7 +146,8 @@ impl Core {
         if let Role::Leader(leader) = &self.role
             && leader.is_removed(&self.cx)
         {
-            let (leader_id, successor) = (leader.id, leader.successor());
+            let leader_id = leader.id;
+            let successor = leader.successor();
             self.become_idle("has been removed");
             if let Some(successor) = successor {
                 self.cx.send_for_election(successor, Message::TimeoutNow { leader_id });

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::map::{GroupId, Range};
-use crate::state::{TRANSACTION_BYTES_MAX, check_key, check_value};
+use crate::state::TRANSACTION_BYTES_MAX;
+use crate::state::validate::check_entry;
 
 /// One attempt of a cross-shard transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -123,8 +124,10 @@ impl ShardCommand {
 
 fn check_range(range: &Range) -> Result<(), String> {
     check_entries(range.end.iter().chain([&range.start]).map(|bound| (bound, None)))?;
-    let is_valid = range.ends_after(&range.start);
-    is_valid.then_some(()).ok_or_else(|| format!("expected an end after the start, got {range}"))
+    if !range.ends_after(&range.start) {
+        return Err(format!("expected an end after the start, got {range}"));
+    }
+    Ok(())
 }
 
 fn check_writes<'a>(
@@ -139,13 +142,14 @@ fn check_entries<'a>(
     let mut bytes = 0;
     for (key, value) in entries {
         let value = value.map_or("", |value| value);
-        check_key(key).and(check_value(value))?;
-        bytes += key.len() + value.len();
+        bytes += check_entry(key, value)?;
     }
     check_size(bytes)
 }
 
 fn check_size(bytes: usize) -> Result<(), String> {
-    let too_large = || format!("expected at most {TRANSACTION_BYTES_MAX} bytes, got {bytes}");
-    (bytes <= TRANSACTION_BYTES_MAX).then_some(()).ok_or_else(too_large)
+    if bytes > TRANSACTION_BYTES_MAX {
+        return Err(format!("expected at most {TRANSACTION_BYTES_MAX} bytes, got {bytes}"));
+    }
+    Ok(())
 }

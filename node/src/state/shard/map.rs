@@ -55,9 +55,11 @@ impl Partitioning {
         if self == Partitioning::Range {
             return Cow::Borrowed(key);
         }
+
         let hashed = hash_tag(key).unwrap_or(key);
         // The last byte barely changes the high bits of FNV, so they are mixed (Fibonacci hashing).
         let slot = fnv1a(hashed.as_bytes()).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
+
         let digit = |shift: u32| char::from(b"0123456789abcdef"[(slot >> shift) as usize & 15]);
         Cow::Owned([12, 8, 4, 0].into_iter().map(digit).collect())
     }
@@ -181,14 +183,18 @@ impl ShardMap {
         if !range.ends_after(&range.start) {
             return;
         }
+
+        // The positions after the range keep their owner.
         if let Some(end) = &range.end {
             self.0.insert(Arc::clone(end), self.owner(end));
         }
+
         self.0.retain(|start, _| !range.contains(start));
         self.0.insert(Arc::clone(&range.start), group);
         self.merge_neighbors();
     }
 
+    /// Removes the start of each range that has the same owner as the range before it.
     fn merge_neighbors(&mut self) {
         let mut previous = None;
         self.0.retain(|_, group| previous.replace(*group) != Some(*group));

@@ -25,7 +25,7 @@ use moves::{EndedMove, Installation};
 pub(crate) use transactions::Prepared;
 
 use super::watch::Values;
-use super::{Answer, Command, LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query, Refusal};
+use super::{Answer, Command, Query, Refusal, list_within_limits};
 
 /// The answer to a request that can succeed later: its keys are locked, or their range is frozen.
 const BUSY: Answer = Answer::Refused(Refusal::Busy);
@@ -78,7 +78,8 @@ impl Shard {
 
     /// The ranges of this group, including a frozen one.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = Range> {
-        self.map.placements().filter(|one| one.group == self.group).map(|one| one.range)
+        let own = self.map.placements().filter(|placement| placement.group == self.group);
+        own.map(|placement| placement.range)
     }
 
     pub(crate) fn moving(&self) -> Option<&Move> {
@@ -128,23 +129,26 @@ impl Shard {
 
     /// Refuses unless this group serves every position of a range.
     fn refuse_range(&self, range: &Range) -> Option<Answer> {
-        let mut placements = self.map.placements();
-        match placements.find(|one| one.group != self.group && one.range.overlaps(range)) {
-            Some(foreign) => Some(Answer::Owner(Box::new(foreign))),
-            None => self.is_frozen_in(range).then_some(BUSY),
+        for placement in self.map.placements() {
+            if placement.group != self.group && placement.range.overlaps(range) {
+                return Some(Answer::Owner(Box::new(placement)));
+            }
         }
+        self.is_frozen_in(range).then_some(BUSY)
     }
 
+    /// Refuses unless this group can now read and write the keys that a scope names.
     fn refuse_scope(&self, scope: &Scope) -> Option<Answer> {
-        let reads = scope.reads.iter().map(|key| (key, false));
-        let mut keys = reads.chain(scope.writes.iter().map(|key| (key, true)));
-        keys.find_map(|(key, writes)| self.refuse_key(key, writes))
+        let for_reads = scope.reads.iter().find_map(|key| self.refuse_key(key, false));
+        for_reads.or_else(|| scope.writes.iter().find_map(|key| self.refuse_key(key, true)))
     }
 
-    fn refuse_key(&self, key: &str, writes: bool) -> Option<Answer> {
-        self.refuse_foreign(key).or_else(|| self.is_locked(key, writes).then_some(BUSY))
+    /// Refuses a key that this group does not serve, or that a transaction has locked.
+    fn refuse_key(&self, key: &str, for_write: bool) -> Option<Answer> {
+        self.refuse_foreign(key).or_else(|| self.is_locked(key, for_write).then_some(BUSY))
     }
 
+    /// Refuses a key that another group owns, or whose range is frozen.
     fn refuse_foreign(&self, key: &str) -> Option<Answer> {
         let position = self.partitioning.position(key);
         if self.checks_ownership && self.map.owner(&position) != self.group {
@@ -167,25 +171,15 @@ impl Shard {
         }
 
         let named = scope.keys().filter_map(|key| Some((key, values.get(key)?)));
-        let listed = scope.listing.iter().flat_map(|Listing { prefix, .. }| {
-            values.iter_from(prefix).take_while(move |(key, _)| key.starts_with(&**prefix))
-        });
+        let listed = scope.listing.iter().flat_map(|listing| values.with_prefix(&listing.prefix));
         // During a move, a group holds keys that it does not own.
         let is_expected = |key: &str| {
             let position = self.partitioning.position(key);
             scope.listed_ranges().any(|range| range.contains(&position))
         };
 
-        let mut entries = Vec::new();
-        let mut bytes = 0;
-        for (key, value) in named.chain(listed.filter(|(key, _)| is_expected(key))) {
-            bytes += key.len() + value.len();
-            if entries.len() == LIST_ENTRIES_MAX || bytes > LIST_BYTES_MAX {
-                return Answer::Refused(Refusal::TooLarge);
-            }
-            entries.push((Arc::clone(key), Arc::clone(value)));
-        }
-        Answer::Entries(entries)
+        let entries = named.chain(listed.filter(|(key, _)| is_expected(key)));
+        list_within_limits(entries).unwrap_or(Answer::Refused(Refusal::TooLarge))
     }
 
     /// `is_full` says whether the group has reached its quota.
@@ -204,15 +198,18 @@ impl Shard {
             }
             ShardCommand::Drop { number } => self.drop_chunk(values, number),
             ShardCommand::Cancel { number } => self.cancel_move(number),
+
             ShardCommand::ExpireWaiting { upto } => {
                 self.waiting.retain(|_, refused| *refused > upto);
                 Answer::Written
             }
+
             ShardCommand::Prepare { id, anchor, scope } => {
                 self.prepare(values, index, id, Prepared { anchor, scope })
             }
             ShardCommand::Decide { id, writes } => self.decide(values, id, writes),
             ShardCommand::Commit { id, writes } => self.commit(values, id, writes),
+            // This group has decided to commit, so it is too late to abort.
             ShardCommand::Abort { id } if self.decisions.contains_key(&id) => BUSY,
             ShardCommand::Abort { id } => {
                 self.prepared.remove(&id);

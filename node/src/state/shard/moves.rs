@@ -27,6 +27,13 @@ pub(crate) struct Move {
     pub(crate) stage: MoveStage,
 }
 
+impl Move {
+    /// Whether this is the move with this number, and its keys are still being copied.
+    fn is_copying(&self, number: u64) -> bool {
+        self.number == number && matches!(self.stage, MoveStage::Copying { .. })
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MoveStage {
     /// The keys are copied. The range is not frozen with `move-order=flip-first`.
@@ -71,6 +78,7 @@ impl Shard {
         self.frozen().is_some_and(|frozen| frozen.overlaps(range))
     }
 
+    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move), the entry at index `number`.
     pub(super) fn start_move(
         &mut self,
         number: u64,
@@ -84,13 +92,16 @@ impl Shard {
             return FULL;
         }
 
-        let own = self.map.placement(&range.start);
-        let is_leaving = self.moving.as_ref().is_some_and(|one| one.range.overlaps(&range));
-        if !is_leaving && (own.group != self.group || to == self.group) {
+        // No move is needed here if the range starts at another group, or already at its target.
+        let placement = self.map.placement(&range.start);
+        let is_leaving = self.moving.as_ref().is_some_and(|moving| moving.range.overlaps(&range));
+        if !is_leaving && (placement.group != self.group || to == self.group) {
             return self.owner_of(&range.start);
         }
+
         if self.moving.is_none() {
-            range.end = [range.end, own.range.end].into_iter().flatten().min();
+            // The move stops where this group's range ends; `None` is after every position.
+            range.end = [range.end, placement.range.end].into_iter().flatten().min();
             self.moving = Some(Move { number, range, to, stage: MoveStage::Copying { is_frozen } });
         }
         BUSY
@@ -103,19 +114,27 @@ impl Shard {
         number: u64,
         from: &Arc<str>,
     ) -> Option<Chunk> {
-        let Move { range, stage, .. } = self.moving.as_ref().filter(|one| one.number == number)?;
-        matches!(stage, MoveStage::Copying { .. }).then(|| self.chunk(values, range, from))
+        let moving = self.moving.as_ref()?;
+        if !moving.is_copying(number) {
+            return None;
+        }
+        Some(self.chunk(values, &moving.range, from))
     }
 
+    /// The entries of a range from the key `from` on, up to the limits of a chunk.
     fn chunk(&self, values: &Values, range: &Range, from: &Arc<str>) -> Chunk {
+        // With range partitioning, the keys of a range are adjacent. With hash partitioning they
+        // are scattered, and all keys must be scanned.
         let is_sorted = self.partitioning == Partitioning::Range;
-        let from = if is_sorted { from.max(&range.start) } else { from };
-        let keys =
-            values.iter_from(from).take_while(|(key, _)| !is_sorted || range.ends_after(key));
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        for (scanned, (key, value)) in keys.enumerate() {
-            if entries.len() == CHUNK_KEYS || bytes >= CHUNK_BYTES || scanned == CHUNK_SCANNED_KEYS
-            {
+        let start = if is_sorted { from.max(&range.start) } else { from };
+        let candidates =
+            values.iter_from(start).take_while(|(key, _)| !is_sorted || range.ends_after(key));
+
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        for (scanned, (key, value)) in candidates.enumerate() {
+            let is_full = entries.len() == CHUNK_KEYS || bytes >= CHUNK_BYTES;
+            if is_full || scanned == CHUNK_SCANNED_KEYS {
                 return Chunk { entries, next: Some(Arc::clone(key)) };
             }
             if range.contains(&self.partitioning.position(key)) {
@@ -126,6 +145,21 @@ impl Shard {
         Chunk { entries, next: None }
     }
 
+    /// Deletes the keys of one chunk. Returns the key at which the next chunk starts.
+    fn delete_chunk(
+        &self,
+        values: &mut Values,
+        range: &Range,
+        from: &Arc<str>,
+    ) -> Option<Arc<str>> {
+        let Chunk { entries, next } = self.chunk(values, range, from);
+        for (key, _) in entries {
+            values.remove(&key);
+        }
+        next
+    }
+
+    /// Stores a chunk at the target of a move.
     /// `is_full` says whether the group has reached its quota.
     pub(super) fn install(
         &mut self,
@@ -136,7 +170,9 @@ impl Shard {
         let Installation { source, number, range, entries, is_last } = installation;
 
         // A chunk that arrives late, or again from a new leader, must not overwrite newer values.
-        if let Some(ended) = self.ended.get(&source).filter(|ended| number <= ended.number) {
+        if let Some(ended) = self.ended.get(&source)
+            && number <= ended.number
+        {
             return if ended.is_refused { FULL } else { Answer::Written };
         }
         // The range may be coming back before its old keys are deleted.
@@ -164,37 +200,31 @@ impl Shard {
     fn delete_copy(&self, values: &mut Values, range: &Range) {
         let mut from = Some(Arc::default());
         while let Some(start) = from {
-            let Chunk { entries, next } = self.chunk(values, range, &start);
-            for (key, _) in entries {
-                values.remove(&key);
-            }
-            from = next;
+            from = self.delete_chunk(values, range, &start);
         }
     }
 
     pub(super) fn cancel_move(&mut self, number: u64) -> Answer {
-        let is_copied =
-            |own: &mut Move| own.number == number && matches!(own.stage, MoveStage::Copying { .. });
-        if let Some(moving) = self.moving.take_if(is_copied) {
+        if let Some(moving) = self.moving.take_if(|moving| moving.is_copying(number)) {
             self.cancelled = Some(moving);
         }
         Answer::Written
     }
 
+    /// Gives up the range of a move, and deletes its next chunk. The move ends with the last one.
     pub(super) fn drop_chunk(&mut self, values: &mut Values, number: u64) -> Answer {
-        let Some(moving) = self.moving.take_if(|one| one.number == number) else {
+        let Some(moving) = self.moving.take_if(|moving| moving.number == number) else {
             return Answer::Written;
         };
+        self.map.assign(&moving.range, moving.to);
+
         let from = match &moving.stage {
             MoveStage::Copying { .. } => Arc::default(),
             MoveStage::Dropping { next } => Arc::clone(next),
         };
-        self.map.assign(&moving.range, moving.to);
-        let Chunk { entries, next } = self.chunk(values, &moving.range, &from);
-        for (key, _) in entries {
-            values.remove(&key);
+        if let Some(next) = self.delete_chunk(values, &moving.range, &from) {
+            self.moving = Some(Move { stage: MoveStage::Dropping { next }, ..moving });
         }
-        self.moving = next.map(|next| Move { stage: MoveStage::Dropping { next }, ..moving });
         Answer::Written
     }
 }

@@ -54,6 +54,7 @@ impl Shard {
         self.scopes().flat_map(|scope| &scope.writes).any(|key| key.starts_with(prefix))
     }
 
+    /// Locks the keys of a transaction and returns their values, or refuses without locking any.
     pub(super) fn prepare(
         &mut self,
         values: &Values,
@@ -68,7 +69,8 @@ impl Shard {
         }
 
         let is_full = self.prepared.len() + self.decisions.len() >= TRANSACTIONS_MAX;
-        let meets_writer = scope.listing.iter().any(|one| self.is_prefix_locked(&one.prefix));
+        let meets_writer =
+            scope.listing.iter().any(|listing| self.is_prefix_locked(&listing.prefix));
         if is_full || meets_writer || self.must_yield(scope) {
             return BUSY;
         }
@@ -81,6 +83,7 @@ impl Shard {
         answer
     }
 
+    /// Commits this group's part of a transaction, and records the writes of the other groups.
     pub(super) fn decide(
         &mut self,
         values: &mut Values,
@@ -90,7 +93,9 @@ impl Shard {
         if self.decisions.contains_key(&id) {
             return Answer::Written;
         }
-        let answer = self.commit(values, id, writes.remove(&self.group).unwrap_or_default());
+
+        let own_writes = writes.remove(&self.group).unwrap_or_default();
+        let answer = self.commit(values, id, own_writes);
         if answer == Answer::Written {
             self.decisions.insert(id, writes);
         }
@@ -106,11 +111,9 @@ impl Shard {
         if self.prepared.remove(&id).is_none() {
             return Answer::Refused(Refusal::NotPrepared);
         }
+
         for (key, value) in writes {
-            match value {
-                Some(value) => drop(values.insert(key, value)),
-                None => drop(values.remove(&key)),
-            }
+            values.set(key, value);
         }
         Answer::Written
     }
@@ -130,6 +133,7 @@ impl Transaction {
                 | Operation::Append { key, .. } => scope.writes.insert(Arc::clone(key)),
             };
         }
+
         scope.reads.retain(|key| !scope.writes.contains(key));
         scope
     }
@@ -142,10 +146,14 @@ impl Transaction {
             values.insert(Arc::clone(key), Arc::clone(value));
         }
         let answer = transact(&mut values, self.clone()).unwrap_or_else(Answer::Refused);
-        let changed = self.scope().writes.into_iter().filter_map(|key| {
+
+        let mut changed = Writes::new();
+        for key in self.scope().writes {
             let after = values.get(&key);
-            (after != before.get(&key)).then(|| (key, after.cloned()))
-        });
-        (answer, changed.collect())
+            if after != before.get(&key) {
+                changed.push((key, after.cloned()));
+            }
+        }
+        (answer, changed)
     }
 }

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::frame::{u32_at, u64_at};
-use super::segment::damaged;
+use super::segment::{check_identity, check_version, damaged};
 use super::{FORMAT_VERSION, Identity, LogError};
 use splitbrain_disk::Disk;
 
@@ -41,31 +41,22 @@ impl FirstSegment {
             }
             Err(error) => return Err(LogError::io("read", path)(error)),
         };
+
         if bytes.len() != SUMMED + 4 || &bytes[..8] != MAGIC {
             let got = format!("{} bytes", bytes.len());
             return Err(damaged(&path, 0, format!("{} bytes of a log's begin", SUMMED + 4), got));
         }
-        if u32_at(&bytes, 8) != FORMAT_VERSION {
-            let (expected, got) = (FORMAT_VERSION, u32_at(&bytes, 8));
-            return Err(LogError::Version { path, expected, got });
-        }
-        let first = FirstSegment { segment: u64_at(&bytes, 24), sequence: u64_at(&bytes, 32) };
+        check_version(&path, &bytes)?;
+
         let computed = crc32c::crc32c(&bytes[..SUMMED]);
         let stored = u32_at(&bytes, SUMMED);
         if stored != computed {
             let expected = format!("checksum {computed:08x}");
             return Err(damaged(&path, SUMMED as u64, expected, format!("{stored:08x}")));
         }
-        let (node, cluster) = (u64::from(u32_at(&bytes, 12)), u64_at(&bytes, 16));
-        if cluster != identity.cluster {
-            let (what, expected) = ("cluster", identity.cluster);
-            return Err(LogError::Foreign { path, what, expected, got: cluster });
-        }
-        if node != u64::from(identity.node) {
-            let (what, expected) = ("node", u64::from(identity.node));
-            return Err(LogError::Foreign { path, what, expected, got: node });
-        }
-        Ok(first)
+
+        check_identity(&path, &bytes, identity)?;
+        Ok(FirstSegment { segment: u64_at(&bytes, 24), sequence: u64_at(&bytes, 32) })
     }
 
     fn encode(self, identity: Identity) -> Vec<u8> {

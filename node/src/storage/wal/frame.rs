@@ -5,7 +5,7 @@ use super::{MAX_FRAME_BODY, Record};
 pub(super) const FRAME_HEADER: usize = 16;
 pub(super) const RECORD_HEADER: usize = 5;
 /// The length of the smallest frame, which has one empty record.
-const LEAST: usize = FRAME_HEADER + RECORD_HEADER;
+const MIN_FRAME_BYTES: usize = FRAME_HEADER + RECORD_HEADER;
 
 /// The bit of the length field that marks a frame written before all earlier ones were synced.
 const LOOSE: u32 = 1 << 31;
@@ -72,9 +72,11 @@ pub(super) fn push(buffer: &mut Vec<u8>, record: &Record) {
 
 /// Fills in the header.
 pub(super) fn seal(buffer: &mut [u8], place: FramePosition, sequence: u64, is_loose: bool) {
-    let length = (buffer.len() - FRAME_HEADER) as u32 | if is_loose { LOOSE } else { 0 };
-    buffer[4..8].copy_from_slice(&length.to_le_bytes());
+    let length = (buffer.len() - FRAME_HEADER) as u32;
+    let length_field = if is_loose { length | LOOSE } else { length };
+    buffer[4..8].copy_from_slice(&length_field.to_le_bytes());
     buffer[8..16].copy_from_slice(&sequence.to_le_bytes());
+
     let sum = checksum(&buffer[4..], place);
     buffer[..4].copy_from_slice(&sum.to_le_bytes());
 }
@@ -84,7 +86,8 @@ pub(super) fn parse(bytes: &[u8], place: FramePosition) -> Result<Frame<'_>, Fra
     let Some((header, rest)) = bytes.split_first_chunk::<FRAME_HEADER>() else {
         return Err(FrameDefect::End);
     };
-    let (length, is_loose) = length_of(u32_at(header, 4));
+
+    let (length, is_loose) = split_length_field(u32_at(header, 4));
     if length == 0 {
         return Err(FrameDefect::End);
     }
@@ -92,6 +95,7 @@ pub(super) fn parse(bytes: &[u8], place: FramePosition) -> Result<Frame<'_>, Fra
     if size > MAX_FRAME_BODY || size > rest.len() {
         return Err(FrameDefect::Length(length));
     }
+
     let stored = u32_at(header, 0);
     let computed = checksum(&bytes[4..FRAME_HEADER + size], place);
     if stored != computed {
@@ -101,20 +105,36 @@ pub(super) fn parse(bytes: &[u8], place: FramePosition) -> Result<Frame<'_>, Fra
 }
 
 /// Splits the length field into the length and the [`LOOSE`] bit.
-fn length_of(field: u32) -> (u32, bool) {
+fn split_length_field(field: u32) -> (u32, bool) {
     (field & !LOOSE, field & LOOSE != 0)
 }
 
 /// For seeded bugs: accepts a frame whose checksum is wrong.
-pub(super) fn believe(bytes: &[u8]) -> Frame<'_> {
-    let (length, is_loose) = length_of(u32_at(bytes, 4));
+pub(super) fn parse_unchecked(bytes: &[u8]) -> Frame<'_> {
+    let (length, is_loose) = split_length_field(u32_at(bytes, 4));
     let end = FRAME_HEADER + length as usize;
     Frame { sequence: u64_at(bytes, 8), is_loose, body: &bytes[FRAME_HEADER..end] }
 }
 
+/// Limits the sequence numbers that a frame can have in a search.
+#[derive(Clone, Copy)]
+pub(super) struct SequenceWindow {
+    /// The last known sequence number.
+    pub(super) last: u64,
+    /// The bytes of segments between that frame and the start of the search.
+    pub(super) gap: u64,
+}
+
+impl SequenceWindow {
+    /// Whether a frame that starts `at` bytes into the search can have this number.
+    fn allows(self, sequence: u64, at: u64) -> bool {
+        let frames_between = (self.gap + at) / MIN_FRAME_BYTES as u64;
+        sequence > self.last && sequence <= self.last.saturating_add(1 + frames_between)
+    }
+}
+
 /// Searches for an intact frame, loose or not as requested, that starts before byte `used`. Returns
-/// its offset in `bytes`, which extend from `place` to the end of the segment. `last` is the last
-/// known sequence number, and `gap` the bytes of segments between that frame and `place`.
+/// its offset in `bytes`, which extend from `place` to the end of the segment.
 ///
 /// Sequence numbers are consecutive and a frame has at least 21 bytes, so only a few numbers are
 /// possible at each offset. Checking that first keeps the search linear and rules out accidental
@@ -123,16 +143,23 @@ pub(super) fn find_intact(
     bytes: &[u8],
     used: usize,
     place: FramePosition,
-    (last, gap): (u64, u64),
+    window: SequenceWindow,
     is_loose: bool,
 ) -> Option<usize> {
-    (0..used.min(bytes.len().saturating_sub(LEAST - 1))).find(|&at| {
-        let sequence = u64_at(&bytes[at..], 8);
-        let most = last.saturating_add(1 + (gap + at as u64) / LEAST as u64);
-        let there = FramePosition { offset: place.offset + at as u64, ..place };
-        let is_near = sequence > last && sequence <= most;
-        is_near && parse(&bytes[at..], there).is_ok_and(|frame| frame.is_loose == is_loose)
-    })
+    // No frame fits into fewer bytes than the smallest one has.
+    let end = used.min(bytes.len().saturating_sub(MIN_FRAME_BYTES - 1));
+    for at in 0..end {
+        let candidate = &bytes[at..];
+        if !window.allows(u64_at(candidate, 8), at as u64) {
+            continue;
+        }
+
+        let position = FramePosition { offset: place.offset + at as u64, ..place };
+        if parse(candidate, position).is_ok_and(|frame| frame.is_loose == is_loose) {
+            return Some(at);
+        }
+    }
+    None
 }
 
 /// Appends the records of a frame's body. Returns `None` if the body is malformed.
@@ -208,8 +235,9 @@ mod tests {
             let there = FramePosition { offset: PLACE.offset + gap as u64, ..PLACE };
             let mut bytes = vec![0xA5; gap];
             bytes.extend(sealed(there, 6, &[b"x"]));
-            assert_eq!(find_intact(&bytes, bytes.len(), PLACE, (5, 0), false), Some(gap));
-            let older = find_intact(&bytes, bytes.len(), PLACE, (6, 0), false);
+            let after = |last| SequenceWindow { last, gap: 0 };
+            assert_eq!(find_intact(&bytes, bytes.len(), PLACE, after(5), false), Some(gap));
+            let older = find_intact(&bytes, bytes.len(), PLACE, after(6), false);
             assert_eq!(older, None, "an older sequence does not count");
         }
     }

@@ -135,6 +135,22 @@ impl Default for Options {
     }
 }
 
+impl Options {
+    fn check_segment_size(&self) -> Result<(), LogError> {
+        let got = self.segment_bytes;
+        if got.is_multiple_of(PAGE_BYTES) && (MIN_SEGMENT_BYTES..=MAX_SEGMENT_BYTES).contains(&got)
+        {
+            return Ok(());
+        }
+        Err(LogError::SegmentSize {
+            got,
+            page: PAGE_BYTES,
+            least: MIN_SEGMENT_BYTES,
+            most: MAX_SEGMENT_BYTES,
+        })
+    }
+}
+
 /// The result of recovery.
 #[derive(Debug)]
 pub(crate) struct Recovered {
@@ -169,48 +185,21 @@ pub(crate) fn open_on(
     identity: Identity,
     options: &Options,
 ) -> Result<(Log, Recovered), LogError> {
-    let segment_bytes = options.segment_bytes;
-    if !segment_bytes.is_multiple_of(PAGE_BYTES)
-        || !(MIN_SEGMENT_BYTES..=MAX_SEGMENT_BYTES).contains(&segment_bytes)
-    {
-        return Err(LogError::SegmentSize {
-            got: segment_bytes,
-            page: PAGE_BYTES,
-            least: MIN_SEGMENT_BYTES,
-            most: MAX_SEGMENT_BYTES,
-        });
-    }
+    options.check_segment_size()?;
     let lock = lock(disk, dir)?;
-    let (tail, recovered) = recovery::recover(disk, dir, identity, (options.fsync, options.bugs))?;
+
+    let (tail, recovered) = recovery::recover(disk, dir, identity, options.fsync, options.bugs)?;
     let tail = match tail {
         Some(tail) => tail,
         None => {
-            let segment = Segment::create(disk, dir, identity, 1, segment_bytes)
+            let segment = Segment::create(disk, dir, identity, 1, options.segment_bytes)
                 .map_err(LogError::io("create the first segment in", dir))?;
             Tail { segment, end: PAGE_BYTES, sequence: 0, next: None, closed: Vec::new() }
         }
     };
-    let mut log = Log {
-        disk: disk.clone(),
-        dir: dir.to_owned(),
-        identity,
-        options: *options,
-        active: tail.segment,
-        end: tail.end,
-        sequence: tail.sequence,
-        frame: Vec::new(),
-        framed: 0,
-        records: recovered.records.len() as u64,
-        closed: tail.closed.into(),
-        unsynced: false,
-        is_loose: false,
-        synced_at: Instant::now(),
-        failed: None,
-        // A blank segment of another size was prepared under other options; it is replaced.
-        next: tail.next.filter(|next| next.bytes == segment_bytes).map(NextSegment::Ready),
-        _lock: lock,
-    };
-    frame::begin(&mut log.frame);
+
+    let records = recovered.records.len() as u64;
+    let mut log = Log::resume(disk, dir, identity, *options, tail, records, lock);
     if log.next.is_none() {
         log.prepare_next().map_err(LogError::io("prepare the next segment in", dir))?;
     }
@@ -280,6 +269,42 @@ enum NextSegment {
 }
 
 impl Log {
+    /// A log that appends at `tail`, behind this many recovered records.
+    fn resume(
+        disk: &Disk,
+        dir: &Path,
+        identity: Identity,
+        options: Options,
+        tail: Tail,
+        records: u64,
+        lock: Flock<fs::File>,
+    ) -> Log {
+        // A blank segment of another size was prepared under other options; it is replaced.
+        let next = tail.next.filter(|next| next.bytes == options.segment_bytes);
+
+        let mut log = Log {
+            disk: disk.clone(),
+            dir: dir.to_owned(),
+            identity,
+            options,
+            active: tail.segment,
+            end: tail.end,
+            sequence: tail.sequence,
+            frame: Vec::new(),
+            framed: 0,
+            records,
+            closed: tail.closed.into(),
+            unsynced: false,
+            is_loose: false,
+            synced_at: Instant::now(),
+            failed: None,
+            next: next.map(NextSegment::Ready),
+            _lock: lock,
+        };
+        frame::begin(&mut log.frame);
+        log
+    }
+
     /// Appends records, as one frame if they fit. They are durable after the next [`Log::sync`]; a
     /// crash before that keeps a prefix of them.
     /// # Errors
@@ -294,10 +319,11 @@ impl Log {
     /// # Errors
     /// After an error, every later call fails.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
-        self.check()?;
+        self.check_usable()?;
         if !self.unsynced {
             return Ok(());
         }
+
         match self.options.fsync {
             Fsync::Never => {}
             Fsync::Interval(span) if self.synced_at.elapsed() < span => return Ok(()),
@@ -307,6 +333,7 @@ impl Log {
                 self.is_loose = false;
             }
         }
+
         self.unsynced = false;
         Ok(())
     }
@@ -326,14 +353,19 @@ impl Log {
     /// # Errors
     /// After an error, every later call fails.
     pub(crate) fn purge(&mut self, records: u64) -> io::Result<()> {
-        self.check()?;
+        self.check_usable()?;
         let count = self.closed.partition_point(|closed| closed.records <= records);
-        let Some(last) = count.checked_sub(1).map(|last| &self.closed[last]) else {
+        if count == 0 {
             return Ok(());
-        };
+        }
+
+        // The file `first` is written before any removal, so that recovery can distinguish a purged
+        // segment from a missing one.
+        let last = &self.closed[count - 1];
         let first = FirstSegment { segment: last.number + 1, sequence: last.sequence };
         let written = first.write(&self.disk, &self.dir, self.identity);
         written.map_err(|error| self.fail("purge", error))?;
+
         for closed in self.closed.drain(..count).collect::<Vec<_>>() {
             let removed = self.disk.remove(&closed.path);
             removed.map_err(|error| self.fail("purge", error))?;
@@ -350,17 +382,19 @@ impl Log {
     /// Adds records to the frame being built, writing it whenever it is full. The writer thread
     /// stages many submissions and writes them with one call of [`Log::write`].
     fn stage(&mut self, records: &[Record]) -> io::Result<()> {
-        self.check()?;
+        self.check_usable()?;
+
         let most = self.max_payload_bytes();
         if let Some(record) = records.iter().find(|record| record.payload.len() > most) {
             let got = record.payload.len();
             let text = format!("record of {got} bytes: expected at most {most}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
-        let full = BATCH_BYTES.min(self.max_body_bytes());
+
+        let body_max = BATCH_BYTES.min(self.max_body_bytes());
         for record in records {
             let body = self.frame.len() - FRAME_HEADER;
-            if body > 0 && body + RECORD_HEADER + record.payload.len() > full {
+            if body > 0 && body + RECORD_HEADER + record.payload.len() > body_max {
                 self.write()?;
             }
             frame::push(&mut self.frame, record);
@@ -371,12 +405,14 @@ impl Log {
 
     /// Writes the frame being built, if there is anything in it.
     fn write(&mut self) -> io::Result<()> {
-        self.check()?;
+        self.check_usable()?;
         if self.frame.len() == FRAME_HEADER {
             return Ok(());
         }
+
         // Recovery relies on all earlier frames being durable.
         self.sync()?;
+
         while self.frame.len() as u64 > self.active.bytes - self.end {
             self.change_segment().map_err(|error| self.fail("continue in the next", error))?;
             if self.options.bugs.has(Bug::LoseEntryAtSegmentEnd) {
@@ -384,9 +420,11 @@ impl Log {
                 return Ok(());
             }
         }
+
         let place = FramePosition { segment: self.active.number, offset: self.end };
         frame::seal(&mut self.frame, place, self.sequence + 1, self.is_loose);
         self.active.write(&self.frame, self.end).map_err(|error| self.fail("write", error))?;
+
         self.unsynced = true;
         self.is_loose = true;
         self.sequence += 1;
@@ -405,26 +443,33 @@ impl Log {
                 .unwrap_or_else(|_| Err(io::Error::other("the preparing thread panicked")))?,
             None => return Err(io::Error::other("no next segment was prepared")),
         };
+
         if self.is_loose && matches!(self.options.fsync, Fsync::Interval(_)) {
             // Later syncs cover only the new segment.
             self.active.sync()?;
             self.is_loose = false;
         }
+
         let full = std::mem::replace(&mut self.active, next);
-        let (records, sequence) = (self.records, self.sequence);
         self.closed.push_back(ClosedSegment {
             number: full.number,
             path: full.path,
-            records,
-            sequence,
+            records: self.records,
+            sequence: self.sequence,
         });
         self.end = PAGE_BYTES;
+
         self.prepare_next()
     }
 
+    /// Starts a thread that creates the segment after the active one.
     fn prepare_next(&mut self) -> io::Result<()> {
-        let (disk, dir, identity) = (self.disk.clone(), self.dir.clone(), self.identity);
-        let (number, bytes) = (self.active.number + 1, self.options.segment_bytes);
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let identity = self.identity;
+        let number = self.active.number + 1;
+        let bytes = self.options.segment_bytes;
+
         let thread = thread::Builder::new()
             .name("log-segment".into())
             .spawn(move || Segment::create(&disk, &dir, identity, number, bytes))?;
@@ -436,7 +481,7 @@ impl Log {
         MAX_FRAME_BODY.min((self.options.segment_bytes - PAGE_BYTES) as usize - FRAME_HEADER)
     }
 
-    fn check(&self) -> io::Result<()> {
+    fn check_usable(&self) -> io::Result<()> {
         match &self.failed {
             None => Ok(()),
             Some(first) => {
@@ -473,6 +518,7 @@ fn lock(disk: &Disk, dir: &Path) -> Result<Flock<fs::File>, LogError> {
         let parent = parent(dir);
         disk.sync_dir(parent).map_err(LogError::io("sync", parent))?;
     }
+
     let path = dir.join("lock");
     let file = fs::File::options()
         .write(true)
@@ -480,6 +526,7 @@ fn lock(disk: &Disk, dir: &Path) -> Result<Flock<fs::File>, LogError> {
         .truncate(false)
         .open(&path)
         .map_err(LogError::io("open", &path))?;
+
     Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| match errno {
         Errno::EWOULDBLOCK => LogError::Locked { dir: dir.to_owned() },
         errno => LogError::io("lock", path)(errno.into()),

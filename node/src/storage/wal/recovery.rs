@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::first::{self, FirstSegment};
-use super::frame::{self, FrameDefect, FramePosition};
+use super::frame::{self, FrameDefect, FramePosition, SequenceWindow};
 use super::segment::{self, Segment, damaged};
 use super::{
     ClosedSegment, Fsync, Identity, LogError, MAX_SEGMENT_BYTES, PAGE_BYTES, Record, Recovered,
@@ -31,30 +31,23 @@ struct LogDirectory {
     scan: Scan,
     purged: bool,
     /// Purged segments that have not been removed yet.
-    gone: Vec<u64>,
-}
-
-/// Unsynced frames that survived a power failure behind a hole.
-#[derive(Default)]
-struct UnsyncedFrames {
-    /// The contents of the active segment from the hole onwards.
-    bytes: Vec<u8>,
-    /// The later segments in ascending order, each with whether it holds data.
-    segments: Vec<(Segment, bool)>,
+    leftovers: Vec<u64>,
 }
 
 /// Reads all segments and changes nothing in them.
-fn find(
+fn scan_directory(
     disk: &Disk,
     dir: &Path,
     identity: Identity,
-    (fsync, bugs): (Fsync, Bugs),
+    fsync: Fsync,
+    bugs: Bugs,
 ) -> Result<LogDirectory, LogError> {
     let first = FirstSegment::read(dir, identity)?;
     let purged = first != FirstSegment::WHOLE;
     // A crash during a purge leaves segments before the first one. They are removed last.
-    let (gone, numbers): (Vec<u64>, Vec<u64>) =
+    let (leftovers, numbers): (Vec<u64>, Vec<u64>) =
         segment::list(dir)?.into_iter().partition(|number| *number < first.segment);
+
     if purged && numbers.is_empty() {
         let expected = format!("segment {} behind it", first.segment);
         return Err(damaged(&first::path_in(dir), 24, expected, "no segment".to_owned()));
@@ -64,24 +57,22 @@ fn find(
             return Err(LogError::MissingSegment { dir: dir.to_owned(), expected, got });
         }
     }
-    let promises = fsync == Fsync::Always;
-    let mut scan = Scan { sequence: first.sequence, promises, bugs, ..Scan::default() };
+
+    let syncs_every_frame = fsync == Fsync::Always;
+    let mut scan = Scan { sequence: first.sequence, syncs_every_frame, bugs, ..Scan::default() };
     let mut buffer = Vec::new();
     for &number in &numbers {
         let segment = Segment::open(disk, dir, identity, number, &mut buffer)?;
         scan.segment(segment, &buffer)?;
     }
-    Ok(LogDirectory { scan, purged, gone })
+    Ok(LogDirectory { scan, purged, leftovers })
 }
 
 /// Reads all segments without modifying them, even if the tail is torn.
 pub(super) fn read(disk: &Disk, dir: &Path, identity: Identity) -> Result<Recovered, LogError> {
-    let LogDirectory { scan, purged, .. } = find(disk, dir, identity, (Fsync::Always, Bugs::NONE))?;
-    let torn_bytes = scan.torn.as_ref().map_or(0, |torn| torn.to - torn.from);
-    let torn_at = scan.torn.map(|torn| (torn.path, torn.from));
-    // Only `recover` saves loose frames.
-    let loose = Vec::new();
-    Ok(Recovered { records: scan.records, torn_bytes, torn_at, loose, purged })
+    let LogDirectory { scan, purged, .. } =
+        scan_directory(disk, dir, identity, Fsync::Always, Bugs::NONE)?;
+    Ok(summarize(scan.records, scan.torn.as_ref(), purged))
 }
 
 /// Reads all segments and zeroes a torn tail. Returns `None` if there is no segment yet.
@@ -89,106 +80,113 @@ pub(super) fn recover(
     disk: &Disk,
     dir: &Path,
     identity: Identity,
-    (fsync, bugs): (Fsync, Bugs),
+    fsync: Fsync,
+    bugs: Bugs,
 ) -> Result<(Option<Tail>, Recovered), LogError> {
     segment::remove_unfinished(disk, dir)?;
-    let LogDirectory { scan, purged, gone } = find(disk, dir, identity, (fsync, bugs))?;
+    let LogDirectory { scan, purged, leftovers } =
+        scan_directory(disk, dir, identity, fsync, bugs)?;
     // A killed process leaves unsynced data and directory entries. Recovered records count as
     // durable, so sync both.
     disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
-    let Scan { records, sequence, active, next, torn, closed, last, loose, .. } = scan;
-    let torn_bytes = torn.as_ref().map_or(0, |torn| torn.to - torn.from);
-    let Some((segment, end)) = active else {
-        let recovered = Recovered { records, torn_bytes, torn_at: None, loose: Vec::new(), purged };
-        return Ok((None, recovered));
-    };
+
+    let Scan { records, sequence, active, next, torn, closed, last_frame, loose, .. } = scan;
+    let mut recovered = summarize(records, torn.as_ref(), purged);
+    let Some(ActiveSegment { segment, end }) = active else { return Ok((None, recovered)) };
+
+    // If later segments are set aside, none of them remains as the next one.
     let next = if loose.segments.is_empty() { next } else { None };
-    let kept = loose.keep(disk, dir, &segment.path, end)?;
-    if let Some((at, frame)) = last {
+    recovered.loose = loose.set_aside(disk, dir, &segment.path, end)?;
+    repair_tail(&segment, last_frame.as_ref(), torn.as_ref())?;
+
+    for number in leftovers {
+        let path = segment::path_of(dir, number);
+        disk.remove(&path).map_err(LogError::io("remove", path))?;
+    }
+    Ok((Some(Tail { segment, end, sequence, next, closed }), recovered))
+}
+
+/// The result of a scan. It names no files of loose frames, because only [`recover`] saves them.
+fn summarize(records: Vec<Record>, torn: Option<&TornTail>, purged: bool) -> Recovered {
+    Recovered {
+        records,
+        torn_bytes: torn.map_or(0, |torn| torn.to - torn.from),
+        torn_at: torn.map(|torn| (torn.path.clone(), torn.from)),
+        loose: Vec::new(),
+        purged,
+    }
+}
+
+/// Makes the last frame of the active segment durable, and zeroes the torn bytes behind it.
+fn repair_tail(
+    segment: &Segment,
+    last_frame: Option<&LastFrame>,
+    torn: Option<&TornTail>,
+) -> Result<(), LogError> {
+    if let Some(frame) = last_frame {
         // After a failed sync the pages are marked clean, and only a rewrite makes them dirty
         // again.
         segment
-            .write(&frame, at)
+            .write(&frame.bytes, frame.offset)
             .and_then(|()| segment.sync())
             .map_err(LogError::io("write again", &segment.path))?;
     }
-    if let Some(torn) = &torn {
+
+    if let Some(torn) = torn {
         // Zero the torn bytes before appending, or they could follow a shorter frame.
         segment
             .zero(torn.from, torn.to)
             .and_then(|()| segment.sync())
             .map_err(LogError::io("cut the torn tail of", &segment.path))?;
     }
-    let torn_at = torn.map(|torn| (torn.path, torn.from));
-    let loose = kept;
-    for number in gone {
-        let path = segment::path_of(dir, number);
-        disk.remove(&path).map_err(LogError::io("remove", path))?;
-    }
-    let recovered = Recovered { records, torn_bytes, torn_at, loose, purged };
-    Ok((Some(Tail { segment, end, sequence, next, closed }), recovered))
+    Ok(())
 }
 
 /// The state of recovery after the segments read so far.
 #[derive(Default)]
 struct Scan {
     records: Vec<Record>,
+    /// The sequence number of the last frame.
     sequence: u64,
-    active: Option<(Segment, u64)>,
+    active: Option<ActiveSegment>,
+    /// The first blank segment after the active one.
     next: Option<Segment>,
     torn: Option<TornTail>,
     closed: Vec<ClosedSegment>,
     /// The last segment in which frames were found.
     read_to: u64,
-    /// The offset and bytes of the last frame in the active segment.
-    last: Option<(u64, Vec<u8>)>,
+    last_frame: Option<LastFrame>,
     loose: UnsyncedFrames,
     /// Whether every frame is synced under the current options. Decides how a partial frame behind
     /// a hole is treated, since it has no loose mark.
-    promises: bool,
+    syncs_every_frame: bool,
     bugs: Bugs,
 }
 
-impl UnsyncedFrames {
-    /// Saves loose frames to `NUMBER.log.OFFSET.unsynced` files and returns their paths. Works
-    /// backwards so that a crash leaves no gap between segments.
-    fn keep(
-        self,
-        disk: &Disk,
-        dir: &Path,
-        path: &Path,
-        end: u64,
-    ) -> Result<Vec<PathBuf>, LogError> {
-        let mut kept = Vec::new();
-        let aside = |path: &Path, at: u64| path.with_extension(format!("log.{at}.unsynced"));
-        for (segment, is_used) in self.segments.into_iter().rev() {
-            if is_used {
-                let to = aside(&segment.path, PAGE_BYTES);
-                disk.rename(&segment.path, &to)
-                    .map_err(LogError::io("put aside", &segment.path))?;
-                kept.push(to);
-            } else {
-                disk.remove(&segment.path).map_err(LogError::io("remove", &segment.path))?;
-            }
-            disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
-        }
-        if !self.bytes.is_empty() {
-            let to = aside(path, end);
-            disk.replace(&to, &[&self.bytes]).map_err(LogError::io("write", &to))?;
-            kept.push(to);
-        }
-        kept.reverse();
-        Ok(kept)
-    }
+/// The segment in which the log ends so far.
+struct ActiveSegment {
+    segment: Segment,
+    /// The offset after its last frame.
+    end: u64,
+}
+
+/// The last frame in the active segment.
+struct LastFrame {
+    offset: u64,
+    /// The whole frame, with its header.
+    bytes: Vec<u8>,
 }
 
 /// Bytes behind the last frame that are neither frames nor zeros.
 struct TornTail {
+    /// The path and the number of their segment.
     path: PathBuf,
     number: u64,
+    /// The contents of the segment at the offsets `from..to`.
     bytes: Vec<u8>,
     from: u64,
     to: u64,
+    /// Why there is no frame at `from`.
     flaw: FrameDefect,
 }
 
@@ -197,71 +195,109 @@ impl Scan {
     fn segment(&mut self, segment: Segment, bytes: &[u8]) -> Result<(), LogError> {
         let used = used_bytes(bytes);
         if used <= PAGE_BYTES as usize {
-            // A prepared, unused segment. Only the first one after the tail is kept.
-            if !self.loose.segments.is_empty() {
-                self.loose.segments.push((segment, false));
-                return Ok(());
-            }
-            match (&self.active, &self.next) {
-                (None, _) => self.active = Some((segment, PAGE_BYTES)),
-                (Some(_), None) => self.next = Some(segment),
-                (Some(_), Some(_)) => {}
-            }
+            self.add_blank(segment);
             return Ok(());
         }
+
+        // The log has already ended in an earlier segment, so this one adds no records.
         if let Some(torn) = &self.torn {
-            let behind = &bytes[PAGE_BYTES as usize..];
-            let place = FramePosition { segment: segment.number, offset: PAGE_BYTES };
-            let gap = (segment.number - torn.number) * MAX_SEGMENT_BYTES;
-            let all = used - PAGE_BYTES as usize;
-            let firm = frame::find_intact(behind, all, place, (self.sequence, gap), false);
-            let loose = frame::find_intact(behind, all, place, (self.sequence, gap), true);
-            if firm.is_none() && (loose.is_some() || !self.promises) {
-                // A blank segment in between has lost all its frames.
-                let blank = self.next.take().map(|blank| (blank, false));
-                self.loose.segments.extend(blank);
-                self.loose.segments.push((segment, true));
-                if self.loose.bytes.is_empty() {
-                    self.loose.bytes = torn.bytes.clone();
-                }
-                return Ok(());
-            }
-            let got = format!("{}, and {} was written after it", torn.flaw, segment.path.display());
-            return Err(damaged(&torn.path, torn.from, "an intact frame".into(), got));
+            self.check_never_synced(torn, &segment, bytes, used)?;
+            self.loose.add_segment(torn, self.next.take(), segment);
+            return Ok(());
         }
-        let (records, sequence) = (self.records.len() as u64, self.sequence);
+
+        self.close_earlier_segments();
         let (end, flaw) = self.frames(&segment, bytes)?;
         segment.sync().map_err(LogError::io("sync", &segment.path))?;
+
         if end < used {
-            let place = FramePosition { segment: segment.number, offset: end as u64 };
             let rest = &bytes[end..];
-            let unread = segment.number.saturating_sub(self.read_to) * MAX_SEGMENT_BYTES;
-            let window = (self.sequence, unread);
-            if let Some(gap) = frame::find_intact(rest, used - end, place, window, false) {
-                let complain = |expected, got| damaged(&segment.path, end as u64, expected, got);
-                if let FrameDefect::Gap { expected, .. } = flaw {
-                    return Err(complain(format!("frame {expected}"), flaw.to_string()));
-                }
-                let got = format!("{flaw}, and an intact frame follows at byte {}", end + gap);
-                return Err(complain("an intact frame".into(), got));
-            }
-            if frame::find_intact(rest, used - end, place, window, true).is_some() {
-                self.loose.bytes = rest[..used - end].to_vec();
-            }
-            if self.bugs.has(Bug::ResurrectTornTail) && matches!(flaw, FrameDefect::Checksum { .. })
+            let torn = TornTail {
+                path: segment.path.clone(),
+                number: segment.number,
+                bytes: bytes[end..used].to_vec(),
+                from: end as u64,
+                to: used as u64,
+                flaw,
+            };
+            self.examine_torn_tail(&torn, rest)?;
+
+            if self.bugs.has(Bug::ResurrectTornTail)
+                && matches!(torn.flaw, FrameDefect::Checksum { .. })
             {
                 // The seeded bug skips records that do not decode and keeps the rest.
-                let _ = frame::decode(frame::believe(rest).body, &mut self.records);
+                let _ = frame::decode(frame::parse_unchecked(rest).body, &mut self.records);
             }
-            let (path, number) = (segment.path.clone(), segment.number);
-            let bytes = rest[..used - end].to_vec();
-            self.torn =
-                Some(TornTail { path, number, from: end as u64, to: used as u64, bytes, flaw });
+            self.torn = Some(torn);
         }
+
         self.read_to = segment.number;
-        let before = self.active.replace((segment, end as u64)).map(|(segment, _)| segment);
-        for Segment { number, path, .. } in before.into_iter().chain(self.next.take()) {
+        self.active = Some(ActiveSegment { segment, end: end as u64 });
+        Ok(())
+    }
+
+    /// Notes a prepared, unused segment. Only the first one after the tail is kept.
+    fn add_blank(&mut self, segment: Segment) {
+        if !self.loose.segments.is_empty() {
+            self.loose.segments.push(LaterSegment { segment, has_data: false });
+        } else if self.active.is_none() {
+            self.active = Some(ActiveSegment { segment, end: PAGE_BYTES });
+        } else if self.next.is_none() {
+            self.next = Some(segment);
+        }
+    }
+
+    /// Closes the active segment and a blank one after it, because a later segment has data.
+    fn close_earlier_segments(&mut self) {
+        let records = self.records.len() as u64;
+        let sequence = self.sequence;
+
+        let active = self.active.take().map(|active| active.segment);
+        for Segment { number, path, .. } in active.into_iter().chain(self.next.take()) {
             self.closed.push(ClosedSegment { number, path, records, sequence });
+        }
+    }
+
+    /// Checks a segment with data that follows a torn tail. Fails unless its frames may have been
+    /// written before the torn one was synced. `bytes` has only zeros from `used` on.
+    fn check_never_synced(
+        &self,
+        torn: &TornTail,
+        segment: &Segment,
+        bytes: &[u8],
+        used: usize,
+    ) -> Result<(), LogError> {
+        let frames = &bytes[PAGE_BYTES as usize..];
+        let frames_used = used - PAGE_BYTES as usize;
+        let place = FramePosition { segment: segment.number, offset: PAGE_BYTES };
+        let gap = (segment.number - torn.number) * MAX_SEGMENT_BYTES;
+        let window = SequenceWindow { last: self.sequence, gap };
+
+        // A frame that is not loose was written when all earlier ones were synced.
+        let proves_sync = frame::find_intact(frames, frames_used, place, window, false).is_some();
+        let has_loose = frame::find_intact(frames, frames_used, place, window, true).is_some();
+        if !proves_sync && (has_loose || !self.syncs_every_frame) {
+            return Ok(());
+        }
+
+        let got = format!("{}, and {} was written after it", torn.flaw, segment.path.display());
+        Err(damaged(&torn.path, torn.from, "an intact frame".into(), got))
+    }
+
+    /// Searches a torn tail for intact frames. Loose ones are noted, so that they are set aside.
+    /// Any other proves that synced data is damaged. `rest` is the segment from the torn tail on.
+    fn examine_torn_tail(&mut self, torn: &TornTail, rest: &[u8]) -> Result<(), LogError> {
+        let used = torn.bytes.len();
+        let place = FramePosition { segment: torn.number, offset: torn.from };
+        let gap = torn.number.saturating_sub(self.read_to) * MAX_SEGMENT_BYTES;
+        let window = SequenceWindow { last: self.sequence, gap };
+
+        if let Some(distance) = frame::find_intact(rest, used, place, window, false) {
+            return Err(torn.damaged_before(torn.from + distance as u64));
+        }
+
+        if frame::find_intact(rest, used, place, window, true).is_some() {
+            self.loose.bytes.clone_from(&torn.bytes);
         }
         Ok(())
     }
@@ -274,34 +310,115 @@ impl Scan {
         bytes: &[u8],
     ) -> Result<(usize, FrameDefect), LogError> {
         let mut at = PAGE_BYTES as usize;
-        let mut last = None;
-        loop {
+        let mut last_start = None;
+        let flaw = loop {
             let place = FramePosition { segment: segment.number, offset: at as u64 };
             let frame = match frame::parse(&bytes[at..], place) {
                 Ok(frame) => frame,
                 Err(FrameDefect::Checksum { .. }) if self.bugs.has(Bug::SkipChecksum) => {
-                    frame::believe(&bytes[at..])
+                    frame::parse_unchecked(&bytes[at..])
                 }
-                Err(flaw) => {
-                    self.last = last.map(|from| (from as u64, bytes[from..at].to_vec()));
-                    return Ok((at, flaw));
-                }
+                Err(flaw) => break flaw,
             };
-            let complain = |expected, got| damaged(&segment.path, at as u64, expected, got);
-            if frame.sequence != self.sequence + 1 {
-                self.last = last.map(|from| (from as u64, bytes[from..at].to_vec()));
-                let (expected, got) = (self.sequence + 1, frame.sequence);
-                return Ok((at, FrameDefect::Gap { expected, got }));
+
+            let expected = self.sequence + 1;
+            if frame.sequence != expected {
+                break FrameDefect::Gap { expected, got: frame.sequence };
             }
             if frame::decode(frame.body, &mut self.records).is_none() {
                 let got = "an intact frame with something else in it".to_owned();
-                return Err(complain("a list of records".into(), got));
+                return Err(damaged(&segment.path, at as u64, "a list of records".into(), got));
             }
+
             self.sequence = frame.sequence;
-            last = Some(at);
+            last_start = Some(at);
             at += frame::FRAME_HEADER + frame.body.len();
+        };
+
+        self.last_frame = last_start
+            .map(|start| LastFrame { offset: start as u64, bytes: bytes[start..at].to_vec() });
+        Ok((at, flaw))
+    }
+}
+
+impl TornTail {
+    /// The error for a tail that is not torn but damaged, as the intact frame at this offset shows.
+    fn damaged_before(&self, intact_at: u64) -> LogError {
+        let TornTail { path, from, flaw, .. } = self;
+        if let FrameDefect::Gap { expected, .. } = flaw {
+            return damaged(path, *from, format!("frame {expected}"), flaw.to_string());
+        }
+
+        let got = format!("{flaw}, and an intact frame follows at byte {intact_at}");
+        damaged(path, *from, "an intact frame".into(), got)
+    }
+}
+
+/// Unsynced frames that survived a power failure behind a hole.
+#[derive(Default)]
+struct UnsyncedFrames {
+    /// The contents of the active segment from the hole onwards.
+    bytes: Vec<u8>,
+    /// In ascending order.
+    segments: Vec<LaterSegment>,
+}
+
+/// A segment after the one with the hole.
+struct LaterSegment {
+    segment: Segment,
+    has_data: bool,
+}
+
+impl UnsyncedFrames {
+    /// Adds a segment with data behind a torn tail, and the blank segment between them, if any.
+    fn add_segment(&mut self, torn: &TornTail, blank: Option<Segment>, segment: Segment) {
+        // A blank segment in between has lost all its frames.
+        if let Some(blank) = blank {
+            self.segments.push(LaterSegment { segment: blank, has_data: false });
+        }
+        self.segments.push(LaterSegment { segment, has_data: true });
+
+        if self.bytes.is_empty() {
+            self.bytes.clone_from(&torn.bytes);
         }
     }
+
+    /// Saves loose frames to `NUMBER.log.OFFSET.unsynced` files and returns their paths. Works
+    /// backwards so that a crash leaves no gap between segments.
+    fn set_aside(
+        self,
+        disk: &Disk,
+        dir: &Path,
+        active_path: &Path,
+        hole_at: u64,
+    ) -> Result<Vec<PathBuf>, LogError> {
+        let mut saved = Vec::new();
+        for LaterSegment { segment, has_data } in self.segments.into_iter().rev() {
+            if has_data {
+                let to = unsynced_path(&segment.path, PAGE_BYTES);
+                disk.rename(&segment.path, &to)
+                    .map_err(LogError::io("put aside", &segment.path))?;
+                saved.push(to);
+            } else {
+                disk.remove(&segment.path).map_err(LogError::io("remove", &segment.path))?;
+            }
+            disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
+        }
+
+        if !self.bytes.is_empty() {
+            let to = unsynced_path(active_path, hole_at);
+            disk.replace(&to, &[&self.bytes]).map_err(LogError::io("write", &to))?;
+            saved.push(to);
+        }
+
+        saved.reverse();
+        Ok(saved)
+    }
+}
+
+/// The file for the loose frames that a segment has from offset `at` on.
+fn unsynced_path(segment_path: &Path, at: u64) -> PathBuf {
+    segment_path.with_extension(format!("log.{at}.unsynced"))
 }
 
 /// The length of `bytes` without the zeros at their end. Compares page by page, which the

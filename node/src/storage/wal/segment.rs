@@ -35,11 +35,13 @@ impl Segment {
     ) -> io::Result<Segment> {
         let path = path_of(dir, number);
         let unfinished = path.with_extension("log.tmp");
+
         let file = disk.create(&unfinished)?;
         file.write_all_at(&header(identity, number, bytes), 0)?;
         let segment = Segment { number, bytes, path, file };
         segment.zero(PAGE_BYTES, bytes)?;
         segment.file.sync_all()?;
+
         disk.rename(&unfinished, &segment.path)?;
         disk.sync_dir(dir)?;
         Ok(segment)
@@ -61,6 +63,7 @@ impl Segment {
             let expected = format!("a file of {PAGE_BYTES} to {MAX_SEGMENT_BYTES} bytes");
             return Err(damaged(&path, 0, expected, format!("{bytes} bytes")));
         }
+
         buffer.resize(bytes as usize, 0);
         file.read_exact_at(buffer, 0).map_err(LogError::io("read", &path))?;
         check_header(&path, &buffer[..PAGE_BYTES as usize], identity, number, bytes)?;
@@ -111,6 +114,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, LogError> {
         if name.ends_with(UNFINISHED) {
             continue;
         }
+
         if let Some(stem) = name.strip_suffix(".log") {
             match stem.parse() {
                 Ok(number) if path_of(dir, number) == path => numbers.push(number),
@@ -118,6 +122,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, LogError> {
             }
         }
     }
+
     numbers.sort_unstable();
     Ok(numbers)
 }
@@ -144,6 +149,7 @@ fn header(identity: Identity, number: u64, bytes: u64) -> Vec<u8> {
     page
 }
 
+/// Checks that the first page is an intact header with this identity, number and size.
 fn check_header(
     path: &Path,
     page: &[u8],
@@ -153,41 +159,61 @@ fn check_header(
 ) -> Result<(), LogError> {
     // Magic and version are checked first, because another version may have another layout.
     if &page[..8] != MAGIC {
+        let expected = format!("{:?}", MAGIC.escape_ascii().to_string());
         let got = format!("{:?}", page[..8].escape_ascii().to_string());
-        return Err(damaged(path, 0, format!("{:?}", MAGIC.escape_ascii().to_string()), got));
+        return Err(damaged(path, 0, expected, got));
     }
-    let version = u32_at(page, 8);
+    check_version(path, page)?;
+
     let computed = crc32c::crc32c(&page[..SUMMED]);
     let stored = u32_at(page, SUMMED);
-    if version != FORMAT_VERSION {
-        return Err(LogError::Version {
-            path: path.to_owned(),
-            expected: FORMAT_VERSION,
-            got: version,
-        });
-    }
     if stored != computed {
         let expected = format!("header checksum {computed:08x}");
         return Err(damaged(path, SUMMED as u64, expected, format!("{stored:08x}")));
     }
-    if let Some(at) = page[SUMMED + 4..].iter().position(|&byte| byte != 0) {
-        let at = SUMMED + 4 + at;
+
+    let padding_start = SUMMED + 4;
+    if let Some(at) = (padding_start..page.len()).find(|&at| page[at] != 0) {
         let got = format!("{:02x}", page[at]);
         return Err(damaged(path, at as u64, "00 behind the header".into(), got));
     }
-    let foreign =
-        |what, expected, got| Err(LogError::Foreign { path: path.to_owned(), what, expected, got });
-    if u64_at(page, 16) != identity.cluster {
-        return foreign("cluster", identity.cluster, u64_at(page, 16));
-    }
-    if u32_at(page, 12) != u32::from(identity.node) {
-        return foreign("node", identity.node.into(), u32_at(page, 12).into());
-    }
+
+    check_identity(path, page, identity)?;
     for (at, what, expected) in [(24, "segment number", number), (32, "file size", bytes)] {
         let got = u64_at(page, at);
         if got != expected {
             return Err(damaged(path, at as u64, format!("{what} {expected}"), got.to_string()));
         }
+    }
+    Ok(())
+}
+
+/// Checks the format version in a segment or in the file `first`, whose headers begin alike.
+pub(super) fn check_version(path: &Path, header: &[u8]) -> Result<(), LogError> {
+    let got = u32_at(header, 8);
+    if got != FORMAT_VERSION {
+        return Err(LogError::Version { path: path.to_owned(), expected: FORMAT_VERSION, got });
+    }
+    Ok(())
+}
+
+/// Checks that a segment or the file `first` belongs to this cluster and this node.
+pub(super) fn check_identity(
+    path: &Path,
+    header: &[u8],
+    identity: Identity,
+) -> Result<(), LogError> {
+    let foreign =
+        |what, expected, got| LogError::Foreign { path: path.to_owned(), what, expected, got };
+
+    let cluster = u64_at(header, 16);
+    if cluster != identity.cluster {
+        return Err(foreign("cluster", identity.cluster, cluster));
+    }
+
+    let node = u64::from(u32_at(header, 12));
+    if node != u64::from(identity.node) {
+        return Err(foreign("node", u64::from(identity.node), node));
     }
     Ok(())
 }

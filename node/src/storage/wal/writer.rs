@@ -65,6 +65,7 @@ impl Writer {
                 on_error(error);
             }
         };
+
         let thread = thread::Builder::new()
             .name("log-writer".into())
             .spawn(body)
@@ -118,41 +119,16 @@ fn write_all(
     flushed: &mut impl FnMut(Token),
 ) -> io::Result<()> {
     let mut tokens = Vec::new();
-    loop {
-        let first = match log.sync_due() {
-            None => receiver.recv().ok(),
-            Some(wait) => match receiver.recv_timeout(wait) {
-                Ok(work) => Some(work),
-                Err(RecvTimeoutError::Timeout) => {
-                    log.sync()?;
-                    continue;
-                }
-                Err(RecvTimeoutError::Disconnected) => None,
-            },
-        };
-        let Some(first) = first else { return Ok(()) };
-        let mut next = Some(first);
-        let mut bytes = 0;
-        let mut then = None;
-        while let Some(work) = next.take() {
-            match work {
-                Work::Write { records, token } => {
-                    bytes += records.iter().map(|record| record.payload.len()).sum::<usize>();
-                    log.stage(&records)?;
-                    tokens.push(token);
-                    if bytes < BATCH_BYTES && tokens.len() < BATCH_TOKENS {
-                        next = receiver.try_recv().ok();
-                    }
-                }
-                other => then = Some(other),
-            }
-        }
+    while let Some(first) = wait_for_work(log, receiver)? {
+        let after_batch = stage_batch(log, receiver, first, &mut tokens)?;
+
         log.write()?;
         log.sync()?;
         for token in tokens.drain(..) {
             flushed(token);
         }
-        match then {
+
+        match after_batch {
             Some(Work::Purge { records }) => log.purge(records)?,
             Some(Work::Run(job)) => {
                 job().map_err(|error| io::Error::other(format!("{error:#}")))?
@@ -160,6 +136,44 @@ fn write_all(
             Some(Work::Write { .. }) | None => {}
         }
     }
+    Ok(())
+}
+
+/// Blocks until work is queued, and meanwhile syncs the log when that is due. Returns `None` when
+/// the [`Writer`] is dropped.
+fn wait_for_work(log: &mut Log, receiver: &Receiver<Work>) -> io::Result<Option<Work>> {
+    while let Some(wait) = log.sync_due() {
+        match receiver.recv_timeout(wait) {
+            Ok(work) => return Ok(Some(work)),
+            Err(RecvTimeoutError::Timeout) => log.sync()?,
+            Err(RecvTimeoutError::Disconnected) => return Ok(None),
+        }
+    }
+    Ok(receiver.recv().ok())
+}
+
+/// Stages the queued writes from `first` on and collects their tokens, until the queue is empty or
+/// the batch is full. Other work also ends the batch; it is returned, and must run after the sync.
+fn stage_batch(
+    log: &mut Log,
+    receiver: &Receiver<Work>,
+    first: Work,
+    tokens: &mut Vec<Token>,
+) -> io::Result<Option<Work>> {
+    let mut bytes = 0;
+    let mut next = Some(first);
+    while let Some(work) = next.take() {
+        let Work::Write { records, token } = work else { return Ok(Some(work)) };
+
+        bytes += records.iter().map(|record| record.payload.len()).sum::<usize>();
+        log.stage(&records)?;
+        tokens.push(token);
+
+        if bytes < BATCH_BYTES && tokens.len() < BATCH_TOKENS {
+            next = receiver.try_recv().ok();
+        }
+    }
+    Ok(None)
 }
 
 fn end_process(error: io::Error) {

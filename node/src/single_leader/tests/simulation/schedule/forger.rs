@@ -215,7 +215,7 @@ impl MessageFuzzer<'_> {
                 Message::Bootstrap { incarnation: number, heard: vec![(node, number)], asks: flag }
             }
             28 => {
-                let answer = SharedBytes::of(&self.message().1);
+                let answer = SharedBytes::from_message(&self.message().1);
                 Message::WithIncarnation { incarnation: number, votes: flag, response: answer }
             }
             29 => Message::Admitted { leader_id, incarnation: number },
