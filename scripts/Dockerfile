@@ -1,4 +1,4 @@
-# Splitbrain with the Docker client, for machines without Linux. docs/compose.md shows how to use it.
+# Splitbrain with the Docker client, for machines without Linux. docs/guides/compose.md shows how to use it.
 #
 #   docker build -t splitbrain -f scripts/Dockerfile .
 FROM rust:1-bookworm AS build

@@ -1,4 +1,4 @@
-//! A driver for registers in Rust: the built-in store, by its HTTP API. docs/drivers.md explains the
+//! A driver for registers in Rust: the built-in store, by its HTTP API. docs/guides/drivers.md explains the
 //! lines.
 //!
 //! ```yaml

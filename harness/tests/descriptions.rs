@@ -112,7 +112,7 @@ fn an_unknown_placeholder_is_rejected_in_every_key() {
         ("files: { '{node}.conf': x }", "cannot have a name in braces"),
         ("vars: { A: '{tpyo}' }", "`{tpyo}` means nothing"),
         ("vars: { 'A; touch x': a }", "not the name of a shell variable"),
-        ("status: /status", "docs/targets.md explains `status`"),
+        ("status: /status", "docs/reference/targets.md explains `status`"),
         ("status: { GET: /, POST: / }", "either `GET` or `POST`"),
     ];
     for (keys, expected) in wrong {

@@ -237,13 +237,13 @@ fn the_tutorial_does_what_it_says() {
 
 #[test]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
-    assert_eq!(execute(&fs::read_to_string(root().join("docs/by-hand.md")).unwrap()), 2);
+    assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap()), 2);
 }
 
 /// The two tests of all pages check the commands of Splitbrain itself.
 #[test]
 fn every_concept_has_a_command() {
-    let page = fs::read_to_string(root().join("docs/concepts.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/guides/concepts.md")).unwrap();
     let rows = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| **"));
 
     for row in rows.skip(1) {
@@ -254,7 +254,7 @@ fn every_concept_has_a_command() {
 
 #[test]
 fn the_first_example_of_a_history_is_judged_as_its_page_says() {
-    let page = fs::read_to_string(root().join("docs/checker.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/reference/checker.md")).unwrap();
     let (_, part) = page.split_once("## Checking a history file\n").unwrap();
     let (example, _) = part.split_once("`splitbrain check` reads the format").unwrap();
     assert_eq!(execute(example), 2);

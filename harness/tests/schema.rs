@@ -87,7 +87,7 @@ fn every_shipped_suite_and_every_example_of_the_docs_is_valid() {
     for path in super::suites::suite_files() {
         texts.push(fs::read_to_string(path).unwrap());
     }
-    for page in ["docs/suite-reference.md", "docs/targets.md"] {
+    for page in ["docs/reference/suites.md", "docs/reference/targets.md"] {
         let page = fs::read_to_string(root().join(page)).unwrap();
         let examples = page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
         texts.extend(examples.filter(|example| example.starts_with("suite:")).map(str::to_string));

@@ -160,7 +160,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
 #[test]
 fn every_seeded_bug_is_caught_where_the_docs_say() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let page = fs::read_to_string(root.join("docs/seeded-bugs.md")).unwrap();
+    let page = fs::read_to_string(root.join("docs/internals/seeded-bugs.md")).unwrap();
     let read = |name: &str| fs::read_to_string(suites().join(name)).unwrap();
     let (bugs, disk) = (read("seeded-bugs.yaml"), read("disk.yaml"));
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| `")).collect();

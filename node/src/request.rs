@@ -165,7 +165,7 @@ impl Failure {
     }
 }
 
-/// `docs/http-api.md` explains each of these.
+/// `docs/reference/http-api.md` explains each of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FailureKind {

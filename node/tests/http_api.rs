@@ -1,4 +1,4 @@
-//! The examples of docs/http-api.md, run against real nodes and compared with what the page says.
+//! The examples of docs/reference/http-api.md, run against real nodes and compared with what the page says.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -103,7 +103,7 @@ fn page_in(dir: &Path) -> String {
     let free: Vec<TcpListener> =
         ADDRESSES.iter().map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
     let page =
-        include_str!("../../docs/http-api.md").replace("/tmp/", &format!("{}/", dir.display()));
+        include_str!("../../docs/reference/http-api.md").replace("/tmp/", &format!("{}/", dir.display()));
     ADDRESSES.iter().zip(free).fold(page, |page, (address, free)| {
         page.replace(address, &free.local_addr().expect("its address").to_string())
     })

@@ -1,4 +1,4 @@
-//! Checks the structure that docs/store.md describes: its files and functions, the places that read
+//! Checks the structure that docs/internals/store.md describes: its files and functions, the places that read
 //! each switch, and the layers.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_node::settings::{PROFILES, SWITCHES};
 
-const PAGE: &str = include_str!("../../docs/store.md");
+const PAGE: &str = include_str!("../../docs/internals/store.md");
 
 /// A file below `src`, and a function in it.
 type CodeLocation = (String, String);

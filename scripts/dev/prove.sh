@@ -5,11 +5,11 @@
 #
 # Usage: scripts/dev/prove.sh [--file FILE] [--list] [BATCH...]
 #   BATCH is a name or a pattern such as 'simulation-*'; the default is all unfinished batches.
-#   The file is docs/proofs.tsv by default: date, commit, batch, result, seconds, figure.
+#   The file is docs/internals/proofs.tsv by default: date, commit, batch, result, seconds, figure.
 # Exit 0 if all requested batches passed, 1 otherwise. Their output is in target/proofs/.
 set -eu
 cd "$(dirname "$0")/../.."
-file=docs/proofs.tsv list=
+file=docs/internals/proofs.tsv list=
 while [ $# -gt 0 ]; do
   case $1 in
     --file) file=$2; shift 2 ;;

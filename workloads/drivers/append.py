@@ -1,4 +1,4 @@
-"""A driver for lists and transactions: the built-in store, by its HTTP API (docs/drivers.md)."""
+"""A driver for lists and transactions: the built-in store, by its HTTP API (docs/guides/drivers.md)."""
 import http.client, json, queue, sys, threading
 
 output = threading.Lock()

@@ -1,4 +1,4 @@
-"""A driver for registers: the built-in store, by its HTTP API. docs/drivers.md explains the protocol."""
+"""A driver for registers: the built-in store, by its HTTP API. docs/guides/drivers.md explains the protocol."""
 import http.client, json, queue, sys, threading
 
 output = threading.Lock()

@@ -2,7 +2,7 @@
 #
 # Every node takes writes and passes them on later. A canary turns one protection off, and its control
 # has the same plan with the protection on. The partitions last until the load ends, because later
-# writes would overwrite the conflicts. docs/replication-models.md explains the results.
+# writes would overwrite the conflicts. docs/reference/replication-models.md explains the results.
 suite: multi-leader
 target: { store: { profile: multi-leader } }
 defaults: { clients: 6, rate: 100, duration: 4s, timeout: 1s }

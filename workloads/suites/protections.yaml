@@ -3,7 +3,7 @@
 # Every canary turns one protection off. Its control has the same plan with the protection on, and
 # must pass. The faults wait for conditions, such as another leader, so that the result does not
 # depend on luck. The expected anomalies were predicted before (node/src/settings/predict.rs;
-# `splitbrain node --describe` prints them). docs/protections.md compares the predictions with a
+# `splitbrain node --describe` prints them). docs/reference/protections.md compares the predictions with a
 # run.
 suite: protections
 target:

@@ -3,7 +3,7 @@
 #
 # Each shard is a group with its own leader, and any node routes. The task `reshard` moves about half of
 # the keys to other groups. A canary turns one protection off, and its control has the same plan with the
-# protection on. docs/sharded-store.md explains the results.
+# protection on. docs/internals/sharded-store.md explains the results.
 suite: shards
 target: { store: { profile: sharded } }
 defaults: { clients: 6, rate: 60, duration: 4s, timeout: 2s }

@@ -55,7 +55,7 @@ HERE = Path.cwd()
 
 
 def known_difference(network, fault, probe):
-    """Returns the event with which a run must admit that this cell differs; docs/faults.md lists them."""
+    """Returns the event with which a run must admit that this cell differs; docs/reference/faults.md lists them."""
     if network not in ("proxies", "hosts"):
         return None
     if probe in ("udp", "udp-again"):

@@ -1,4 +1,4 @@
-//! Multi-leader and leaderless replication, without I/O. `docs/eventual-store.md` explains it.
+//! Multi-leader and leaderless replication, without I/O. `docs/internals/eventual-store.md` explains it.
 //!
 //! Both models keep a mergeable record per key (`record.rs`) and send changed records to other
 //! nodes (`replication.rs`). A leader then answers its clients alone (`requests.rs`), while a

@@ -1,7 +1,7 @@
 //! Seeded bugs: mistakes that real replicated stores have made, each enabled by `--bug`.
 //!
 //! They show that the simulation and the harness would notice such a mistake. Unlike a switch, a
-//! bug breaks a protection that the settings claim to have. `docs/seeded-bugs.md` says which test
+//! bug breaks a protection that the settings claim to have. `docs/internals/seeded-bugs.md` says which test
 //! finds each.
 
 use std::fmt;
@@ -417,7 +417,7 @@ mod tests {
 
     #[test]
     fn the_documentation_lists_every_bug() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/seeded-bugs.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/seeded-bugs.md");
         let page = std::fs::read_to_string(path).expect("the page is there");
         for row in BUGS {
             assert!(page.contains(&format!("| `{}` |", row.name)), "{} is not in it", row.name);

@@ -1,7 +1,7 @@
 //! Predicts which anomalies a combination of settings allows.
 //! An empty prediction is a guarantee. The simulation checks the guarantees and searches for the
 //! predicted anomalies; `workloads/suites/protections.yaml` does the same with real processes, and
-//! `docs/protections.md` compares the two.
+//! `docs/reference/protections.md` compares the two.
 
 use serde::Serialize;
 
@@ -13,7 +13,7 @@ use super::{
 /// The anomalies that settings can allow. They are serialized with the names that verdicts use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "docs/checker.md defines them")]
+#[expect(missing_docs, reason = "docs/reference/checker.md defines them")]
 pub enum Anomaly {
     LostWrite,
     LostUpdate,
@@ -375,7 +375,7 @@ mod tests {
                 let mut predicted = suite_anomalies(&target);
                 if target.contains("weak-reads") {
                     // Caused by clients that omit their session token, not by a node setting
-                    // (docs/protections.md).
+                    // (docs/reference/protections.md).
                     predicted.extend([("read-your-writes", true), ("stale-read", false)]);
                 }
                 if target.contains("without-peers") {

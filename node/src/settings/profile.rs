@@ -1,5 +1,5 @@
 //! Profiles: named presets for all switches.
-//! `docs/protections.md` says which real system's configuration each one mirrors.
+//! `docs/reference/protections.md` says which real system's configuration each one mirrors.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Shards: several single-leader groups in each process, each of which owns some ranges of the keys.
-//! `docs/sharded-store.md` describes the switches.
+//! `docs/internals/sharded-store.md` describes the switches.
 //!
 //! A node has a replica of some or all groups (`groups.rs`), which share one log (`disk.rs`), and
 //! forwards requests for the others (`forward.rs`). There is no service for the shard map: the

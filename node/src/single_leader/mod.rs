@@ -3,7 +3,7 @@
 //! The leader appends entries to a log and sends them to its followers. Committed entries are
 //! applied to the state machine. With all protections on this is Raft (Ongaro and Ousterhout, "In
 //! search of an understandable consensus algorithm", 2014); with others it is, for example,
-//! asynchronous replication with failover. All settings run the same code, and `docs/store.md`
+//! asynchronous replication with failover. All settings run the same code, and `docs/internals/store.md`
 //! lists where each switch is read.
 //!
 //! A [`Core`] has a [`Role`] and a [`Context`], which holds what survives a change of role. The

@@ -269,7 +269,7 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
     ];
     let samples = samples.map(|name| std::fs::read_to_string(root.join("samples").join(name)));
     let samples: String = samples.into_iter().map(Result::unwrap).collect();
-    let guide = std::fs::read_to_string(root.join("../docs/reading-a-report.md")).unwrap();
+    let guide = std::fs::read_to_string(root.join("../docs/guides/reading-a-report.md")).unwrap();
     let blocks: Vec<&str> = guide.split("```text\n").skip(1).collect();
     assert!(blocks.len() > 5, "the guide lost its examples");
     // The first block of the README is compared with a real run, in harness/tests/docs.rs.

@@ -1,4 +1,4 @@
-//! The common part of all drivers: the JSON lines protocol of docs/drivers.md.
+//! The common part of all drivers: the JSON lines protocol of docs/guides/drivers.md.
 //!
 //! A driver implements [`Store`] and calls [`serve`]. Each address has its own connection, which
 //! executes one operation at a time. Nothing is retried, but redirects are followed.
@@ -301,7 +301,7 @@ pub trait Store: Send + Sync + 'static {
         true
     }
 
-    /// Executes an operation and returns the result fields of docs/drivers.md, such as `{"value":
+    /// Executes an operation and returns the result fields of docs/guides/drivers.md, such as `{"value":
     /// 3}` or `{}`.
     fn execute(
         &self,

@@ -1,4 +1,4 @@
-"""The driver protocol of docs/drivers.md, with a thread and a connection for each address."""
+"""The driver protocol of docs/guides/drivers.md, with a thread and a connection for each address."""
 import json
 import queue
 import sys

@@ -80,7 +80,7 @@ fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryErr
             return Ok(Format::JepsenJson);
         }
         None => format!(
-            "the JSON object {} without \"process\" and \"type\"; help: docs/checker.md says \
+            "the JSON object {} without \"process\" and \"type\"; help: docs/reference/checker.md says \
              which events are supported",
             excerpt(start)
         ),

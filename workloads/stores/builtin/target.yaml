@@ -1,4 +1,4 @@
-# The built-in store. Its API is explained in docs/http-api.md.
+# The built-in store. Its API is explained in docs/reference/http-api.md.
 name: store
 about: "the built-in store: one leader, one per shard, many or none; every protection can be switched off"
 set:

@@ -1,4 +1,4 @@
-//! The HTTP API, described in `docs/http-api.md`.
+//! The HTTP API, described in `docs/reference/http-api.md`.
 //!
 //! It parses and validates a request, passes it to the replica, and waits for the outcome or the
 //! timeout. Every error says whether it is definite.

@@ -1,4 +1,4 @@
-//! The profiles of `leaders=many` and `leaders=none`. `docs/eventual-store.md` says where each
+//! The profiles of `leaders=many` and `leaders=none`. `docs/internals/eventual-store.md` says where each
 //! differs from the store that it imitates.
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The test programs of the protocol. `docs/store.md` says what each of them shows.
+//! The test programs of the protocol. `docs/internals/store.md` says what each of them shows.
 //!
 //! They all import this module with a glob.
 

@@ -167,7 +167,7 @@ fn no_history(position: Position, notation: Notation, form: &Edn<'_>) -> History
         Notation::Json => r#"{"process": 0, "type": "invoke", "f": "read", "value": null}"#,
     };
     position.malformed(format!(
-        "not a history: expected an event such as {event}, got {}; help: docs/checker.md says \
+        "not a history: expected an event such as {event}, got {}; help: docs/reference/checker.md says \
          which events are supported",
         shortened(form)
     ))

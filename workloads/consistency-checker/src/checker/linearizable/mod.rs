@@ -6,7 +6,7 @@
 //! intervals is enough. `fast_path` proves most keys correct in one pass; `blocks` and `zones` find
 //! and name the violations of the others. The algorithm is that of P. Gibbons and E. Korach,
 //! "Testing shared memories" (SIAM Journal on Computing 26, 1997), with chains of compare-and-sets
-//! in place of single values. `docs/checker.md` shows why it is exact.
+//! in place of single values. `docs/reference/checker.md` shows why it is exact.
 //!
 //! The general search ([`super::search`]) decides keys with deletes, repeated values, or refused
 //! compare-and-sets that do not report what they saw. A key that exceeds the search's budget is
