@@ -39,10 +39,13 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 fn main() -> Result<()> {
     match std::env::args().nth(1).as_deref() {
         Some("server") => server(),
-        _ => match measure()? {
-            true => Ok(()),
-            false => Err("a limit was missed".into()),
-        },
+        _ => {
+            if measure()? {
+                Ok(())
+            } else {
+                Err("a limit was missed".into())
+            }
+        }
     }
 }
 

@@ -203,14 +203,8 @@ fn the_top_level_is_what_the_readme_says() {
 
 #[test]
 fn every_relative_link_of_the_documents_leads_somewhere() {
-    let mut documents =
-        vec![root().join("README.md"), root().join("ARCHITECTURE.md"), root().join("CHANGELOG.md")];
-    for folder in ["docs", "docs/internals/decisions"] {
-        let entries = fs::read_dir(root().join(folder)).unwrap();
-        let paths = entries.map(|entry| entry.unwrap().path());
-        documents.extend(paths.filter(|path| path.extension().is_some_and(|e| e == "md")));
-    }
-    documents.extend(crate::suites::store_pages());
+    let mut documents = crate::docs::pages();
+    documents.push(root().join("ARCHITECTURE.md"));
     let mut links = 0;
     for document in documents {
         let text = fs::read_to_string(&document).unwrap();

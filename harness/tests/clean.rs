@@ -1,7 +1,7 @@
 //! No process survives the harness, however the harness ends.
 //!
 //! The tests kill a harness that runs a real cluster, at moments spread over the start, the load
-//! with its restarts, and the heal. `scripts/dev/prove-clean.sh` repeats this many more times.
+//! with its restarts, and the heal.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -17,8 +17,7 @@ use splitbrain::testbed::local::process_table::ProcessTable;
 
 use crate::broken_stores::Toy;
 
-/// The timeout of every wait, generous enough for a very busy machine. `scripts/dev/prove-clean.sh`
-/// checks the promise that nothing is left after one second.
+/// The timeout of every wait, generous enough for a very busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A target with a service in addition to its nodes.

@@ -12,6 +12,9 @@ use splitbrain::suite::settings::{self, Assignment};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Seed;
 
+/// Ten minutes of reading. The details of a longer guide belong on a reference page.
+const GUIDE_WORDS_MAX: usize = 2000;
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
@@ -65,14 +68,37 @@ fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
     commands
 }
 
-fn pages() -> Vec<PathBuf> {
-    let pages = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let pages = pages.chain(crate::suites::store_pages());
-    let is_page = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "md");
+/// Returns the Markdown files in a directory and in all directories below it.
+fn pages_below(directory: &Path) -> Vec<PathBuf> {
+    let mut pages = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            pages.extend(pages_below(&path));
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            pages.push(path);
+        }
+    }
     pages
-        .filter(is_page)
-        .chain(["README.md", "CHANGELOG.md"].map(|file| root().join(file)))
-        .collect()
+}
+
+/// Returns all pages except ARCHITECTURE.md.
+pub(crate) fn pages() -> Vec<PathBuf> {
+    let mut pages = pages_below(&root().join("docs"));
+    pages.extend(crate::suites::store_pages());
+    pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|file| root().join(file)));
+    pages
+}
+
+#[test]
+fn no_guide_takes_more_than_ten_minutes_to_read() {
+    let guides = pages_below(&root().join("docs/guides"));
+    assert!(guides.len() > 10, "only {} guides were found", guides.len());
+
+    for guide in guides {
+        let count = fs::read_to_string(&guide).unwrap().split_whitespace().count();
+        assert!(count <= GUIDE_WORDS_MAX, "{} has {count} words", guide.display());
+    }
 }
 
 #[test]
@@ -254,9 +280,9 @@ fn every_concept_has_a_command() {
 
 #[test]
 fn the_first_example_of_a_history_is_judged_as_its_page_says() {
-    let page = fs::read_to_string(root().join("docs/reference/checker.md")).unwrap();
-    let (_, part) = page.split_once("## Checking a history file\n").unwrap();
-    let (example, _) = part.split_once("`splitbrain check` reads the format").unwrap();
+    let page = fs::read_to_string(root().join("docs/guides/checking-a-history.md")).unwrap();
+    let (_, part) = page.split_once("## A first example\n").unwrap();
+    let (example, _) = part.split_once("\n## ").unwrap();
     assert_eq!(execute(example), 2);
 }
 

@@ -25,6 +25,7 @@ mod groups;
 mod hosts;
 mod installer;
 mod isolation;
+mod key_reference;
 mod layers;
 mod load;
 mod namespaces;

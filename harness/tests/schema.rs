@@ -8,7 +8,7 @@ use std::process::Command;
 use regex_lite::Regex;
 use serde_json::Value as Json;
 
-fn schema() -> Json {
+pub(crate) fn schema() -> Json {
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain")).arg("schema").output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()

@@ -330,9 +330,12 @@ async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u
     let is_counted =
         ["disk-full", "disk-error", "disk-slow"].iter().any(|kind| fault.starts_with(kind));
     let deadline = tokio::time::Instant::now() + TIMEOUT;
-    let was_hit = async || match store.layered {
-        true => store.disk_report(NODE).await != before,
-        false => store.running().exit_status().is_some(),
+    let was_hit = async || {
+        if store.layered {
+            store.disk_report(NODE).await != before
+        } else {
+            store.running().exit_status().is_some()
+        }
     };
     while is_counted
         && store.applies_changes

@@ -465,9 +465,10 @@ async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
         let before = (fixture.evidence(link), fixture.evidence(back));
         let from_victim = [if victim == N1 { link } else { back }];
         fixture.network.change(&from_victim, HalfOpen).await.unwrap();
-        let (gone, silent) = match victim == N1 {
-            true => (&mut dialled, &mut accepted),
-            false => (&mut accepted, &mut dialled),
+        let (gone, silent) = if victim == N1 {
+            (&mut dialled, &mut accepted)
+        } else {
+            (&mut accepted, &mut dialled)
         };
         assert_eq!(rest(gone).await, b"");
         expect_nothing(silent).await;

@@ -82,7 +82,7 @@ impl Context {
         let mut cx = Context {
             me,
             boot_id: seed,
-            invariants: Invariants::of(&settings, 0),
+            invariants: Invariants::promised_by(&settings, 0),
             settings,
             limits: Limits::default(),
             now,

@@ -23,7 +23,7 @@ pub(crate) struct Invariants {
 }
 
 impl Invariants {
-    pub(crate) fn of(settings: &Settings, voters: usize) -> Self {
+    pub(crate) fn promised_by(settings: &Settings, voters: usize) -> Self {
         let predicted = predict(settings, u16::try_from(voters).unwrap_or(u16::MAX));
         let loses = |anomaly| matches!(anomaly, Anomaly::LostWrite | Anomaly::LostUpdate);
         let loses_writes = predicted.iter().any(|prediction| loses(prediction.anomaly));

@@ -27,7 +27,7 @@ const FAINT: &str = "#d0d7de";
 /// Draws a run.
 pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
     let window = crate::text::load_and_heal(run);
-    let timeline = Timeline::of(&detail.history, &detail.events, &run.faults, window, COLUMNS);
+    let timeline = Timeline::new(&detail.history, &detail.events, &run.faults, window, COLUMNS);
     let mut canvas = Canvas { timeline: &timeline, top: 30.0, all: Group::new() };
 
     let title = format!("{}  {}: {}", words::result(run.result), run.name, words::finding(run));

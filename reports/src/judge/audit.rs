@@ -138,7 +138,7 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>, local_reads: &[Op]) -> Evi
     const NAME: &str = REPLICAS_EVIDENCE;
     const RULE: &str = "as many as before, and >= 2 of each key compared";
 
-    let groups = Groups::of(run.events);
+    let groups = Groups::from_events(run.events);
     if let Some(observed) = shrunken_group(&groups, run.load().from, written) {
         return EvidenceCheck::new(NAME, RULE, observed, false);
     }

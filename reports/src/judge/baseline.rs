@@ -6,7 +6,7 @@ use crate::record::{RunResult, SuiteRecord};
 
 /// Returns the exit code and its reason. A comparison never masks a failure of the suite itself.
 pub fn against_baseline(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, &'static str) {
-    let own = ExitCode::of(now.result);
+    let own = ExitCode::from_result(now.result);
     let is_worse = comparison.worse().count() > 0;
     match now.result {
         RunResult::Fail => (own, own.meaning()),
@@ -34,7 +34,7 @@ mod tests {
     use crate::samples::suites::release_gate;
 
     fn suite(result: RunResult) -> SuiteRecord {
-        SuiteRecord { result, exit_code: ExitCode::of(result) as u8, ..release_gate().0 }
+        SuiteRecord { result, exit_code: ExitCode::from_result(result) as u8, ..release_gate().0 }
     }
 
     fn comparison(significance: Significance) -> Comparison {

@@ -100,7 +100,7 @@ impl EvidenceCheck {
 /// Checks every requirement that applies to the run. `hits` are the faults that took effect.
 pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
     let Facts { setup, history, faults, .. } = run;
-    let coverage = Coverage::of(history);
+    let coverage = Coverage::from_history(history);
     let kinds = setup.workload.kinds();
 
     let mut checks = vec![operations(&coverage, &kinds).with_load_help(history)];
@@ -108,7 +108,7 @@ pub(super) fn check(run: &Facts<'_>, hits: &[Hit]) -> Vec<EvidenceCheck> {
         checks.push(branches(&coverage).with_load_help(history));
     }
     checks.push(nodes(&coverage, history).with_load_help(history));
-    checks.extend(groups(history, &Groups::of(run.events), faults));
+    checks.extend(groups(history, &Groups::from_events(run.events), faults));
 
     if !faults.is_empty() {
         checks.push(schedule::effects(faults));
@@ -354,19 +354,18 @@ fn successes_around(
     let first_sent = run.history.operations.first()?.invoked.at;
 
     // A store may still be blocked by the faults just before this one, so count from those.
-    let may_block =
-        |other: &&FaultRecord| other.healed.is_none_or(|at| at.0 + margin.0 >= in_force.0);
+    let may_block = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= in_force);
     let starts = run.faults.iter().filter(may_block).filter_map(|other| other.in_force);
     let began = starts.fold(in_force, Micros::min);
 
     let requested = fault.requested.unwrap_or(began).min(began);
-    let from = Micros(requested.0.saturating_sub(margin.0));
+    let from = requested.saturating_sub(margin);
     // Nothing can succeed before a fault at the very start of the load.
-    let to = healed.max(Micros(first_sent.0 + margin.0));
+    let to = healed.max(first_sent + margin);
     let before = coverage::succeeded_in(run.history, Window { from, to });
 
     let is_control = matches!(run.setup.purpose, Purpose::Control { .. });
-    if last_sent.0 >= healed.0 + margin.0 && !is_control {
+    if last_sent >= healed + margin && !is_control {
         let after = coverage::succeeded_in(run.history, Window { from: began, to: END });
         if after < before {
             return Some(Successes { count: after, fault: fault.id, when: "since the start of" });

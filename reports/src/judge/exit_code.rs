@@ -42,7 +42,7 @@ impl ExitCode {
     ];
 
     /// Returns the exit code for the result of a suite.
-    pub fn of(result: RunResult) -> ExitCode {
+    pub fn from_result(result: RunResult) -> ExitCode {
         match result {
             RunResult::Pass => ExitCode::Pass,
             RunResult::Fail => ExitCode::Fail,

@@ -177,7 +177,7 @@ impl<'a> Facts<'a> {
 
     /// Returns the periods since the start of the load in which the harness or a node got no CPU.
     pub(super) fn starvation(&self) -> Starvation {
-        Starvation::of(self.events, self.load().from)
+        Starvation::from_events(self.events, self.load().from)
     }
 
     /// Returns the starved time, if it explains why the wait from the heal to the last event of a kind

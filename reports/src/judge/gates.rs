@@ -164,7 +164,7 @@ fn came_back(run: &Facts<'_>) -> Option<GateRecord> {
 /// Returns the starved time if it explains every failure during an injection or a heal.
 fn starved_in_failures(run: &Facts<'_>) -> Option<Micros> {
     // A fault can also hit the first start, before the load.
-    let starvation = Starvation::of(run.events, Micros(0));
+    let starvation = Starvation::from_events(run.events, Micros(0));
 
     let mut longest: Option<Micros> = None;
     for fault in run.faults.iter().filter(|fault| fault.failure.is_some()) {
@@ -281,7 +281,7 @@ fn excuse(
     match value {
         MetricValue::Time(time) | MetricValue::AtLeast(time, _) | MetricValue::Between(time, _) => {
             let starved = starvation.at_most_in(*time);
-            let unstarved = MetricValue::Time(Micros(time.0 - starved.0));
+            let unstarved = MetricValue::Time(*time - starved);
             (starved.0 > 0 && is_not_broken(unstarved)).then_some(starved)
         }
         MetricValue::Share(share) => {
@@ -424,7 +424,7 @@ fn convergence_time(run: &Facts<'_>, convergence: Option<&Convergence>) -> Metri
     match convergence {
         Some(Convergence::After { at_least, at_most, .. }) => {
             // The store may or may not have needed the connections for which the audit has waited.
-            MetricValue::Between(*at_least, Micros(at_most.0 + wait_for_backoff(run).0))
+            MetricValue::Between(*at_least, *at_most + wait_for_backoff(run))
         }
         Some(Convergence::Never { at_least, differing, of, .. }) => {
             MetricValue::AtLeast(*at_least, wording::difference(*differing, *of))
@@ -549,7 +549,7 @@ mod tests {
     fn starvation_excuses_a_gate_only_if_it_explains_the_excess() {
         let events =
             [EventRecord { us: Micros(3_000_000), event: Event::Starved(Micros(800_000)) }];
-        let starvation = Starvation::of(&events, Micros(0));
+        let starvation = Starvation::from_events(&events, Micros(0));
         let (gate, load) =
             (at_most(Metric::P99, 1), Window { from: Micros(0), to: Micros(5_000_000) });
         let excuse = |p99| excuse(&gate, &MetricValue::Time(Micros(p99)), &starvation, load);

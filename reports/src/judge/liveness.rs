@@ -80,7 +80,7 @@ impl Demand {
 /// Evaluates the gate `progress`. `accepts_writes` says whether the writes of the final audit succeeded.
 fn progress_gate(run: &Facts<'_>, accepts_writes: GateOutcome) -> GateRecord {
     let setup = run.setup;
-    let groups = Groups::of(run.events);
+    let groups = Groups::from_events(run.events);
     let Demand { windows, default_bound, condition } = Demand::for_run(run, &groups);
     let bound = setup.liveness.unwrap_or(default_bound);
 
@@ -105,7 +105,7 @@ fn starved_in_stalls(run: &Facts<'_>, stalls: &[Stall], bound: Micros) -> Option
     let mut longest: Option<Micros> = None;
     for stall in stalls {
         let starved = starvation.within(stall.window);
-        if stall.window.length().0 - starved.0 > bound.0 {
+        if stall.window.length() - starved > bound {
             return None;
         }
         longest = longest.max(Some(starved));

@@ -210,5 +210,12 @@ fn record_measurements(
 
 fn measure(run: &Facts<'_>, judgements: &[Judgement]) -> RunMeasures {
     let Facts { history, shed, events, ref faults, .. } = *run;
-    RunMeasures::of(MeasureInput { history, load: run.load(), shed, events, faults, judgements })
+    RunMeasures::compute(MeasureInput {
+        history,
+        load: run.load(),
+        shed,
+        events,
+        faults,
+        judgements,
+    })
 }

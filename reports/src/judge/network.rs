@@ -63,9 +63,10 @@ pub(super) fn evidence(
 
     for finding in findings {
         let (node, help) = match finding {
-            NetworkFinding::UnproxiedPort { node, .. } => {
-                (node, "declare it in `ports`, close it, or use the packet switch (docs/guides/ci.md)")
-            }
+            NetworkFinding::UnproxiedPort { node, .. } => (
+                node,
+                "declare it in `ports`, close it, or use the packet switch (docs/guides/ci.md)",
+            ),
             NetworkFinding::AddedAddress { node, .. } => {
                 (node, "let the nodes use only the addresses that the engine assigns")
             }

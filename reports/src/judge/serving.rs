@@ -33,7 +33,7 @@ pub(super) fn gate(run: &Facts<'_>) -> GateRecord {
 
             // The audit waits longer on a starved machine, so the store may have had its time anyway.
             let starved = run.starvation().explains(wait);
-            let had_too_little = |starved: &Micros| wait.length().0 - starved.0 < bound.0;
+            let had_too_little = |starved: &Micros| wait.length() - *starved < bound;
             let broken = record(Reading::new(Broken, observed, None));
             unless_starved(broken, starved.filter(had_too_little))
         }

@@ -45,7 +45,7 @@ fn decision(case: &str, edits: &[Edit], added: &[&str]) -> String {
 }
 
 fn render(run: &RunRecord) -> String {
-    let code = ExitCode::of(run.result) as u8;
+    let code = ExitCode::from_result(run.result) as u8;
     let mut lines = vec![format!("result {}, exit {code}: {}", run.result, run.why)];
     lines.push(format!("verdict {}", run.verdict));
     lines.extend(

@@ -33,7 +33,7 @@ pub fn describe(
 ) -> String {
     let counts = found(judgements);
     let Some(times) = AnomalyTimes::collect(history, judgements, expected) else { return counts };
-    let cluster = ClusterHistory::of(history.header.nodes, events, faults);
+    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
 
     let text = match &shards::by_group(&times.sorted, &cluster)[..] {
         [] => counts,
@@ -56,7 +56,7 @@ pub(crate) fn answers(
     events: &[EventRecord],
 ) -> Option<Vec<(&'static str, String)>> {
     let times = AnomalyTimes::collect(history, &run.judgements, run.expectation.anomaly())?;
-    let cluster = ClusterHistory::of(history.header.nodes, events, &run.faults);
+    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
 
     let mut answers = vec![
         ("what", found(&run.judgements)),
@@ -173,7 +173,7 @@ fn answer_nodes(
         Convergence::After { from, at_most, .. } if times.are_lost => {
             let last_compared = rounds(events).last().map_or(*from, |round| round.began);
             let agreed = units::duration(*at_most);
-            let waited = units::duration(Micros(last_compared.0 - from.0));
+            let waited = units::duration(last_compared - *from);
             format!(
                 "held the same data {agreed} after the heal, and still lacked these writes after {waited}"
             )
@@ -215,7 +215,7 @@ pub(crate) fn fault<'r>(
     events: &[EventRecord],
 ) -> Option<&'r FaultRecord> {
     let times = AnomalyTimes::collect(history, &run.judgements, run.expectation.anomaly())?;
-    let cluster = ClusterHistory::of(history.header.nodes, events, &run.faults);
+    let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
     let most = times.blamed(&run.faults, &cluster).into_iter().max_by_key(|blame| blame.count)?;
     run.faults.iter().find(|fault| fault.id == most.fault)
 }

@@ -67,8 +67,12 @@ static UNKNOWN: ClusterHistory = ClusterHistory {
 
 impl ClusterHistory {
     /// Reconstructs the states of `nodes` nodes from the events and faults of a run.
-    pub fn of(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> ClusterHistory {
-        let groups = Groups::of(events);
+    pub fn reconstruct(
+        nodes: u16,
+        events: &[EventRecord],
+        faults: &[FaultRecord],
+    ) -> ClusterHistory {
+        let groups = Groups::from_events(events);
         let mut by_group = BTreeMap::new();
         for (group, members) in groups.all() {
             by_group.insert(group, ClusterHistory::for_group(group, members, events, faults));
@@ -374,7 +378,7 @@ mod tests {
         let mut events = Events::default();
         events.started(0, 1).role(500, 1, Role::Leader);
         events.exited(1_000, 1).started(2_000, 1).role(2_500, 1, Role::Follower);
-        let cluster = ClusterHistory::of(1, &events.records(), &[]);
+        let cluster = ClusterHistory::reconstruct(1, &events.records(), &[]);
         let at = |us| cluster.at(NodeId(1), Micros(us));
         assert_eq!(at(100), NodeState::Silent);
         assert_eq!(at(999), NodeState::Leader);
@@ -391,7 +395,7 @@ mod tests {
         let mut cut = fault(1, "partition", &[1], 900, 3_000);
         cut.in_force = Some(Micros(1_000));
         cut.links = vec!["n1->n2".parse().unwrap(), "n2->n1".parse().unwrap()];
-        let cluster = ClusterHistory::of(3, &events.records(), &[cut]);
+        let cluster = ClusterHistory::reconstruct(3, &events.records(), &[cut]);
         assert_eq!(cluster.leaders(Micros(500)), [NodeId(1)]);
         assert_eq!(cluster.at(NodeId(1), Micros(1_500)), NodeState::CutOffLeader);
         assert_eq!(cluster.leaders(Micros(2_000)), [NodeId(1), NodeId(3)]);
@@ -411,7 +415,7 @@ mod tests {
     fn a_window_shows_the_state_that_lasted_longest_in_it() {
         let mut events = Events::default();
         events.started(0, 1).role(0, 1, Role::Follower).paused(600, 1).continued(1_000, 1);
-        let cluster = ClusterHistory::of(1, &events.records(), &[]);
+        let cluster = ClusterHistory::reconstruct(1, &events.records(), &[]);
         let mostly =
             |from, to| cluster.mostly(NodeId(1), Window { from: Micros(from), to: Micros(to) });
         assert_eq!(mostly(0, 1_000), NodeState::Follower);

@@ -36,8 +36,7 @@ pub fn agreement(from: Micros, rounds: &[ReplicaComparison]) -> Option<Agreement
     let first = complete.next()?;
 
     let quiet = required_quiet(from, rounds);
-    let is_stable =
-        complete.next_back().is_some_and(|last| last.began.0 >= first.ended.0 + quiet.0);
+    let is_stable = complete.next_back().is_some_and(|last| last.began >= first.ended + quiet);
     Some(Agreement { since: first.ended, is_stable })
 }
 
@@ -60,7 +59,7 @@ pub fn measure(events: &[EventRecord]) -> Option<Convergence> {
     let rounds: Vec<_> = rounds(events).filter(|round| round.began >= from).cloned().collect();
     let last = rounds.last()?;
 
-    let since_heal = |at: Micros| Micros(at.0.saturating_sub(from.0));
+    let since_heal = |at: Micros| at.saturating_sub(from);
     // A change happened after the round before the one that saw it.
     let changed = rounds.windows(2).filter(|pair| pair[1].changed).map(|pair| &pair[0]);
     let unfinished = rounds.iter().filter(|round| round.differing > 0).chain(changed);

@@ -29,7 +29,7 @@ pub struct Coverage {
 
 impl Coverage {
     /// Counts the successful operations of a history.
-    pub fn of(history: &History) -> Coverage {
+    pub fn from_history(history: &History) -> Coverage {
         let nodes = history.header.client_nodes().map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
 
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_node_that_never_answered_is_counted_with_zero() {
-        let coverage = Coverage::of(&history());
+        let coverage = Coverage::from_history(&history());
         let by_node = BTreeMap::from([(NodeId(1), 3), (NodeId(2), 1), (NodeId(3), 0)]);
         assert_eq!(coverage.ok_by_node, by_node);
         assert_eq!(coverage.ok_by_kind.get(&OpKind::Write), Some(&1));

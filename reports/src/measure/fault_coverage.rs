@@ -37,7 +37,7 @@ pub struct Hit {
 /// Returns the faults of a run that took effect.
 pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<Hit> {
     // Leave out the faults, because a node that is cut off still has a role.
-    let cluster = ClusterHistory::of(nodes, events, &[]);
+    let cluster = ClusterHistory::reconstruct(nodes, events, &[]);
     faults.iter().filter_map(|fault| find_hit(fault, faults, &cluster)).collect()
 }
 
@@ -181,7 +181,7 @@ fn is_active(fault: &FaultRecord, at: Micros) -> bool {
 
 fn is_recovering_from(fault: &FaultRecord, at: Micros) -> bool {
     let recovery = fault.healed.zip(fault.recovered_after);
-    recovery.is_some_and(|(healed, after)| healed <= at && at.0 < healed.0 + after.0)
+    recovery.is_some_and(|(healed, after)| healed <= at && at < healed + after)
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ impl Groups {
         Groups { owners: BTreeMap::new(), moving: BTreeMap::new(), hosted: BTreeMap::new() };
 
     /// Collects the groups from the events of a run.
-    pub fn of(events: &[EventRecord]) -> Groups {
+    pub fn from_events(events: &[EventRecord]) -> Groups {
         let mut groups = Groups::NONE;
         for EventRecord { us, event } in events {
             match event {

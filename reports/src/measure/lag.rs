@@ -56,7 +56,7 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
 /// The longest time that any node was behind; `None` unless all `nodes` that hold data reported a position.
 pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micros> {
     let lags = by_node(events, load);
-    let groups = Groups::of(events);
+    let groups = Groups::from_events(events);
 
     let is_complete = if groups.is_sharded() {
         groups.all().values().flatten().all(|node| lags.contains_key(node))

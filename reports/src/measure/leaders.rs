@@ -14,7 +14,7 @@ use crate::record::{EventRecord, GroupId, Role};
 
 /// Counts the leader changes. Returns `None` if no node ever reported to be the leader.
 pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
-    let groups = Groups::of(events);
+    let groups = Groups::from_events(events);
     if !groups.is_sharded() {
         return changes_in(GroupId::DEFAULT, events, load);
     }

@@ -73,10 +73,8 @@ impl Blame {
         self.count += 1;
         // Use the time at which the fault took effect, as all reports do.
         match (fault.in_force, fault.healed) {
-            (Some(from), _) if from > at => {
-                self.before = self.before.max(Some(Micros(from.0 - at.0)))
-            }
-            (_, Some(to)) if to <= at => self.after = self.after.max(Some(Micros(at.0 - to.0))),
+            (Some(from), _) if from > at => self.before = self.before.max(Some(from - at)),
+            (_, Some(to)) if to <= at => self.after = self.after.max(Some(at - to)),
             _ => self.during = true,
         }
     }
@@ -126,7 +124,7 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
 }
 
 /// Summarizes the `lost` writes. Returns `None` if there are none.
-pub fn of(
+pub fn summarize(
     history: &History,
     lost: &[OperationId],
     faults: &[FaultRecord],
@@ -173,7 +171,7 @@ fn recovery_point(
         }
     }
 
-    merged(spans.into_values()).map(|(from, to)| Micros(to.0 - from.0)).max()
+    merged(spans.into_values()).map(|(from, to)| to - from).max()
 }
 
 /// Merges intervals that overlap or touch.
@@ -269,11 +267,7 @@ fn is_aimed_at_another_group(fault: &FaultRecord, group: &ClusterHistory) -> boo
 
 /// Returns how long before or after `window` the time `at` is.
 fn distance(window: Window, at: Micros) -> Micros {
-    if window.from > at {
-        Micros(window.from.0 - at.0)
-    } else {
-        Micros(at.0.saturating_sub(window.to.0))
-    }
+    if window.from > at { window.from - at } else { at.saturating_sub(window.to) }
 }
 
 #[cfg(test)]
@@ -284,8 +278,8 @@ mod tests {
     use crate::record::Role;
     use crate::samples::{Events, HistoryBuilder, fault};
 
-    fn of(history: &History, lost: &[OperationId], faults: &[FaultRecord]) -> Option<Loss> {
-        super::of(history, lost, faults, &ClusterHistory::of(3, &[], faults))
+    fn summarize(history: &History, lost: &[OperationId], faults: &[FaultRecord]) -> Option<Loss> {
+        super::summarize(history, lost, faults, &ClusterHistory::reconstruct(3, &[], faults))
     }
 
     fn during(fault: u32, count: u64) -> Blame {
@@ -309,7 +303,7 @@ mod tests {
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
         let lost = [OperationId(1), OperationId(2)];
-        let loss = of(&history, &lost, &faults).unwrap();
+        let loss = summarize(&history, &lost, &faults).unwrap();
         assert_eq!(loss.count, 2);
         assert_eq!(loss.first_invoked, Micros(2_100_000));
         assert_eq!(loss.last_acknowledged, Micros(2_203_000));
@@ -334,7 +328,7 @@ mod tests {
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
         let lost = [OperationId(0)];
-        let loss = of(&history, &lost, &faults).unwrap();
+        let loss = summarize(&history, &lost, &faults).unwrap();
         let before = Blame { during: false, before: Some(Micros(2_000)), ..during(1, 1) };
         assert_eq!(loss.blamed, [before]);
         assert_eq!(loss.recovery_point, Micros(2_000), "from the write to the kill");
@@ -349,7 +343,7 @@ mod tests {
         ];
         let lost = [OperationId(1)];
         let after = Blame { during: false, after: Some(Micros(10_000)), ..during(1, 1) };
-        assert_eq!(of(&history, &lost, &faults).unwrap().blamed, [after]);
+        assert_eq!(summarize(&history, &lost, &faults).unwrap().blamed, [after]);
     }
 
     #[test]
@@ -360,16 +354,16 @@ mod tests {
             fault(1, "partition", &[1], 2_000_000, 3_000_000),
             fault(2, "kill", &[2], 4_900_000, 6_000_000),
         ];
-        let cluster = ClusterHistory::of(3, &events.records(), &faults);
+        let cluster = ClusterHistory::reconstruct(3, &events.records(), &faults);
         let lost = [OperationId(2), OperationId(3)];
-        let loss = super::of(&builder().history(), &lost, &faults, &cluster).unwrap();
+        let loss = super::summarize(&builder().history(), &lost, &faults, &cluster).unwrap();
         assert_eq!(loss.blamed, [Blame { after: Some(Micros(2_000_000)), ..during(1, 2) }]);
     }
 
     #[test]
     fn only_a_lost_write_is_attributed_to_a_later_fault() {
         let faults = [fault(1, "kill", &[1], 2_000_000, 3_000_000)];
-        let cluster = ClusterHistory::of(3, &[], &faults);
+        let cluster = ClusterHistory::reconstruct(3, &[], &faults);
         let mut builder = HistoryBuilder::new("register", 3);
         builder.write(0, 1, "r0", 1, 1_900_000, 1_901_000);
         let history = builder.history();
@@ -402,14 +396,14 @@ mod tests {
             fault(2, "kill", &[2], 5_500_000, 6_000_000),
         ];
         let lost = [OperationId(1), OperationId(2), OperationId(3)];
-        assert_eq!(of(&history, &lost, &faults).unwrap().recovery_point, Micros(500_000));
+        assert_eq!(summarize(&history, &lost, &faults).unwrap().recovery_point, Micros(500_000));
     }
 
     #[test]
     fn a_loss_needs_lost_writes_but_no_fault() {
         let history = builder().history();
-        assert_eq!(of(&history, &[], &[]), None);
-        let loss = of(&history, &[OperationId(1)], &[]).unwrap();
+        assert_eq!(summarize(&history, &[], &[]), None);
+        let loss = summarize(&history, &[OperationId(1)], &[]).unwrap();
         assert!(loss.blamed.is_empty());
     }
 

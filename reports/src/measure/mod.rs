@@ -61,7 +61,7 @@ impl Window {
 
     /// The duration of the window.
     pub fn length(self) -> Micros {
-        Micros(self.to.0.saturating_sub(self.from.0))
+        self.to.saturating_sub(self.from)
     }
 
     /// Returns the interval from the request of a fault to its confirmed heal, which is unbounded
@@ -72,7 +72,7 @@ impl Window {
     }
 }
 
-/// The input of [`RunMeasures::of`].
+/// The input of [`RunMeasures::compute`].
 #[derive(Clone, Copy, Debug)]
 pub struct MeasureInput<'a> {
     /// The operations.
@@ -127,11 +127,11 @@ pub struct FaultMeasures {
 
 impl RunMeasures {
     /// Computes all measures of a run.
-    pub fn of(run: MeasureInput<'_>) -> RunMeasures {
+    pub fn compute(run: MeasureInput<'_>) -> RunMeasures {
         let MeasureInput { history, load, shed, events, faults, judgements } = run;
-        let cluster = ClusterHistory::of(history.header.nodes, events, faults);
+        let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
         let lost = loss::lost_writes(judgements);
-        let loss = lost.as_ref().and_then(|lost| loss::of(history, lost, faults, &cluster));
+        let loss = lost.as_ref().and_then(|lost| loss::summarize(history, lost, faults, &cluster));
 
         let mut fault_measures = Vec::new();
         for fault in faults {
@@ -193,7 +193,7 @@ mod tests {
         let load = Window { from: Micros(0), to: Micros(10_000_000) };
         let run =
             MeasureInput { history: &history, load, shed: 0, events: &[], faults, judgements: &[] };
-        RunMeasures::of(run)
+        RunMeasures::compute(run)
     }
 
     /// A history with an outage from 2 s until `back_at`, at all three nodes.

@@ -292,7 +292,7 @@ fn without_idle(pending: &[Window], until: Micros) -> Vec<Window> {
 
     // The last wait lasts to the end, unless the clients were idle before that.
     if let Some(last) = waits.last_mut()
-        && until.0 - last.to.0 <= IDLE.0
+        && until - last.to <= IDLE
     {
         last.to = until;
     }
@@ -427,11 +427,10 @@ mod tests {
             for node in 1..=3 {
                 let at = tick * 100_000 + u64::from(node);
                 let (client, value) = (node.into(), (tick * 10) as i64 + i64::from(node));
-                match stuck(node, at) {
-                    true => {
-                        builder.write_unknown(client, node, "r", value, at, at + 90_000, "timeout")
-                    }
-                    false => builder.write(client, node, "r", value, at, at + 1_000),
+                if stuck(node, at) {
+                    builder.write_unknown(client, node, "r", value, at, at + 90_000, "timeout")
+                } else {
+                    builder.write(client, node, "r", value, at, at + 1_000)
                 }
             }
         }

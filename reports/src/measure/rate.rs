@@ -15,7 +15,7 @@ use crate::record::{GateOutcome, RunRecord, RunResult, Symptom};
 impl Symptom {
     /// Returns the symptom that identifies a recorded run: the expected anomaly if it was found,
     /// else the first anomaly, else the first broken gate.
-    pub fn of(run: &RunRecord) -> Symptom {
+    pub fn from_run(run: &RunRecord) -> Symptom {
         if let Some(shown) = main_anomaly(&run.judgements, run.expectation.anomaly()) {
             return Symptom::Anomaly(shown.anomaly.kind);
         }
@@ -111,7 +111,7 @@ pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> O
         .filter_map(|(_, culprits)| history.operations.get(culprits.first()?.0 as usize))
         .map(|operation| operation.invoked.at)
         .min()?;
-    Some(Micros(begins.0.saturating_sub(run.load_began.0)))
+    Some(begins.saturating_sub(run.load_began))
 }
 
 /// A number of hits in a number of trials.
@@ -205,7 +205,7 @@ mod tests {
     fn a_symptom_matches_only_the_same_kind_of_anomaly() {
         let (suite, _) = samples::lost_write_on_raft();
         let failed = suite.runs.iter().find(|run| run.verdict == Verdict::Fail).unwrap();
-        let symptom = Symptom::of(failed);
+        let symptom = Symptom::from_run(failed);
         assert_eq!(symptom, Symptom::Anomaly(AnomalyKind::LostWrite));
         assert_eq!(symptom.shows(failed), Some(true));
         assert_eq!(Symptom::Anomaly(AnomalyKind::Divergence).shows(failed), Some(false));

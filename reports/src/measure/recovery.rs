@@ -79,7 +79,7 @@ impl Service {
     /// Returns the length of the outage, as far as it is known.
     pub(super) fn outage(self) -> LongestDuration {
         match self {
-            Service::Lost { from, until } => LongestDuration::Exactly(Micros(until.0 - from.0)),
+            Service::Lost { from, until } => LongestDuration::Exactly(until - from),
             Service::Uninterrupted => LongestDuration::Exactly(Micros(0)),
             Service::NotRestored { at_least, .. } => LongestDuration::AtLeast(
                 at_least,
@@ -137,7 +137,7 @@ impl Service {
     /// Returns the length of an outage that ended.
     pub fn lost_for(self) -> Option<Micros> {
         match self {
-            Service::Lost { from, until } => Some(Micros(until.0 - from.0)),
+            Service::Lost { from, until } => Some(until - from),
             Service::NoFault
             | Service::Uninterrupted
             | Service::NotRestored { .. }
@@ -296,7 +296,7 @@ fn bounded(service: Service, operations: &[&Operation], last_write: Micros) -> S
     let mut stretch = Window { from, to: from };
     let mut at_least = Micros(0);
     for write in pending.chain([end]) {
-        if write.from.0 > stretch.to.0 + PAUSE_MAX.0 {
+        if write.from > stretch.to + PAUSE_MAX {
             stretch.from = write.from;
         }
         stretch.to = stretch.to.max(write.to);
@@ -339,7 +339,7 @@ fn service_of(operations: &[&Operation], fault: &FaultRecord) -> Service {
     // No write succeeded after `from`. That is an outage only if clients were still sending writes.
     let last_sent = writes.iter().map(|write| write.invoked.at).max();
     if let Some(last) = last_sent
-        && last.0 >= from.0 + STRETCH_MIN.0
+        && last >= from + STRETCH_MIN
     {
         let at_least = Window { from, to: last }.length();
         if last >= healed {
@@ -394,7 +394,7 @@ pub fn recovery(
     // What a group does during a later fault belongs to that one.
     let later = others.iter().filter(|other| other.healed.is_none_or(|to| to > healed));
     let next = later.filter_map(|other| other.requested).min().unwrap_or(Micros(u64::MAX));
-    tally.add_groups(history, &Groups::of(events), Window { from: healed, to: next });
+    tally.add_groups(history, &Groups::from_events(events), Window { from: healed, to: next });
 
     // A single node has nothing to catch up with.
     let is_catch_up_known = !caught_up.is_empty() || nodes <= 1;

@@ -111,7 +111,7 @@ mod tests {
         builder.write(0, 1, "r0", 3, 499_000, 630_000);
         builder.read(1, 2, "r0", Some(1), 100_000, 101_000);
         let regions = regions();
-        let cluster = ClusterHistory::of(3, &events.records(), &[]);
+        let cluster = ClusterHistory::reconstruct(3, &events.records(), &[]);
         let writes = writes(&builder.history(), &cluster, &regions);
         let medians: Vec<_> = writes
             .iter()

@@ -57,8 +57,7 @@ pub fn restored(
         let throughput = now.len() as f64 / SECOND as f64 / rate_before;
         let speed =
             if now.is_empty() { 0.0 } else { latency_before / median_latency(now).max(1.0) };
-        seconds
-            .push(ServiceLevel { after: Micros(from.0 - healed.0), share: throughput.min(speed) });
+        seconds.push(ServiceLevel { after: from - healed, share: throughput.min(speed) });
     }
 
     if seconds.is_empty() {

@@ -68,7 +68,7 @@ pub struct FaultTiming {
 impl FaultTiming {
     /// Returns how long the fault was in force before its heal began.
     pub fn lasted(&self) -> Option<Micros> {
-        Some(Micros(self.heal_requested?.0.saturating_sub(self.in_force?.0)))
+        Some(self.heal_requested?.saturating_sub(self.in_force?))
     }
 }
 
@@ -81,7 +81,7 @@ pub fn fault_timings(events: &[EventRecord]) -> BTreeMap<FaultId, FaultTiming> {
     for record in events {
         let Event::Fault { fault, step } = &record.event else { continue };
         let timing = faults.entry(*fault).or_default();
-        let at = Some(Micros(record.us.0.saturating_sub(load.us.0)));
+        let at = Some(record.us.saturating_sub(load.us));
         match step {
             FaultStep::Requested { victims, .. } => {
                 timing.requested = at;

@@ -25,7 +25,7 @@ impl Interval {
             Event::NodeStarved { waited, during, .. } => (waited, during),
             _ => return None,
         };
-        let from = Micros(record.us.0.saturating_sub(length.0));
+        let from = record.us.saturating_sub(length);
         Some(Interval { window: Window { from, to: record.us }, starved })
     }
 
@@ -47,7 +47,7 @@ pub struct Starvation {
 
 impl Starvation {
     /// Collects the intervals that end after `since`.
-    pub fn of(events: &[EventRecord], since: Micros) -> Starvation {
+    pub fn from_events(events: &[EventRecord], since: Micros) -> Starvation {
         let later = events.iter().filter(|record| record.us > since);
         let intervals: Vec<Interval> = later.filter_map(Interval::from_event).collect();
         let longest = intervals.iter().map(|interval| interval.window.length()).max();
@@ -91,7 +91,7 @@ mod tests {
         let starved =
             |us, length| EventRecord { us: Micros(us), event: Event::Starved(Micros(length)) };
         let events = [starved(50, 40), starved(200, 100), starved(300, 50), starved(900, 60)];
-        let starvation = Starvation::of(&events, Micros(60));
+        let starvation = Starvation::from_events(&events, Micros(60));
         assert_eq!(starvation.at_most_in(Micros(30)), Micros(30));
         assert_eq!(starvation.at_most_in(Micros(200)), Micros(150));
         assert_eq!(starvation.at_most_in(Micros(5_000)), Micros(210));
@@ -101,7 +101,8 @@ mod tests {
     fn a_node_is_excused_only_while_it_waits_for_a_processor() {
         let event =
             Event::NodeStarved { node: NodeId(1), waited: Micros(800), during: Micros(1_000) };
-        let starvation = Starvation::of(&[EventRecord { us: Micros(1_000), event }], Micros(0));
+        let starvation =
+            Starvation::from_events(&[EventRecord { us: Micros(1_000), event }], Micros(0));
         let explains =
             |from, to| starvation.explains(Window { from: Micros(from), to: Micros(to) });
 

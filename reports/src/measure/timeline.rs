@@ -95,7 +95,7 @@ pub struct Span {
 
 impl Timeline {
     /// Cuts the window of a run into at most `columns_max` columns of a round length.
-    pub fn of(
+    pub fn new(
         history: &History,
         events: &[EventRecord],
         faults: &[FaultRecord],
@@ -119,7 +119,7 @@ impl Timeline {
         timeline.fill_columns(&history.operations);
         timeline.fill_differences(events);
 
-        let cluster = ClusterHistory::of(history.header.nodes, events, faults);
+        let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
         timeline.nodes =
             cluster.nodes().map(|node| (node, timeline.node_states(&cluster, node))).collect();
         timeline.groups = group_timeline::rows(&timeline, history, &cluster);
@@ -242,8 +242,7 @@ fn column_length(window: Window, columns_max: usize) -> Micros {
 fn difference_in(rounds: &[&ReplicaComparison], window: Window) -> Difference {
     let first = rounds.partition_point(|round| round.began < window.from);
     let end = rounds.partition_point(|round| round.began < window.to);
-    let recent =
-        rounds[..end].last().filter(|last| last.ended.0 + COMPARISON_LASTS.0 >= window.from.0);
+    let recent = rounds[..end].last().filter(|last| last.ended + COMPARISON_LASTS >= window.from);
 
     let mut largest = Difference::NotCompared;
     for round in rounds[first..end].iter().chain(recent) {
@@ -280,7 +279,7 @@ mod tests {
             fault(2, "pause", &[2], 9_000_000, 9_500_000),
         ];
         let window = Window { from: Micros(SECOND), to: Micros(6 * SECOND) };
-        Timeline::of(&builder.history(), &events.records(), &faults, window, columns_max)
+        Timeline::new(&builder.history(), &events.records(), &faults, window, columns_max)
     }
 
     #[test]
@@ -319,7 +318,7 @@ mod tests {
         events.exited(3_104_000, 2);
         let history = HistoryBuilder::new("register", 3).history();
         let window = Window { from: Micros(SECOND), to: Micros(6 * SECOND) };
-        let timeline = Timeline::of(&history, &events.records(), &[], window, 5);
+        let timeline = Timeline::new(&history, &events.records(), &[], window, 5);
         let (follows, leads, down) = (NodeState::Follower, NodeState::Leader, NodeState::Down);
         assert_eq!(timeline.nodes[1].1, [follows, follows, leads, down, down]);
     }

@@ -102,7 +102,7 @@ pub struct FaultRecord {
 impl FaultRecord {
     /// Returns the time from which the store can recover: the heal, plus the backoff of TCP.
     pub fn ended(&self) -> Option<Micros> {
-        Some(Micros(self.healed?.0 + self.backoff.unwrap_or_default().0))
+        Some(self.healed? + self.backoff.unwrap_or_default())
     }
 
     /// Whether it is an operator's task, which may change any group and any membership.

@@ -42,7 +42,7 @@ fn golden(name: &str, text: &str) {
 /// Renders the screen of `run` for a terminal with this many columns.
 fn on_screen((suite, details): &Sample, columns: usize, style: &Style) -> String {
     let detail = |run: &RunRecord| details.get(&run.name).cloned();
-    text::of_width(Some(columns), || text::brief(suite, &detail, style))
+    text::with_width(Some(columns), || text::brief(suite, &detail, style))
 }
 
 fn without_color(text: &str) -> String {
@@ -87,7 +87,7 @@ fn every_line_of_a_full_report_fits_the_screen() {
         sample.0.directory = format!("{}/runs", "My Projects/store".repeat(6));
         sample.0.version = "0.1.0 (dev build, x86_64)".to_string();
         for columns in [60, 72, 80, 100] {
-            let report = text::of_width(Some(columns), || render(&sample, &PLAIN));
+            let report = text::with_width(Some(columns), || render(&sample, &PLAIN));
             let too_wide = report.lines().find(|line| line.chars().count() > columns);
             assert_eq!(too_wide, None, "at {columns} columns");
         }
@@ -187,7 +187,7 @@ fn the_report_of_a_regression_matches_its_sample() {
     now.host.processors = 2;
     now.runs[0].recovery = Some(Micros(9_100_000));
     now.runs[1].name = "leader-cut".into();
-    let gated = text::gated(
+    let gated = text::regression_report(
         &text::RegressionReport {
             now: &now,
             baseline: &baseline,
@@ -270,7 +270,9 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
     let samples = samples.map(|name| std::fs::read_to_string(root.join("samples").join(name)));
     let samples: String = samples.into_iter().map(Result::unwrap).collect();
     let guide = std::fs::read_to_string(root.join("../docs/guides/reading-a-report.md")).unwrap();
-    let blocks: Vec<&str> = guide.split("```text\n").skip(1).collect();
+    let reference = std::fs::read_to_string(root.join("../docs/reference/report.md")).unwrap();
+    let pages = guide + &reference;
+    let blocks: Vec<&str> = pages.split("```text\n").skip(1).collect();
     assert!(blocks.len() > 5, "the guide lost its examples");
     // The first block of the README is compared with a real run, in harness/tests/docs.rs.
     let readme = std::fs::read_to_string(root.join("../README.md")).unwrap();

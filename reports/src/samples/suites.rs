@@ -212,7 +212,7 @@ fn run(
         events.extend(NodeId::first(3).map(caught_up));
     }
     events.sort_by_key(|record| record.us);
-    let measures = RunMeasures::of(MeasureInput {
+    let measures = RunMeasures::compute(MeasureInput {
         history: &history,
         load,
         shed,
@@ -342,7 +342,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
     let rules = ok.iter().map(|(kind, _)| format!("{kind} >= 10")).collect::<Vec<_>>().join(", ");
     let counts = ok.iter().map(|(kind, count)| format!("{kind} {count}"));
     let counts = counts.collect::<Vec<_>>().join(", ");
-    let answered = Coverage::of(history).ok_by_node.into_iter();
+    let answered = Coverage::from_history(history).ok_by_node.into_iter();
     let answered = answered.map(|(node, count)| format!("{node} {count}")).collect::<Vec<_>>();
     let finals = history.operations.iter().filter(|operation| operation.is_final).count();
     let mut questions = vec![
@@ -353,9 +353,10 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<EvidenceRecord> {
         questions.push(question(
             "faults-took-effect",
             "every listed or injected fault",
-            match seen == faults.len() {
-                true => format!("{seen} of {}", faults.len()),
-                false => format!("{seen} of {}; no effect: #1 partition", faults.len()),
+            if seen == faults.len() {
+                format!("{seen} of {}", faults.len())
+            } else {
+                format!("{seen} of {}; no effect: #1 partition", faults.len())
             },
             seen == faults.len(),
         ));

@@ -330,7 +330,7 @@ fn writes_stopped(run: &RunRecord, detail: &dyn Fn(&RunRecord) -> Option<RunDeta
 
 /// Returns the largest lower bound among the outages whose exact length is not known.
 fn outage_lower_bound(run: &RunRecord, detail: &RunDetail) -> Option<Micros> {
-    let groups = Groups::of(&detail.events);
+    let groups = Groups::from_events(&detail.events);
     let mut longest: Option<Micros> = None;
     for fault in &run.faults {
         let (service, _) = recovery::worst_service(&detail.history, &groups, fault);

@@ -132,7 +132,7 @@ fn select_rows<'a>(anomaly: &Anomaly, operations: &[&'a Operation]) -> Vec<&'a O
 /// Draws the axis, the faults and leaders along it, and a row for each operation.
 fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<String> {
     let labels = LabelColumns::measure(operations);
-    let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
+    let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
 
     let mut axis = Axis::new(operations);
     let faults = axis.segments(|from, to| fault_label(run.faults, from, to));
@@ -379,7 +379,7 @@ fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     }
 
     let at = culprit.invoked.at;
-    let cluster = ClusterHistory::of(run.history.header.nodes, run.events, run.faults);
+    let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
     let group = group_of(anomaly, run.history, &cluster, at);
     let roles = cluster.of_group(group);
 

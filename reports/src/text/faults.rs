@@ -142,7 +142,7 @@ fn stopped(fault: &FaultRecord, detail: Option<&RunDetail>) -> String {
 }
 
 fn service(detail: &RunDetail, fault: &FaultRecord) -> (Service, GroupId) {
-    recovery::worst_service(&detail.history, &Groups::of(&detail.events), fault)
+    recovery::worst_service(&detail.history, &Groups::from_events(&detail.events), fault)
 }
 
 /// Formats how soon after the heal all nodes served again.
@@ -190,7 +190,7 @@ fn describe_trigger(fault: &FaultRecord) -> Option<String> {
     let TriggerRecord { node, what, at } = fault.trigger.as_ref()?;
     let mut text = format!("trigger: {node} {what} at {}", units::moment(*at));
     if let Some(active) = fault.in_force {
-        let delay = Micros(active.0.saturating_sub(at.0));
+        let delay = active.saturating_sub(*at);
         text.push_str(&format!("; the fault was active {} later", units::duration(delay)));
     }
     Some(text)
@@ -245,7 +245,7 @@ pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
 
     if let Some((healed, last)) = last_healed(faults, at) {
         let name = words::fault(last);
-        let time = units::duration(Micros(at.0 - healed.0));
+        let time = units::duration(at - healed);
         return format!("no fault was active any more, and {name} had been healed {time} before");
     }
 

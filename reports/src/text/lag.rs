@@ -14,7 +14,7 @@ const LAG_MIN: Micros = Micros(100_000);
 
 /// One row for each node; nothing if no node was behind.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    let load = Window { from: run.load_began, to: Micros(run.load_began.0 + run.load.0) };
+    let load = Window { from: run.load_began, to: run.load_began + run.load };
     let lags = lag::by_node(&detail.events, load);
     if lags.values().all(|lag| lag.behind < LAG_MIN) {
         return Vec::new();

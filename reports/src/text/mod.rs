@@ -57,8 +57,8 @@ pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
 pub use finding::{FINDING_FILE, Finding, FindingStatus, finding_page, finding_title};
 pub use history_report::{HistoryReport, history_report};
 pub use model_report::{ModelReport, model_report};
-pub use page::{fitted, of_width};
-pub use regression::{RegressionReport, gated};
+pub use page::{fitted, with_width};
+pub use regression::{RegressionReport, regression_report};
 pub use replay::{Replay, ReplayedFault, replay};
 pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
 pub use stall_points::{

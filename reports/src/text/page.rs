@@ -32,7 +32,7 @@ pub(super) fn width() -> usize {
 ///
 /// `None` is for a file or a pipe: the page has [`WIDTH`] columns, and commands and paths stay on
 /// one line, so that `grep` finds them.
-pub fn of_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
+pub fn with_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
     let before = COLUMNS.replace(columns.map(|columns| columns.max(NARROWEST)));
     let text = lay_out();
     COLUMNS.set(before);
@@ -148,7 +148,7 @@ mod tests {
             for directory in ["runs/", "My Projects/", "it's/"] {
                 let path = words::quoted(&format!("{}run", directory.repeat(repeats)));
                 let whole = format!("splitbrain replay {path} -n 20");
-                let lines = of_width(Some(60), || command("  again  ", &whole));
+                let lines = with_width(Some(60), || command("  again  ", &whole));
                 assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
                 // A shell removes a backslash with its newline, but not between single quotes.
                 let is_closed = |line: &String| shlex::split(line.trim_end_matches('\\')).is_some();
@@ -163,7 +163,7 @@ mod tests {
     fn a_broken_line_fits_and_loses_only_blanks() {
         for (indent, word) in [(0, 5), (10, 58), (2, 61), (70, 3), (4, 200)] {
             let line = format!("{}{}", " ".repeat(indent), vec!["é".repeat(word); 9].join(" "));
-            let lines = of_width(Some(60), || fit(&line));
+            let lines = with_width(Some(60), || fit(&line));
             assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
             assert_eq!(lines.concat().replace(' ', ""), line.replace(' ', ""));
         }

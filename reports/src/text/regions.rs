@@ -9,7 +9,7 @@ use crate::units;
 /// Renders one row for each pair of leader region and receiving region. Empty without regions.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let Some(regions) = &run.regions else { return Vec::new() };
-    let cluster = ClusterHistory::of(run.target.nodes, &detail.events, &run.faults);
+    let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
 
     let mut rows = Vec::new();
     for ((leader, receiver), writes) in writes(&detail.history, &cluster, regions) {

@@ -21,8 +21,8 @@ pub struct RegressionReport<'a> {
 }
 
 /// Renders the comparison of a suite with its baseline.
-pub fn gated(gated: &RegressionReport<'_>, style: &Style) -> String {
-    let RegressionReport { now, baseline, comparison, .. } = gated;
+pub fn regression_report(report: &RegressionReport<'_>, style: &Style) -> String {
+    let RegressionReport { now, baseline, comparison, .. } = report;
     let earlier = units::counted(baseline.len() as u64, "earlier run");
     let mut lines = table::wrapped("GATE  ", &format!("{} against {earlier}", now.directory));
 
@@ -40,8 +40,8 @@ pub fn gated(gated: &RegressionReport<'_>, style: &Style) -> String {
         lines.extend(table::paragraph("NEW  ", &comparison.new.join(", ")));
     }
 
-    lines.extend(notes(gated).iter().flat_map(|note| table::paragraph("NOTE  ", note)));
-    lines.extend(next::exit(gated.exit_code, gated.exit_reason));
+    lines.extend(notes(report).iter().flat_map(|note| table::paragraph("NOTE  ", note)));
+    lines.extend(next::exit(report.exit_code, report.exit_reason));
     theme::finish(&lines, style)
 }
 

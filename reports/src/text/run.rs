@@ -208,8 +208,8 @@ fn agreement_after_heal(run: &RunRecord) -> Vec<String> {
 /// Renders the section LOSS: the lost writes and the recovery point.
 fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let lost = loss::lost_writes(&run.judgements).unwrap_or_default();
-    let cluster = ClusterHistory::of(run.target.nodes, &detail.events, &run.faults);
-    let Some(loss) = loss::of(&detail.history, &lost, &run.faults, &cluster) else {
+    let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
+    let Some(loss) = loss::summarize(&detail.history, &lost, &run.faults, &cluster) else {
         return Vec::new();
     };
     let mut text = describe_loss(&loss);

@@ -36,7 +36,8 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
 
 fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String> {
     let columns = page::width() - 3 - LABEL - SCALE;
-    let timeline = Timeline::of(&detail.history, &detail.events, &run.faults, window(run), columns);
+    let timeline =
+        Timeline::new(&detail.history, &detail.events, &run.faults, window(run), columns);
     if timeline.columns.is_empty() {
         return Vec::new();
     }
@@ -67,7 +68,7 @@ fn render(run: &RunRecord, detail: &RunDetail, title_prefix: &str) -> Vec<String
 /// heal, and on until the nodes converged.
 pub(crate) fn window(run: &RunRecord) -> Window {
     let healed = run.faults.iter().filter_map(|fault| fault.healed).max().unwrap_or_default();
-    let load_ended = Micros(run.load_began.0 + run.load.0);
+    let load_ended = run.load_began + run.load;
     let from = Micros(run.load_began.0 / 1_000_000 * 1_000_000);
     let converged = match run.convergence {
         // A little more, so that the last column shows the agreement.
@@ -212,7 +213,7 @@ impl GroupPriority {
 }
 
 fn groups_with_anomalies(run: &RunRecord, detail: &RunDetail) -> BTreeSet<GroupId> {
-    let groups = Groups::of(&detail.events);
+    let groups = Groups::from_events(&detail.events);
     let culprits = culprits(run, detail, |_| true);
     culprits.into_iter().flat_map(|culprit| groups.of_operation(culprit)).collect()
 }

@@ -162,7 +162,7 @@ impl CounterCalls {
             }
         }
 
-        let sums = SubsetSums::of(&unanswered);
+        let sums = SubsetSums::from_amounts(&unanswered);
         if sums.contains(added - acknowledged).ok_or_else(too_many_sums)? {
             return Ok(());
         }

@@ -22,7 +22,7 @@ pub(super) fn in_counter(Calls { model, calls, .. }: &Calls<counter::Counter>) -
     }
 
     let sums: FxHashMap<_, _> =
-        amounts.iter().map(|(key, all)| (*key, SubsetSums::of(all))).collect();
+        amounts.iter().map(|(key, all)| (*key, SubsetSums::from_amounts(all))).collect();
     calls.iter().position(|call| {
         let Some(counter::Output::Sum(sum)) = call.output else { return false };
         sums[&call.input.key].contains(i128::from(sum) - i128::from(model.initial)) == Some(false)

@@ -81,7 +81,7 @@ struct Header<'a> {
 
 impl Witness {
     /// Finds and verifies a linearization. A failing or truncated history has none.
-    pub fn of(parsed: &ParsedHistory, budget: Budget<'_>) -> Result<Witness, NoWitness> {
+    pub fn find(parsed: &ParsedHistory, budget: Budget<'_>) -> Result<Witness, NoWitness> {
         let (orders, placed) = match parsed {
             ParsedHistory::Operations(history) if history.header.kind == Kind::RwRegister => {
                 let calls = rw_register::calls(history).map_err(NoWitness::NoOrder)?;
@@ -251,7 +251,7 @@ mod tests {
     use crate::testing::history;
 
     fn written(parsed: &ParsedHistory) -> String {
-        let witness = Witness::of(parsed, Budget::default()).unwrap();
+        let witness = Witness::find(parsed, Budget::default()).unwrap();
         let mut bytes = Vec::new();
         witness.write(&mut bytes).unwrap();
         String::from_utf8(bytes).unwrap()
@@ -307,7 +307,7 @@ mod tests {
         );
         let why = |history: &History| {
             let parsed = ParsedHistory::Operations(history.clone());
-            Witness::of(&parsed, Budget::default()).unwrap_err().to_string()
+            Witness::find(&parsed, Budget::default()).unwrap_err().to_string()
         };
         assert_eq!(
             why(&stale),

@@ -84,10 +84,11 @@ fn a_file_truncated_after_its_header_is_read_but_never_passes() {
         // The read of an absent key after two writes is a violation once its response is in the
         // file.
         for judgement in judge(&history) {
-            let expected = match judgement.checker == "linearizable" && length >= answered {
-                true => Verdict::Fail,
-                false => Verdict::Unknown,
-            };
+            let expected = if judgement.checker == "linearizable" && length >= answered {
+Verdict::Fail
+} else {
+Verdict::Unknown
+};
             assert_eq!(judgement.verdict, expected, "{length}: {judgement:?}");
             assert!(judgement.summary.contains("cut off"), "{}", judgement.summary);
         }

@@ -136,11 +136,12 @@ impl Broker {
                 for polls in [!is_dirty, is_dirty] {
                     for (answer, step) in answers.iter_mut().zip(&steps) {
                         if step.starts_with("[:poll") == polls {
-                            *answer = match polls {
-                                true => self.poll(client, stream),
-                                false if is_done => self.send(step, stream),
-                                false => step.clone(),
-                            };
+                            *answer = if polls {
+self.poll(client, stream),
+                                false if is_done => self.send(step, stream)
+} else {
+step.clone()
+};
                         }
                     }
                 }

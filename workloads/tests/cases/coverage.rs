@@ -138,6 +138,9 @@ fn the_documentation_explains_every_anomaly() {
     let page = std::fs::read_to_string(path).expect("docs/reference/anomalies.md");
     for kind in AnomalyKind::ALL {
         let row = format!("| `{kind}` |");
-        assert!(page.contains(&row), "docs/reference/anomalies.md: expected a row that begins {row}");
+        assert!(
+            page.contains(&row),
+            "docs/reference/anomalies.md: expected a row that begins {row}"
+        );
     }
 }

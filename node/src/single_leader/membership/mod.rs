@@ -128,7 +128,7 @@ impl Context {
         self.membership.current = Arc::clone(&members);
         self.membership.id = id;
 
-        self.invariants = Invariants::of(&self.settings, self.membership.voters);
+        self.invariants = Invariants::promised_by(&self.settings, self.membership.voters);
         self.actions.push(Action::Members(members));
     }
 

@@ -205,7 +205,7 @@ fn strongest_level(history: &History) -> &'static LevelSpec {
 
 /// Checks a level on the dependency graph, and falls back to a search if values repeat.
 fn judge_by_dependencies(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    let mut analysis = match Analysis::of(history, budget) {
+    let mut analysis = match Analysis::parse(history, budget) {
         Ok(analysis) => analysis,
         Err(why) => return judge_by_search(history, level, why, budget),
     };
@@ -342,7 +342,7 @@ pub(crate) fn summarize_with<'h>(
         return Some(LevelSummary::for_universal_anomaly(kind, strongest.scope));
     }
 
-    let mut analysis = match analysis.map_or_else(|| Analysis::of(history, budget), Ok) {
+    let mut analysis = match analysis.map_or_else(|| Analysis::parse(history, budget), Ok) {
         Ok(analysis) => analysis,
         Err(why) => return Some(LevelSummary::without_analysis(&levels, refuted, why)),
     };
@@ -465,7 +465,7 @@ fn explain_non_linearizable(history: &History, judgements: &[Judgement]) -> Opti
         .find_map(|judgement| judgement.anomalies.first())?;
     let counterexample = minimal::part(history, anomaly);
 
-    let mut analysis = Analysis::of(&counterexample, Budget::default()).ok()?;
+    let mut analysis = Analysis::parse(&counterexample, Budget::default()).ok()?;
     if analysis.ambiguity().is_some() {
         return None;
     }

@@ -149,7 +149,7 @@ impl<'h> List<'h> {
     /// invocation to its first acknowledgement.
     fn add(&mut self, operation: &Operation, value: Value) {
         let failed = matches!(operation.outcome, Outcome::Fail(_));
-        let mut append = Append { time: Interval::of(operation), failed };
+        let mut append = Append { time: Interval::for_operation(operation), failed };
         if failed {
             append.time.end = NEVER;
         }
@@ -203,9 +203,9 @@ fn all_lists<'h>(
             });
             match access {
                 Access::Append(value) => lists[position].add(operation, value),
-                Access::Read(values) => {
-                    lists[position].reads.push(ListRead { time: Interval::of(operation), values })
-                }
+                Access::Read(values) => lists[position]
+                    .reads
+                    .push(ListRead { time: Interval::for_operation(operation), values }),
             }
         }
     }

@@ -236,7 +236,7 @@ enum QueueViolation {
 
 impl QueueHistory {
     fn record(&mut self, operation: &Operation) -> Result<(), String> {
-        let time = Interval::of(operation);
+        let time = Interval::for_operation(operation);
         if time.end != NEVER && !operation.is_final {
             self.last_end = self.last_end.max(time.end);
         }

@@ -61,7 +61,7 @@ fn judge(
     // Each read is reported only once.
     let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
     let sessions = as_sessions(history, &reported, only.is_none());
-    let analysis = Analysis::of(&sessions, budget)?;
+    let analysis = Analysis::parse(&sessions, budget)?;
     let guarantees = if only.is_some() { only.as_slice() } else { &GUARANTEES[..] };
     let mut is_complete = true;
     for guarantee in guarantees {

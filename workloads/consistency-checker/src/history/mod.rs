@@ -27,6 +27,7 @@ mod kind;
 pub mod level;
 mod operations;
 
+use derive_more::{Add, Sub};
 use serde::{Deserialize, Serialize};
 
 pub use error::HistoryError;
@@ -111,12 +112,29 @@ pub struct Timestamp {
 
 /// Microseconds since the start of the run, on the recorder's monotonic clock.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    Add,
+    Sub,
 )]
 #[serde(transparent)]
 pub struct Micros(pub u64);
 
 impl Micros {
+    /// Returns the time since `earlier`, or zero if that is later.
+    pub fn saturating_sub(self, earlier: Micros) -> Micros {
+        Micros(self.0.saturating_sub(earlier.0))
+    }
+
     /// Returns the time in seconds.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e6

@@ -31,6 +31,7 @@ not.\n\n",
 
 impl AnomalyKind {
     /// Returns the definition, an example and the usual cause, in lines of at most 80 columns.
+    #[expect(clippy::too_many_lines, reason = "one text for each kind of anomaly")]
     pub fn explain(self) -> &'static str {
         match self {
             AnomalyKind::LostWrite => {

@@ -1,6 +1,6 @@
 //! Feeds gigabytes of garbage to every reader. Invalid input must be rejected within a few
 //! megabytes, with line and column. Valid input without client events must be read in little
-//! memory. `scripts/dev/prove.sh garbage` reports how much.
+//! memory.
 
 use std::io::{BufReader, Read, Write};
 
@@ -117,7 +117,7 @@ fn a_gigabyte_of_garbage_is_rejected_early_with_its_position() {
 }
 
 #[test]
-#[ignore = "reads three gigabytes; see scripts/dev/prove.sh"]
+#[ignore = "reads three gigabytes"]
 fn gigabytes_without_client_events_are_read_in_little_memory() {
     let nemesis = "{:process :nemesis, :type :info, :f :start, :value nil}\n";
     let cases = [
@@ -141,5 +141,5 @@ fn gigabytes_without_client_events_are_read_in_little_memory() {
         peak.split_whitespace().nth(1).and_then(|kb| kb.parse().ok()).unwrap_or(0) / 1024;
     assert!(peak < 256, "{peak} MB at most");
     let figure = format!("3 GiB without client events were read in at most {peak} MB\n");
-    std::io::stderr().write_all(figure.as_bytes()).expect("a figure for scripts/dev/prove.sh");
+    std::io::stderr().write_all(figure.as_bytes()).expect("stderr is open");
 }

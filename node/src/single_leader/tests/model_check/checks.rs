@@ -122,7 +122,7 @@ fn removing_a_member_between_two_elections_is_safe_in_every_order_of_events() {
 }
 
 /// The first heartbeat probes the new node, and the second sends its entries. Larger clusters take
-/// minutes; see `scripts/dev/prove.sh`.
+/// minutes; see `a_check_of_a_given_cluster`.
 #[test]
 fn adding_a_voter_between_two_elections_is_safe_in_every_order_of_events() {
     let budget = Budget { heartbeats: 2, adds: 1, crashes: 1, ..TWO };
@@ -162,7 +162,7 @@ fn following_an_earlier_epoch_is_found() {
     is_found(Bug::AcceptLowerEpoch, TWO, Promise::LeaderCompleteness);
 }
 
-/// For `scripts/dev/prove.sh`. `SPLITBRAIN_MODEL="3 prompt suspicions=2 writes=1"` gives the number of
+/// Run by hand. `SPLITBRAIN_MODEL="3 prompt suspicions=2 writes=1"` gives the number of
 /// nodes, `prompt` or `slow` disks, and the budget.
 #[test]
 #[ignore = "its cluster comes from the environment"]

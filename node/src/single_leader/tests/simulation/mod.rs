@@ -231,7 +231,7 @@ fn a_leader_that_drops_unapplied_entries_loses_acknowledged_writes() {
 /// A weakened setting must show its anomaly within this many schedules.
 const CAUGHT_WITHIN: u64 = 4000;
 
-/// For `scripts/dev/prove.sh`: `SPLITBRAIN_SETTINGS=raft,election=ring SPLITBRAIN_SEEDS=0..5000`, and
+/// Run by hand, with `SPLITBRAIN_SETTINGS=raft,election=ring SPLITBRAIN_SEEDS=0..5000`, and
 /// optionally some of `SPLITBRAIN_SHAPE="members wipes failing-syncs"`.
 #[test]
 #[ignore = "its settings and seeds come from the environment"]

@@ -118,7 +118,7 @@ enum CounterViolation {
 
 impl CounterHistory {
     fn record(&mut self, operation: &Operation) -> Result<(), String> {
-        let time = Interval::of(operation);
+        let time = Interval::for_operation(operation);
         let (value, is_read) = match (&operation.op, &operation.outcome) {
             (_, Outcome::Fail(_)) => return Ok(()),
             (Op::Increment { by, .. }, _) if *by != 1 => {

@@ -22,7 +22,7 @@ impl SubsetSums {
     }
 
     /// Returns the sums of all subsets of `amounts`.
-    pub fn of(amounts: &[i64]) -> Self {
+    pub fn from_amounts(amounts: &[i64]) -> Self {
         let mut sums = SubsetSums::new(amounts.iter().copied());
         for amount in amounts {
             sums.include(*amount);
@@ -94,7 +94,7 @@ mod tests {
             let sum = |subset: usize| -> i64 {
                 (0..4).filter(|index| subset >> index & 1 == 1).map(|index| amounts[index]).sum()
             };
-            let sums = SubsetSums::of(&amounts);
+            let sums = SubsetSums::from_amounts(&amounts);
             for wanted in -40..40 {
                 let expected = (0..16).any(|subset| sum(subset) == wanted);
                 assert_eq!(sums.contains(wanted.into()), Some(expected), "{wanted} of {amounts:?}");
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn among_too_many_sums_only_the_extremes_are_known() {
-        let sums = SubsetSums::of(&Vec::from_iter((0..20).map(|power| 3_i64.pow(power))));
+        let sums = SubsetSums::from_amounts(&Vec::from_iter((0..20).map(|power| 3_i64.pow(power))));
         assert_eq!([-1, 0, 2].map(|sum| sums.contains(sum)), [Some(false), Some(true), None]);
     }
 }

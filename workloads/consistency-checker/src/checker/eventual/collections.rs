@@ -29,7 +29,7 @@ struct Collection<'h> {
 /// Returns the collections by the key that their reads name. An add to a set that was never read is
 /// under its own key.
 fn collections(history: &History) -> FxHashMap<&str, Collection<'_>> {
-    let prefixes = Prefixes::of(history);
+    let prefixes = Prefixes::from_history(history);
     let mut collections: FxHashMap<&str, Collection<'_>> = FxHashMap::default();
     for add in &history.operations {
         let Some(Some(element)) = written(add) else { continue };

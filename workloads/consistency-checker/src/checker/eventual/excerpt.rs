@@ -13,7 +13,7 @@ use crate::operation::{Key, Op, Outcome, Reply, Value};
 use crate::verdict::{Anomaly, AnomalyKind};
 
 /// Returns the excerpt of `history` that shows `anomaly`.
-pub(crate) fn of(history: &History, anomaly: &Anomaly) -> History {
+pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
     let proof: Vec<&Operation> =
         anomaly.operations.iter().map(|id| history.operation(*id)).collect();
     let key = history.operation(anomaly.culprit).op.key();

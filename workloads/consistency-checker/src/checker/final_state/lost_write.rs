@@ -50,7 +50,7 @@ pub fn check_registers(history: &History) -> Judgement {
     let mut audit = WriteAudit::new(history);
     let mut keys = Vec::new();
     for (key, operations) in by_key(history) {
-        let versions = Versions::of(history, key.clone(), &operations).ok();
+        let versions = Versions::build(history, key.clone(), &operations).ok();
         audit.add_register(keys.len(), &key, &operations, versions.as_ref());
         keys.push(versions);
     }
@@ -63,7 +63,7 @@ pub fn check_set(history: &History) -> Judgement {
         return unknown;
     }
 
-    let prefixes = Prefixes::of(history);
+    let prefixes = Prefixes::from_history(history);
     let mut sets: BTreeMap<&Key, Vec<Element<'_>>> = BTreeMap::new();
     for add in history.operations.iter().filter(|add| is_acknowledged(add)) {
         let Op::Write { key, value } = &add.op else { continue };

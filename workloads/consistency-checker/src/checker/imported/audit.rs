@@ -87,7 +87,7 @@ impl Audit {
     /// Returns the keys with an update that had not ended when one of their final reads began. It may
     /// take effect between two of them.
     fn unsettled_keys(&self, answers: &BTreeMap<&Key, Vec<&Operation>>) -> BTreeSet<&Key> {
-        let prefixes = Prefixes::of(&self.history);
+        let prefixes = Prefixes::from_history(&self.history);
         let mut unsettled = BTreeSet::new();
         for update in self.history.operations.iter().filter(|update| may_have_effect(update)) {
             let key = prefixes.read_key(update.op.key());
@@ -144,7 +144,7 @@ impl Audit {
 
     /// Returns the history in which only the selected reads are final.
     fn with_final_reads(&self, selection: &Selection<'_>) -> History {
-        let prefixes = Prefixes::of(&self.history);
+        let prefixes = Prefixes::from_history(&self.history);
         let mut operations = self.history.operations.to_vec();
 
         for (operation, original) in operations.iter_mut().zip(&self.history.operations) {

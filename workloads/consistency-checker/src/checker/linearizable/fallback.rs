@@ -93,7 +93,7 @@ fn may_have_written(operation: &Operation, seen: Value) -> bool {
 fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
     let excerpt = excerpt(history, key, kept, until);
     let all: Vec<OperationId> = excerpt.operations.iter().map(|operation| operation.id).collect();
-    let versions = Versions::of(&excerpt, key.clone(), &all).ok()?;
+    let versions = Versions::build(&excerpt, key.clone(), &all).ok()?;
 
     let mut findings = Findings::new();
     check_key(&versions, &mut KeySink::new(&mut findings, 0));

@@ -65,7 +65,7 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     for (key, operations) in unproven {
         // Comparing zones needs unique values. It ignores refusals that do not report what they
         // saw, so with those it can only prove a violation.
-        if let Ok(versions) = Versions::of(history, key.clone(), &operations) {
+        if let Ok(versions) = Versions::build(history, key.clone(), &operations) {
             let mut sink = KeySink::new(&mut findings, checked_keys.len());
             check_key(&versions, &mut sink);
             let is_decided = sink.found || versions.silent_mismatches == 0;
@@ -125,7 +125,7 @@ fn witness_key(
     operations: &[OperationId],
     budget: Budget<'_>,
 ) -> Result<Vec<OperationId>, String> {
-    let versions = match Versions::of(history, key.clone(), operations) {
+    let versions = match Versions::build(history, key.clone(), operations) {
         Ok(versions) if versions.silent_mismatches == 0 => versions,
         _ => {
             let order = fallback::witness(history, operations, budget);

@@ -167,7 +167,7 @@ impl<'h> SetHistory<'h> {
 
     /// Returns one entry for each set that was read, and one for the adds to all other sets.
     fn all(history: &'h History) -> Result<Vec<Self>, String> {
-        let prefixes = Prefixes::of(history);
+        let prefixes = Prefixes::from_history(history);
         let mut sets: Vec<Self> = prefixes.all().iter().map(|_| SetHistory::new(history)).collect();
         let mut unread = SetHistory::new(history);
 

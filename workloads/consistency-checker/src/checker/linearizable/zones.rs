@@ -171,7 +171,7 @@ impl BlockMembers {
             member.first_end_from_here = *first_end;
         }
 
-        BlockMembers { by_head: Rows::of(versions.versions.len(), &members) }
+        BlockMembers { by_head: Rows::from_pairs(versions.versions.len(), &members) }
     }
 
     fn of_block(&self, block: &Block) -> &[BlockMember] {

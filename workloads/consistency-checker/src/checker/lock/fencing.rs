@@ -110,7 +110,7 @@ pub(super) fn check(
 fn group_by_resource(history: &History) -> BTreeMap<&Key, Resource> {
     let mut resources: BTreeMap<&Key, Resource> = BTreeMap::new();
     for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
-        let time = Interval::of(operation);
+        let time = Interval::for_operation(operation);
         match (&operation.op, &operation.outcome) {
             (Op::WriteGuarded { resource, value, token }, outcome) => {
                 let write = FencedWrite { token: *token, time };

@@ -106,7 +106,7 @@ struct TenureBounds {
 impl LockHistory {
     /// Records an operation. Operations must come in order of invocation.
     pub(super) fn record(&mut self, operation: &Operation) {
-        let time = Interval::of(operation);
+        let time = Interval::for_operation(operation);
         let at = operation.invoked.at.0;
 
         match (&operation.op, &operation.outcome) {

@@ -60,7 +60,7 @@ pub fn minimal(
         return Ok(recheck::minimal::minimal(history, anomaly, checker));
     };
     if level.is_convergent() {
-        return Ok(eventual::excerpt::of(history, anomaly));
+        return Ok(eventual::excerpt::extract(history, anomaly));
     }
     if history.header.kind == Kind::Set {
         return Err("the second checker does not know the weaker levels of sets");

@@ -318,7 +318,7 @@ pub(super) fn refute_near<M: Model + ?Sized>(
         let (nearby, indices) = between(context, Some(anchor), until);
         let all: Vec<usize> = (0..nearby.len()).collect();
         if let Some(dead_end) = refute(model, &nearby, &all, initial, budget) {
-            return Some(dead_end.of(&indices));
+            return Some(dead_end.with_original_indices(&indices));
         }
     }
     None
@@ -558,7 +558,7 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
 
         // Search again without pruning, so that the dead end lists every reachable state.
         let unpruned = refute_unpruned(model, &self.calls, &self.kept, self.initial(), budget);
-        let dead_end = unpruned.unwrap_or(self.dead_end).of(&self.indices);
+        let dead_end = unpruned.unwrap_or(self.dead_end).with_original_indices(&self.indices);
 
         Counterexample {
             calls: indices,

@@ -73,7 +73,7 @@ impl DeadEnd {
     pub const STATES_MAX: usize = 8;
 
     /// Translates the indices of a subset of calls back: call `n` becomes `indices[n]`.
-    pub(super) fn of(mut self, indices: &[usize]) -> DeadEnd {
+    pub(super) fn with_original_indices(mut self, indices: &[usize]) -> DeadEnd {
         self.refused = indices[self.refused];
         for index in self.last.iter_mut().flat_map(|last| &mut last.refuses) {
             *index = indices[*index];

@@ -239,9 +239,10 @@ where
     let counterexample = minimize(model, &calls, &dead_end, Budget::default());
     let few: Vec<CallOf<M>> =
         counterexample.calls.iter().map(|index| calls[*index].clone()).collect();
-    match counterexample.is_minimal && !any_order(&few) {
-        true => Ok(true),
-        false => Err(format!("{few:#?} proves nothing of {calls:#?}")),
+    if counterexample.is_minimal && !any_order(&few) {
+        Ok(true)
+    } else {
+        Err(format!("{few:#?} proves nothing of {calls:#?}"))
     }
 }
 
@@ -414,6 +415,7 @@ pub(in crate::checker) fn unordered_case(stream: &mut Stream, case: usize) -> Re
     queue_case(stream, if case.is_multiple_of(3) { Order::AnyNeverEmpty } else { Order::Any })
 }
 
+#[expect(clippy::too_many_lines, reason = "one case after the other")]
 fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
     let element = |stream: &mut Stream| testing::key(["a", "b", "c"][stream.random_range(0..3)]);
     let input = |stream: &mut Stream| match stream.random_range(0..2) {

@@ -46,7 +46,7 @@ pub(crate) fn check(history: &History, versions_allowed: u32, budget: Budget<'_>
     let mut keys = Vec::new();
     let mut undecided = None;
     for (key, operations) in by_key(history) {
-        match Versions::of(history, key.clone(), &operations) {
+        match Versions::build(history, key.clone(), &operations) {
             Ok(versions) => keys.push(versions),
             Err(why) => {
                 undecided.get_or_insert(format!("{key} cannot be checked: {why:?}"));
@@ -137,7 +137,7 @@ pub fn ages(history: &History) -> Vec<(OperationId, Micros)> {
     }
     let keys = by_key(history).into_iter();
     let versions =
-        keys.filter_map(|(key, operations)| Versions::of(history, key, &operations).ok());
+        keys.filter_map(|(key, operations)| Versions::build(history, key, &operations).ok());
     versions.flat_map(|versions| read_lags(&versions)).map(|read| (read.id, read.since)).collect()
 }
 
@@ -241,7 +241,7 @@ fn read_lags(versions: &Versions<'_>) -> Vec<ReadLag> {
         read.missed = visible.count_from(later);
         if read.missed > 0 {
             let first = visible_by_clock(versions, first_visible[later]);
-            read.since = Micros(operation.invoked.at.0.saturating_sub(first.0));
+            read.since = operation.invoked.at.saturating_sub(first);
         }
     }
     reads

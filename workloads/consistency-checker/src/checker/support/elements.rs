@@ -19,7 +19,7 @@ pub(crate) struct Prefixes<'h> {
 }
 
 impl<'h> Prefixes<'h> {
-    pub(crate) fn of(history: &'h History) -> Self {
+    pub(crate) fn from_history(history: &'h History) -> Self {
         let mut prefixes = Prefixes { all: Vec::new(), indices: FxHashMap::default() };
         for operation in &history.operations {
             let Op::List { prefix, .. } = &operation.op else { continue };
@@ -63,7 +63,7 @@ pub(crate) fn as_registers(
     history: &History,
     is_selected: impl Fn(&Key) -> bool,
 ) -> Result<History, String> {
-    let prefixes = Prefixes::of(history);
+    let prefixes = Prefixes::from_history(history);
     let mut sets = collect_elements(history, &prefixes);
     for set in &mut sets {
         set.keys.retain(|_, key| is_selected(key));

@@ -15,11 +15,11 @@ impl<T: Copy> Rows<T> {
     /// # Panics
     ///
     /// If there are 2^32 items or more, or if a row number is not below `rows`.
-    pub(crate) fn of(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
+    pub(crate) fn from_pairs(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
         Rows::collect(rows, pairs.iter().copied())
     }
 
-    /// Like [`Rows::of`], but iterates over the pairs twice instead of storing them.
+    /// Like [`Rows::from_pairs`], but iterates over the pairs twice instead of storing them.
     pub(crate) fn collect(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Rows<T> {
         // Count each row two places to the right. After summing up, `starts[row + 1]` is the start
         // of `row`.
@@ -58,9 +58,9 @@ mod tests {
 
     #[test]
     fn items_are_found_by_their_row_in_their_order() {
-        let rows = Rows::of(4, &[(2, 'a'), (0, 'b'), (2, 'c')]);
+        let rows = Rows::from_pairs(4, &[(2, 'a'), (0, 'b'), (2, 'c')]);
         let all: Vec<String> = (0..4).map(|row| rows.get(row).iter().collect()).collect();
         assert_eq!(all, ["b", "", "ac", ""]);
-        assert_eq!((rows.len(), Rows::<char>::of(1, &[]).get(0).len()), (4, 0));
+        assert_eq!((rows.len(), Rows::<char>::from_pairs(1, &[]).get(0).len()), (4, 0));
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct Interval {
 }
 
 impl Interval {
-    pub(crate) fn of(operation: &Operation) -> Interval {
+    pub(crate) fn for_operation(operation: &Operation) -> Interval {
         Interval { begin: begin(operation), end: end(operation), by: operation.id }
     }
 }

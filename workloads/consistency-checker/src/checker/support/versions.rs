@@ -145,7 +145,7 @@ pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<OperationId>)> {
 
 impl<'h> Versions<'h> {
     /// Builds the versions from the operations of one key.
-    pub(crate) fn of(
+    pub(crate) fn build(
         history: &'h History,
         key: Key,
         operations: &[OperationId],

@@ -52,9 +52,10 @@ pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Resu
     let judged = brute_force::judge_parsed(recorded(history), is_part)?;
     if case.is_multiple_of(FILE_EVERY) {
         let contents = file(history);
-        let read = match is_part {
-            true => brute_force::judge_file(&contents)?,
-            false => brute_force::judge_whole_file(&contents)?,
+        let read = if is_part {
+            brute_force::judge_file(&contents)?
+        } else {
+            brute_force::judge_whole_file(&contents)?
         };
         if read != judged {
             return Err(format!("{judged:?}, but of its file {read:?}:\n{contents}"));
@@ -115,9 +116,10 @@ pub(crate) fn stays_proven(history: &History, case: usize) -> Result<(), String>
             .any(|judgement| judgement.verdict == Verdict::Fail)
     };
     let prefix = prefix(history, case % (2 * history.operations.len()));
-    match fails(&prefix) && !fails(history) {
-        true => Err(format!("only the beginning fails:\n{}{}", file(&prefix), file(history))),
-        false => Ok(()),
+    if fails(&prefix) && !fails(history) {
+        Err(format!("only the beginning fails:\n{}{}", file(&prefix), file(history)))
+    } else {
+        Ok(())
     }
 }
 

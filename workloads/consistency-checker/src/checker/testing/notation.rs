@@ -125,6 +125,7 @@ fn operation(line: &str) -> Operation {
     Operation { id, client, node, via: None, op, is_final, waited, invoked, completed, outcome }
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each operation")]
 fn request_and_reply(tokens: &[&str], consistency: Consistency, holder: ClientId) -> (Op, Reply) {
     // `x=5`; `x` and `x=absent` have no value.
     let pair = |token: &str| {

@@ -80,12 +80,11 @@ fn history_case(stream: &mut Stream, case: usize, model: Model) -> Result<bool, 
         return Err(format!("{judgement:#?}, and {is_possible}\n{}", file(&history)));
     }
     if !is_impossible {
-        let orders = match is_set {
-            true => vec![witness_set(&history)?],
-            false => {
-                let orders = witness_registers(&history, Budget::default())?;
-                orders.into_iter().map(|(_, order)| order).collect()
-            }
+        let orders = if is_set {
+            vec![witness_set(&history)?]
+        } else {
+            let orders = witness_registers(&history, Budget::default())?;
+            orders.into_iter().map(|(_, order)| order).collect()
         };
         let replayed = replay::replay(&history, &orders);
         replayed.map_err(|why| format!("{why} in {orders:?}\n{}", file(&history)))?;

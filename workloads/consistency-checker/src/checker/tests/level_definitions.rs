@@ -99,9 +99,10 @@ fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<TestTransactio
                 }
             }
             let key = stream.random_range(0..2);
-            let value = match repeats && stream.random_range(0..3) == 0 {
-                true => REPEATED,
-                false => 10 * (all.len() as i64 + 1) + number,
+            let value = if repeats && stream.random_range(0..3) == 0 {
+                REPEATED
+            } else {
+                10 * (all.len() as i64 + 1) + number
             };
             if stream.random_range(0..2) == 0 {
                 write(&mut snapshot, key, value, is_list);
@@ -314,6 +315,7 @@ fn orders(numbers: &[usize]) -> Vec<Vec<usize>> {
 
 /// Returns whether some order of the writers satisfies the definition. For lists it must be the
 /// order of the elements.
+#[expect(clippy::too_many_lines, reason = "a generator of histories")]
 fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bool {
     let count = all.len();
     let last = |txn: &TestTransaction, key: usize| {

@@ -55,9 +55,10 @@ fn busy(clients: usize, seed: u64) -> Vec<Operation> {
             }
             ClientState::Applied(index, reply) => {
                 let is_refused = matches!(reply, Reply::Compared { swapped: false, .. });
-                operations[index].outcome = match is_refused && random.random_range(0..2) == 0 {
-                    true => Outcome::Fail(Reason::new(Reason::MISMATCH)),
-                    false => Outcome::Ok(reply),
+                operations[index].outcome = if is_refused && random.random_range(0..2) == 0 {
+                    Outcome::Fail(Reason::new(Reason::MISMATCH))
+                } else {
+                    Outcome::Ok(reply)
                 };
                 operations[index].completed = Some(stamp);
                 seq += 1;

@@ -379,7 +379,7 @@ impl<'o, 'a, 'h> ConflictProver<'o, 'a, 'h> {
         ConflictProver {
             order,
             steps: Rows::collect(order.times.len(), steps.map(|step| (step.from, *step))),
-            pins: Rows::of(order.pinned.len(), &order.pins),
+            pins: Rows::from_pairs(order.pinned.len(), &order.pins),
         }
     }
 

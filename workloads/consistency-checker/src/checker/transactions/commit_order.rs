@@ -145,7 +145,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             transactions,
             sessions,
             positions: transactions.positions(),
-            writes: Rows::of(transactions.is_included.len(), &writes),
+            writes: Rows::from_pairs(transactions.is_included.len(), &writes),
             steps: list_order_steps(transactions),
         }
     }

@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn only_nodes_on_a_cycle_form_a_component() {
         let edges = [(0, 1), (1, 2), (2, 1), (2, 3), (4, 5), (5, 6), (6, 4), (6, 0)];
-        let mut components = strongly_connected(&Rows::of(7, &edges));
+        let mut components = strongly_connected(&Rows::from_pairs(7, &edges));
         components.iter_mut().for_each(|component| component.sort_unstable());
         assert_eq!(components, [vec![1, 2], vec![4, 5, 6]]);
     }

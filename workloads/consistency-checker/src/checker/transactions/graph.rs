@@ -183,7 +183,7 @@ impl Dependencies {
             });
         }
 
-        let edges = Rows::of(nodes.len(), &edges);
+        let edges = Rows::from_pairs(nodes.len(), &edges);
         Dependencies { nodes, sessions, positions, edges }
     }
 }
@@ -251,7 +251,7 @@ impl<'t, 'h> Graph<'t, 'h> {
             Order::RealTime => expanded.add_real_time(),
         }
 
-        let edges = Rows::of(expanded.vertex_count as usize, &expanded.edges);
+        let edges = Rows::from_pairs(expanded.vertex_count as usize, &expanded.edges);
         let components = strongly_connected(&edges);
         components.iter().map(|component| expanded.transactions_of(component)).collect()
     }

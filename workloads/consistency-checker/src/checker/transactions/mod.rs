@@ -126,19 +126,19 @@ pub(super) enum Holds {
 impl<'h> Analysis<'h> {
     /// Parses a history of registers and lists, or explains why it is not one. Reads that do not
     /// identify their writer are left out; see [`Analysis::ambiguity`].
-    pub(super) fn of(history: &'h History, budget: Budget<'h>) -> Result<Analysis<'h>, String> {
+    pub(super) fn parse(history: &'h History, budget: Budget<'h>) -> Result<Analysis<'h>, String> {
         let (transactions, findings) = objects::parse(history, budget)?;
         let known = BTreeMap::new();
         Ok(Analysis { transactions, findings, spans: Vec::new(), is_serial: None, known })
     }
 
-    /// Like [`Analysis::of`], but rejects ambiguous reads if the general search can judge them by real
+    /// Like [`Analysis::parse`], but rejects ambiguous reads if the general search can judge them by real
     /// time.
     fn with_unique_values(
         history: &'h History,
         budget: Budget<'h>,
     ) -> Result<Analysis<'h>, String> {
-        let analysis = Analysis::of(history, budget)?;
+        let analysis = Analysis::parse(history, budget)?;
         if let Some(why) = analysis.ambiguity()
             && !history.header.lacks_real_time
         {

@@ -76,9 +76,10 @@ impl MessageFuzzer<'_> {
     }
 
     fn leader_id(&mut self) -> LeaderId {
-        match self.one_in(3) {
-            true => LeaderId { epoch: self.near(self.core.hard.epoch()), node: self.node() },
-            false => self.core.hard.leader_id(),
+        if self.one_in(3) {
+            LeaderId { epoch: self.near(self.core.hard.epoch()), node: self.node() }
+        } else {
+            self.core.hard.leader_id()
         }
     }
 
@@ -155,6 +156,7 @@ impl MessageFuzzer<'_> {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each message")]
     fn message(&mut self) -> (NodeId, Message) {
         let (leader_id, last, other) = (self.leader_id(), self.id(), self.id());
         let as_leader = leader_id.node != self.core.me && !self.one_in(4);

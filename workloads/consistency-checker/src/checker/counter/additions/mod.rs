@@ -56,7 +56,9 @@ pub fn decide(model: &Counter, calls: &[CounterCall], budget: Budget<'_>) -> Dec
     searched.sort_unstable();
     let remaining: Vec<CounterCall> = searched.iter().map(|index| calls[*index].clone()).collect();
     match search::decide(model, &remaining, budget) {
-        Decision::Impossible(dead_end) => Decision::Impossible(dead_end.of(&searched)),
+        Decision::Impossible(dead_end) => {
+            Decision::Impossible(dead_end.with_original_indices(&searched))
+        }
         decision => decision,
     }
 }

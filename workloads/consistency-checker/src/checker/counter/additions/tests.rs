@@ -66,11 +66,12 @@ pub(in crate::checker) fn additions_case(stream: &mut Stream, case: usize) -> Re
     // A counterexample with two reads must not depend on the initial sum.
     let reads = counterexample.iter().filter(|call| call.input.action == Action::Read).count();
     let mut initials = if reads == 2 { initial - 30..=initial + 30 } else { initial..=initial };
-    match initials.any(|initial| is_possible(initial, &counterexample)) {
-        true => Err(format!(
+    if initials.any(|initial| is_possible(initial, &counterexample)) {
+        Err(format!(
             "{counterexample:#?} proves nothing of {calls:#?}: {:?}",
             contradiction.sentences
-        )),
-        false => Ok(true),
+        ))
+    } else {
+        Ok(true)
     }
 }

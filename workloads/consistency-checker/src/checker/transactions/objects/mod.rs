@@ -340,8 +340,8 @@ impl<'h> Parser<'h> {
         let readers = reads.iter().map(|(node, version)| (*version, *node));
         Transactions {
             history,
-            reads: Rows::of(count, reads),
-            writes: Rows::of(count, writes),
+            reads: Rows::from_pairs(count, reads),
+            writes: Rows::from_pairs(count, writes),
             readers: Rows::collect(self.versions.len(), readers),
             begins: history.operations.iter().map(begin).collect(),
             ends: history.operations.iter().map(end).collect(),

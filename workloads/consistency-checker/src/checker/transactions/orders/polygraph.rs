@@ -218,7 +218,7 @@ impl<'m> Polygraph<'m> {
             }
         }
 
-        self.readers = Rows::of(self.versions.len(), &readers);
+        self.readers = Rows::from_pairs(self.versions.len(), &readers);
     }
 
     fn add_known_rw(&mut self, reader: Member, writer: Option<Member>, version: Version) {
@@ -349,7 +349,7 @@ impl<'m> Polygraph<'m> {
                 pairs.extend(vertices.map(|vertex| (vertex, object)));
             }
         }
-        Rows::of(self.schedule.len(), &pairs)
+        Rows::from_pairs(self.schedule.len(), &pairs)
     }
 
     /// Returns the transactions that wrote two versions.

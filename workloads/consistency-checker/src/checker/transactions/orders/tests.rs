@@ -74,7 +74,7 @@ fn shuffled(stream: &mut Stream, count: u32, keys: usize, stale: f64) -> History
 }
 
 fn solve(history: &History, level: &LevelSpec, effort: Effort) -> Option<Refutation> {
-    let mut analysis = Analysis::of(history, Budget::default()).unwrap();
+    let mut analysis = Analysis::parse(history, Budget::default()).unwrap();
     analysis.is_serial();
 
     let transactions = &analysis.transactions;
