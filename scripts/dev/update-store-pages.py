@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Writes the results of runs into docs/stores.md and into the page of each store.
+"""Writes the results of runs into the table "All runs" on the page of each store.
 
-Usage: scripts/dev/update-store-pages.py DIRECTORY [STORE...]
+Usage: scripts/dev/update-store-pages.py DIRECTORY
 
-It first runs each STORE with its default settings, one run at a time, into DIRECTORY. Earlier results in
-that directory count too. Only the rows for which it has runs are replaced, so one store can be measured
-alone. Latencies need an idle machine. SPLITBRAIN=FILE names the program.
+DIRECTORY has the runs, as try-stores.sh leaves them. Only the rows for which it has runs are replaced, so one
+store can be measured alone. SPLITBRAIN=FILE names the program.
 """
 import os
 import re
@@ -16,31 +15,6 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 STORES = ROOT / "workloads/stores"
 PROGRAM = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
-# The arguments of `splitbrain run` that test a store's defaults. Any other store gets its main suite.
-RUNS = {
-    "cassandra": ["cassandra --set reads=one --set writes=one --set timestamps=server --only node-cut-off"],
-    "consul": ["consul --set reads=default --only leader-*", "consul --set reads=default --only power-cut"],
-    "couchdb": ["couchdb --only canary-*", "couchdb --only s*"],
-    "couchdb-cluster": ["couchdb-cluster --set accepted=ok --only node-cut-off-and-wiped"],
-    "etcd": ["etcd --set options= --only leader-[kc]*"],
-    "galera": ["galera --set sync-wait=0 --only node-cut-off"],
-    "kafka": ["kafka --only leader-*", "kafka --only canary-power-lost"],
-    "mariadb": ["mariadb --set semi-sync=0 --only primary-cut-off", "mariadb --set semi-sync=0 --only transactions"],
-    "mariadb-ring": ["mariadb-ring --only disjoint-rows", "mariadb-ring --only canary-duplicate-keys"],
-    "mongodb": ["mongodb", "mongodb-reads --only canary-reads-rolled-back"],
-    "mysql": ["mysql", "mysql-isolation --only repeatable-read"],
-    "nats": ["nats --set reads=any --only follower-cut-off"],
-    "openldap": ["openldap --only provider-*", "openldap --only canary-clock-*"],
-    "patroni": ["patroni --set synchronous-mode-strict=false"],
-    "postgres": [
-        "postgres --set isolation=read-committed --only primary-cut-off",
-        "postgres --set isolation=read-committed --only transactions",
-    ],
-    "redis": ["redis --set appendonly=no --only master-killed", "redis-power --set appendonly=no"],
-    "redis-cluster": ["redis-cluster --only canary-master-cut-off", "redis-cluster --only resharding"],
-    "valkey": ["valkey --set appendonly=no --only master-killed"],
-    "zookeeper": ["zookeeper --set reads=plain --only follower-cut-off"],
-}
 HEADING = """
 ## All runs
 
@@ -53,9 +27,9 @@ def cells(row):
     return [cell.strip() for cell in row.split("|")[1:-1]]
 
 
-def generated(option):
+def generated():
     """Returns the two lines of a table's header, and its rows."""
-    command = [PROGRAM, "runs", "--out", sys.argv[1], option]
+    command = [PROGRAM, "runs", "--out", sys.argv[1], "--verdicts"]
     lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()
     return lines[:2], lines[2:]
 
@@ -80,28 +54,11 @@ def page_of(suite):
     return next((page for page in pages if page.exists()), None)
 
 
-def linked(row):
-    """Links the name of the store to its page."""
-    name = cells(row)[0].split()[0]
-    page = page_of(name)
-    return row.replace(name, f"[{name}](../{page.relative_to(ROOT)})", 1) if page else row
-
-
 def main():
-    if len(sys.argv) < 2:
+    if len(sys.argv) != 2:
         sys.exit(__doc__)
-    for arguments in (line for store in sys.argv[2:] for line in RUNS.get(store, [store])):
-        code = subprocess.run([PROGRAM, "run", *arguments.split(), "--quiet", "--out", sys.argv[1]]).returncode
-        # 1 is a violation, which is a result.
-        if code not in (0, 1):
-            print(f"warning: `splitbrain run {arguments}` ended with {code}; its row may be incomplete")
-    header, rows = generated("--overview")
-    # A suite such as etcd-locks has a target of its own, but is no store.
-    rows = [row for row in rows if not cells(row)[0].split()[0].endswith(("-locks", "-election", "-jobs"))]
-    store = lambda row: re.search(r"[\w.-]+", row).group()
-    update(ROOT / "docs/stores.md", header, [linked(row) for row in rows], store)
 
-    header, rows = generated("--verdicts")
+    header, rows = generated()
     pages = {}
     for row in rows:
         pages.setdefault(page_of(cells(row)[1].strip("`")), []).append(row)

@@ -3,6 +3,5 @@
 pub mod github;
 pub mod junit;
 pub mod markdown;
-pub mod overview;
 pub mod svg;
 pub mod verdicts;

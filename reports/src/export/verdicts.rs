@@ -11,7 +11,7 @@ use crate::record::{Expectation, GateOutcome, Purpose, RunRecord, RunResult, Sui
 use crate::text::words::{self, CountRange};
 
 /// The name of the built-in store.
-pub(super) const BUILT_IN: &str = "store";
+const BUILT_IN: &str = "store";
 
 /// Identifies a row of the table.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -112,7 +112,7 @@ fn cells(
 }
 
 /// Extracts the version number from output such as `v=7.0.15 bits=64`.
-pub(super) fn number(version: &str) -> &str {
+fn number(version: &str) -> &str {
     let from = version.find(|letter: char| letter.is_ascii_digit()).unwrap_or(0);
     let number = &version[from..];
     let end = number

@@ -85,10 +85,10 @@ fn a_file_truncated_after_its_header_is_read_but_never_passes() {
         // file.
         for judgement in judge(&history) {
             let expected = if judgement.checker == "linearizable" && length >= answered {
-Verdict::Fail
-} else {
-Verdict::Unknown
-};
+                Verdict::Fail
+            } else {
+                Verdict::Unknown
+            };
             assert_eq!(judgement.verdict, expected, "{length}: {judgement:?}");
             assert!(judgement.summary.contains("cut off"), "{}", judgement.summary);
         }

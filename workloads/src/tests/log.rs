@@ -137,11 +137,12 @@ impl Broker {
                     for (answer, step) in answers.iter_mut().zip(&steps) {
                         if step.starts_with("[:poll") == polls {
                             *answer = if polls {
-self.poll(client, stream),
-                                false if is_done => self.send(step, stream)
-} else {
-step.clone()
-};
+                                self.poll(client, stream)
+                            } else if is_done {
+                                self.send(step, stream)
+                            } else {
+                                step.clone()
+                            };
                         }
                     }
                 }

@@ -23,22 +23,20 @@ use consistency_checker::counted;
 pub struct QueueSpec {
     /// The number of queues, named from `q0`.
     pub queues: u32,
-    /// The percentage of operations that are enqueues. The rest are dequeues.
-    pub enqueues: u8,
 }
 
 impl Default for QueueSpec {
     fn default() -> Self {
-        QueueSpec { queues: 4, enqueues: 55 }
+        QueueSpec { queues: 4 }
     }
 }
 
 /// The maximum number of queues. Limited because each is read at the end, at every node.
 const QUEUES_MAX: u32 = 1_000;
 
-/// The maximum percentage of enqueues. Above 50 % the queues grow, and a single final read must
-/// return each of them.
-const ENQUEUES_MAX: u32 = 80;
+/// The percentage of operations that are enqueues. Just above half, so that the queues are seldom empty
+/// and a single final read can still return each of them.
+const ENQUEUE_PERCENT: u8 = 55;
 
 impl Workload for QueueSpec {
     fn describe(&self) -> String {
@@ -46,16 +44,7 @@ impl Workload for QueueSpec {
     }
 
     fn validate(&self) -> Result<(), String> {
-        super::in_ranges(&[
-            ("queues", self.queues, 1, QUEUES_MAX, "each is read at the end"),
-            (
-                "enqueues",
-                u32::from(self.enqueues),
-                20,
-                ENQUEUES_MAX,
-                "both enqueues and dequeues are needed, and one read returns what is left",
-            ),
-        ])
+        super::in_ranges(&[("queues", self.queues, 1, QUEUES_MAX, "each is read at the end")])
     }
 
     fn needs(&self) -> Vec<Capability> {
@@ -102,7 +91,7 @@ struct QueueGenerator {
 impl Generator for QueueGenerator {
     fn next(&mut self, _client: ClientId) -> Option<Op> {
         let slot = self.random.random_range(0..self.queues.len());
-        if self.random.random_range(0..100) >= self.spec.enqueues {
+        if self.random.random_range(0..100) >= ENQUEUE_PERCENT {
             let queue = self.queues.current(slot);
             let at = self.fronts.get(&queue).copied().unwrap_or(0);
             return Some(Op::Dequeue { queue, at });
@@ -145,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_client_learns_the_positions_and_dequeues_in_order() {
-        let mut generator = QueueSpec { queues: 1, enqueues: 55 }.generator(Seed(3));
+        let mut generator = QueueSpec { queues: 1 }.generator(Seed(3));
         let (mut queue, mut head, mut tail): (VecDeque<Value>, u32, u32) = (VecDeque::new(), 5, 5);
         let (mut taken, mut missed) = (Vec::new(), 0);
         for _ in 0..500 {
@@ -176,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_retired_queue_gets_no_dequeue() {
-        let mut generator = QueueSpec { queues: 1, enqueues: 55 }.generator(Seed(3));
+        let mut generator = QueueSpec { queues: 1 }.generator(Seed(3));
         let enqueue = Op::Enqueue { queue: key(0), value: Value(1), at: 0 };
         generator.completed(ClientId(0), &enqueue, &Outcome::Ok(Reply::Enqueued));
         generator.retire_keys();
@@ -187,8 +176,8 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            QueueSpec { enqueues: 100, ..Default::default() }.validate().unwrap_err(),
-            @"enqueues: expected 20 to 80 (both enqueues and dequeues are needed, and one read returns what is left), got 100"
+            QueueSpec { queues: 0 }.validate().unwrap_err(),
+            @"queues: expected 1 to 1000 (each is read at the end), got 0"
         );
     }
 }

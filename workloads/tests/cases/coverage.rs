@@ -104,11 +104,11 @@ fn covered() -> BTreeSet<(String, String, &'static str)> {
         for judgement in assessment.judgements {
             let checker = judgement.checker;
             let is_level = checker.parse::<Level>().is_ok();
-            let (subject, checker) = match is_level && ["append", "rw-register"].contains(&subject)
-            {
-                // The transaction checker decides the levels of both workloads.
-                true => ("append", "transactions"),
-                false => (subject, checker.as_str()),
+            // The transaction checker decides the levels of both workloads.
+            let (subject, checker) = if is_level && ["append", "rw-register"].contains(&subject) {
+                ("append", "transactions")
+            } else {
+                (subject, checker.as_str())
             };
             for anomaly in judgement.anomalies {
                 covered.insert((subject.to_string(), checker.to_string(), anomaly.kind.name()));

@@ -53,10 +53,10 @@ fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let error = error.to_string();
     // The second line is the help.
     if is_clear && error.lines().count() <= 2 && error.chars().count() < 1000 {
-Ok(true)
-} else {
-Err(format!("\"{error}\" is not clear, format {format:?}, of:\n{}", text()))
-}
+        Ok(true)
+    } else {
+        Err(format!("\"{error}\" is not clear, format {format:?}, of:\n{}", text()))
+    }
 }
 
 /// Returns a valid file.

@@ -315,7 +315,7 @@ fn orders(numbers: &[usize]) -> Vec<Vec<usize>> {
 
 /// Returns whether some order of the writers satisfies the definition. For lists it must be the
 /// order of the elements.
-#[expect(clippy::too_many_lines, reason = "a generator of histories")]
+#[expect(clippy::too_many_lines, reason = "the definitions of all levels in one place")]
 fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bool {
     let count = all.len();
     let last = |txn: &TestTransaction, key: usize| {
@@ -423,17 +423,17 @@ fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bo
         let writers: Vec<usize> = seen.iter().copied().filter(of_key).collect();
         let own =
             (0..count).filter(|index| all[*index].client == client && all[*index].end.is_some());
-        let own: Vec<(usize, Option<usize>)> = match is_list {
+        let own: Vec<(usize, Option<usize>)> = if is_list {
             // Skip the reader's own elements to find the version that it saw.
-            true => own
-                .flat_map(|reader| all[reader].steps.iter().map(move |step| (reader, step)))
+            own.flat_map(|reader| all[reader].steps.iter().map(move |step| (reader, step)))
                 .filter(|(_, step)| step.key == key && step.wrote.is_none())
                 .map(|(reader, step)| {
                     let by = step.saw.iter().rev().map(|value| writer(*value));
                     (reader, by.into_iter().find(|by| *by != reader))
                 })
-                .collect(),
-            false => {
+                .collect()
+        } else {
+            {
                 let own = reads.iter().filter(|read| all[read.0].client == client && read.1 == key);
                 own.map(|(reader, _, by)| (*reader, *by)).collect()
             }
