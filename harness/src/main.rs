@@ -33,6 +33,7 @@ fn main() -> ExitCode {
     if let Some(code) = splitbrain::testbed::local::reaper::main() {
         return code;
     }
+
     let arguments = std::env::args_os().skip(1);
     match std::env::args().nth(1).as_deref() {
         Some("node") => splitbrain_node::run(Node::parse_from(arguments).arguments),

@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain::testbed::ExitStatus;
 use splitbrain::testbed::local::process::{
-    Owner, Process, ProcessError, ProcessSpec, Processes, Reaper,
+    Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper,
 };
 use splitbrain::testbed::local::process_table::{ProcessStat, ProcessTable};
 use splitbrain_reports::record::ExitCause;
@@ -28,7 +28,7 @@ fn reaper() -> Processes {
 
 fn spec(dir: &Path, program: &str, args: &[&str]) -> ProcessSpec {
     ProcessSpec {
-        owner: Owner::Node(NodeId(1)),
+        purpose: Purpose::Node(NodeId(1)),
         program: PathBuf::from(program),
         args: args.iter().map(ToString::to_string).collect(),
         env: BTreeMap::from([("SPLITBRAIN_TEST".to_string(), "yes".to_string())]),

@@ -506,6 +506,24 @@ fn everything_that_can_be_named_in_a_suite_is_listed_and_explained() {
     }
 }
 
+#[test]
+fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let list = |words: &[&str]| run_to_end(splitbrain(directory.path()).arg("list").args(words));
+
+    for (code, short, _) in [list(&[]), list(&["suites"])] {
+        assert_eq!(code, 0);
+        assert!(short.contains("\n  redis ") && !short.contains("redis-locks"), "{short}");
+    }
+
+    let (code, of_store, _) = list(&["suites", "redis"]);
+    assert_eq!(code, 0);
+    assert!(of_store.contains("redis-locks") && of_store.contains("valkey"), "{of_store}");
+
+    assert_eq!(list(&["suites", "redis-locks"]).0, 2);
+    assert_eq!(list(&["faults", "redis"]).0, 2);
+}
+
 /// Runs many clients after the shell command `limits` has limited the open files.
 fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();

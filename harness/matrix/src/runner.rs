@@ -68,13 +68,16 @@ pub fn main(args: &Args) -> anyhow::Result<ExitCode> {
     ensure!(ran > 0, "no cell that applies has a name with {:?}", args.only);
 
     // A log that is cut to its last lines must still name the wrong cells.
-    for (name, outcome) in outcomes.iter().filter(|(_, one)| matches!(one, Outcome::Wrong(_))) {
-        println!("{name}: {}", label(*outcome));
+    for (name, outcome) in &outcomes {
+        if let Outcome::Wrong(_) = outcome {
+            println!("{name}: {}", label(*outcome));
+        }
     }
     println!(
         "{right} right, {undecided} undecided, {wrong} wrong; {} do not apply",
         outcomes.len() - ran
     );
+
     let is_right = wrong == 0 && undecided * UNDECIDED_ONE_IN <= ran;
     Ok(if is_right { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -91,7 +94,11 @@ fn run_all(args: &Args, cells: Vec<&Cell>) -> anyhow::Result<BTreeMap<String, Ou
     let pending = Mutex::new(cells.into_iter());
     let next = || pending.lock().expect("no holder of this lock panics").next();
     let work = || -> anyhow::Result<Vec<_>> {
-        std::iter::from_fn(next).map(|cell| Ok((cell.name(), run_cell(args, cell)?))).collect()
+        let mut outcomes = Vec::new();
+        while let Some(cell) = next() {
+            outcomes.push((cell.name(), run_cell(args, cell)?));
+        }
+        Ok(outcomes)
     };
 
     thread::scope(|scope| {
@@ -104,19 +111,22 @@ fn run_all(args: &Args, cells: Vec<&Cell>) -> anyhow::Result<BTreeMap<String, Ou
     })
 }
 
+/// Runs the suite of a cell, and replays it. Keeps the files unless the outcome is right.
 fn run_cell(args: &Args, cell: &Cell) -> anyhow::Result<Outcome> {
     let suite = match cell.suite(&env::current_exe()?) {
         Ok(suite) => suite,
         Err(why) => return Ok(Outcome::Excluded(why)),
     };
+
     fs::create_dir_all(&args.out)?;
     let directory =
         tempfile::Builder::new().prefix(&format!("{}-", cell.name())).tempdir_in(&args.out)?;
     fs::write(directory.path().join("suite.yaml"), format!("{suite:#}\n"))?;
 
-    let mut outcome = splitbrain(cell, directory.path(), ["run", "suite.yaml"])?;
+    let mut outcome = run_splitbrain(cell, directory.path(), ["run", "suite.yaml"])?;
     if !args.no_replay && outcome <= Outcome::Undecided {
-        outcome = outcome.max(splitbrain(cell, directory.path(), ["replay", "runs/latest/cell"])?);
+        outcome =
+            outcome.max(run_splitbrain(cell, directory.path(), ["replay", "runs/latest/cell"])?);
     }
 
     if outcome != Outcome::Right {
@@ -127,7 +137,7 @@ fn run_cell(args: &Args, cell: &Cell) -> anyhow::Result<Outcome> {
 
 /// Runs a command of `splitbrain`, and saves its screen in a file such as `run.txt`. Prints the
 /// first paragraph of a wrong verdict.
-fn splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Result<Outcome> {
+fn run_splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Result<Outcome> {
     let program = env::current_exe()?.with_file_name("splitbrain");
     let path = directory.join(arguments[0]).with_extension("txt");
     let screen = File::create(&path)?;
@@ -141,6 +151,7 @@ fn splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Re
         .stderr(screen);
     let status = command.status().with_context(|| format!("cannot run {}", program.display()))?;
 
+    // A store without a flaw must pass (0), and one with a flaw must fail (1).
     let outcome = match (status.code(), cell.settings.flaw) {
         (Some(0), None) | (Some(1), Some(_)) => Outcome::Right,
         (Some(3), _) => Outcome::Undecided,
@@ -166,21 +177,20 @@ fn label(outcome: Outcome) -> String {
 /// Renders a table, with a footnote for each reason why cells do not apply.
 fn render(cells: &[Cell], outcomes: &BTreeMap<String, Outcome>) -> String {
     let columns = distinct(cells.iter().map(|cell| &cell.column));
-    let footnotes = distinct(cells.iter().filter_map(|cell| cell.run.as_ref().err()));
+    let footnotes = distinct(cells.iter().filter_map(|cell| cell.run.as_ref().err().copied()));
 
     let mut table = Builder::new();
-    table.push_record(
-        [String::new()].into_iter().chain(columns.iter().map(|name| name.replace('-', "\n"))),
-    );
+    let mut header = vec![String::new()];
+    header.extend(columns.iter().map(|name| name.replace('-', "\n")));
+    table.push_record(header);
+
     for row in distinct(cells.iter().map(|cell| cell.row.join("."))) {
-        let text = |column| match outcomes.get(&format!("{row}.{column}")) {
-            Some(Outcome::Excluded(why)) => {
-                format!("({})", footnotes.iter().take_while(|other| **other != why).count() + 1)
-            }
-            Some(outcome) => label(*outcome),
-            None => String::new(),
-        };
-        table.push_record([row.clone()].into_iter().chain(columns.iter().map(text)));
+        let mut record = vec![row.clone()];
+        for column in &columns {
+            let outcome = outcomes.get(&format!("{row}.{column}"));
+            record.push(cell_text(outcome.copied(), &footnotes));
+        }
+        table.push_record(record);
     }
 
     let mut text = format!("{}\n", table.build().with(Style::psql()));
@@ -190,6 +200,20 @@ fn render(cells: &[Cell], outcomes: &BTreeMap<String, Outcome>) -> String {
     text
 }
 
+/// Returns the label of an outcome, or the number of its footnote. A cell that was not selected has
+/// no outcome.
+fn cell_text(outcome: Option<Outcome>, footnotes: &[Exclusion]) -> String {
+    match outcome {
+        Some(Outcome::Excluded(why)) => {
+            let earlier = footnotes.iter().take_while(|other| **other != why).count();
+            format!("({})", earlier + 1)
+        }
+        Some(outcome) => label(outcome),
+        None => String::new(),
+    }
+}
+
+/// Removes duplicates, and keeps the order.
 fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();
     for item in items {

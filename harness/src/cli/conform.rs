@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 
 use super::output::Output;
-use super::{CommandResult, Failure, sources, style, with_pool};
+use super::{CommandResult, Failure, sources, with_pool};
 use crate::run::batch::Targets;
-use crate::store::KnownTargets;
 use crate::store::loading::spec::TargetSpec;
 use crate::store::loading::standalone;
-use crate::store::{self};
+use crate::store::{self, KnownTargets};
 use crate::suite::{conformance, plan};
 
 #[derive(clap::Args)]
@@ -33,10 +33,9 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     let kinds = store::kinds()?;
     let target = load_target(&args.target, &kinds)?;
     let suite = conformance::suite(&target, &kinds).map_err(|why| {
-        Failure::usage(format!(
-            "the conformance test of `{}` is invalid: {why}\n  \
-             = help: docs/drivers.md explains the key `conformance`",
-            target.kind
+        Failure::usage(Diagnostic::new(
+            format!("the conformance test of `{}` is invalid: {why}", target.kind),
+            "docs/drivers.md explains the key `conformance`",
         ))
     })?;
 
@@ -61,7 +60,7 @@ fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure>
     }
     if let Some(text) = standalone::text_of(path) {
         return standalone::parse(path, &text, kinds)
-            .map_err(|error| Failure::new(ExitCode::Usage, error.render(style::stderr_color())));
+            .map_err(|error| Failure::invalid_document(&error));
     }
 
     let (mut suite, _) = sources::load_one(Some(path), None)?;

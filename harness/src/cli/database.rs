@@ -4,13 +4,16 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use percent_encoding::percent_decode_str;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
+use splitbrain_reports::record::SuiteRecord;
 use splitbrain_reports::text;
 use splitbrain_workloads::seed::Seed;
 
-use super::output::Output;
+use super::output::{Output, command_line};
 use super::{CommandResult, Failure, eprint, print, sources, with_pool};
 use crate::config::units::Time;
+use crate::results::directory::SuiteDirectory;
 use crate::results::secret;
 use crate::run::batch::Targets;
 use crate::run::evaluate::read_history;
@@ -56,7 +59,7 @@ pub(super) fn main(
     output: &Output,
     verbose: bool,
 ) -> CommandResult {
-    let test = test(args, stores)?;
+    let test = define_test(args, stores)?;
     let suite = database::suite(&test, &store::kinds()?).map_err(Failure::usage)?;
     let seed = seed.unwrap_or_else(sources::random_seed);
     let plan = sources::plan_one(&suite, seed, None)?;
@@ -64,7 +67,7 @@ pub(super) fn main(
     with_pool(1, &|pool| {
         let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
         let mut batch = output.batch(pool, targets, suite.suite.clone(), seed, None)?;
-        batch.origin.command = command_without_secrets()?;
+        batch.origin.command = command_line(arguments_without_secrets())?;
         batch.directory.be_latest().context("cannot link `latest` to the new results")?;
 
         eprint(&format!(
@@ -74,42 +77,47 @@ pub(super) fn main(
         let summary = batch.run(std::slice::from_ref(&plan), output.progress())?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
 
-        if pool.signals.is_interrupted() {
-            return Ok(ExitCode::of(summary.result));
-        }
-
-        // A run that could not begin has no history.
-        for run in &summary.runs {
-            let history = read_history(&batch.directory.run(&run.directory).history());
-            let answer = history.ok().and_then(|history| text::database_answer(run, &history));
-            print(&answer.map(|answer| format!("\n{answer}")).unwrap_or_default());
+        if !pool.signals.is_interrupted() {
+            print_answers(&batch.directory, &summary);
         }
         Ok(ExitCode::of(summary.result))
     })
 }
 
+/// Prints what each run says about the database.
+fn print_answers(directory: &SuiteDirectory, summary: &SuiteRecord) {
+    for run in &summary.runs {
+        // A run that could not begin has no history.
+        if let Ok(history) = read_history(&directory.run(&run.directory).history())
+            && let Some(answer) = text::database_answer(run, &history)
+        {
+            print(&format!("\n{answer}"));
+        }
+    }
+}
+
 /// The plan refers to each secret by the name of a variable, which `replay` takes from the environment.
-fn test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
+fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
     let [store] = stores else {
-        return Err(Failure::usage(format!(
-            "--url: expected one kind of database before it, got {}\n  = help: give one of {}",
-            stores.len(),
-            database::stores().join(", ")
+        return Err(Failure::usage(Diagnostic::new(
+            format!("--url: expected one kind of database before it, got {}", stores.len()),
+            format!("give one of {}", database::stores().join(", ")),
         )));
     };
 
     mask_passwords(&args.urls);
-    let url =
+    let define_url =
         |(number, url): (u32, &String)| secret::define(&format!("SPLITBRAIN_URL_{number}"), url);
     let failover = args.inject.as_ref().map(|inject| Failover {
         inject: secret::define("SPLITBRAIN_INJECT", inject),
         heal: args.heal.as_ref().map(|heal| secret::define("SPLITBRAIN_HEAL", heal)),
         observe: args.observe,
     });
+
     Ok(Test {
         store: store.display().to_string(),
         name: format!("splitbrain_{:08x}", sources::random_seed().0 as u32),
-        urls: (1..).zip(&args.urls).map(url).collect(),
+        urls: (1..).zip(&args.urls).map(define_url).collect(),
         failover,
     })
 }
@@ -141,17 +149,23 @@ fn password_in(url: &str) -> Option<&str> {
     Some(password)
 }
 
-fn command_without_secrets() -> anyhow::Result<String> {
-    let mut words = vec!["splitbrain".to_string()];
+/// Returns the arguments of this process, with `...` for the values of [`SECRET_OPTIONS`].
+fn arguments_without_secrets() -> Vec<String> {
+    let mut words: Vec<String> = Vec::new();
     for argument in std::env::args().skip(1) {
-        let follows_option = words.last().is_some_and(|last| SECRET_OPTIONS.contains(&&**last));
-        words.push(match argument.split_once('=') {
-            _ if follows_option => "...".to_string(),
-            Some((option, _)) if SECRET_OPTIONS.contains(&option) => format!("{option}=..."),
-            _ => argument,
-        });
+        let follows_secret_option =
+            words.last().is_some_and(|last| SECRET_OPTIONS.contains(&last.as_str()));
+        if follows_secret_option {
+            words.push("...".to_string());
+        } else if let Some((option, _)) = argument.split_once('=')
+            && SECRET_OPTIONS.contains(&option)
+        {
+            words.push(format!("{option}=..."));
+        } else {
+            words.push(argument);
+        }
     }
-    shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
+    words
 }
 
 #[cfg(test)]

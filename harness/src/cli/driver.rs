@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 
 use super::{CommandResult, Failure, print, with_pool};
@@ -33,9 +34,9 @@ pub(super) fn main(args: &Args) -> CommandResult {
         }
         Err(driver::Defect { problem, log }) => {
             let log: String = log.lines().map(|line| format!("\n  | {line}")).collect();
+            let message = format!("the driver failed: {problem}{log}");
             let help = "docs/drivers.md explains every line";
-            let text = format!("error: the driver failed: {problem}{log}\n  = help: {help}");
-            Err(Failure::new(ExitCode::Fail, text))
+            Err(Failure::error(ExitCode::Fail, Diagnostic::new(message, help)))
         }
     })
 }

@@ -4,15 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{ExitCode, wording};
 use splitbrain_reports::record::Metric;
 use splitbrain_reports::text;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::verdict::AnomalyKind;
-use splitbrain_workloads::workload::WORKLOADS;
+use splitbrain_workloads::workload::{WORKLOADS, WorkloadSpec};
 
 use super::{CommandResult, Failure, list, print, terms};
-use crate::faults::KINDS;
+use crate::config;
+use crate::faults::{KINDS, Kind};
+use crate::store::KnownTargets;
+use crate::store::description::Description;
 use crate::store::loading::catalog::{self, Bug, Profile, StoreMetadata, Switch};
 use crate::suite;
 use crate::suite::manual;
@@ -28,17 +32,23 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let query = args.name.join(" ");
     let store = catalog::describe()?;
     let topics = topics(&store)?;
-    let lookup = |name: String| {
-        let text = topics.iter().filter(|topic| topic.name == name).map(|topic| (topic.text)());
-        Some(text.collect::<Vec<String>>()).filter(|text| !text.is_empty())
-    };
+
     let name = terms::plain(&query);
-    let Some(text) = lookup(name.clone()).or_else(|| lookup(singular(&name))) else {
+    let mut explanations = look_up(&name, &topics);
+    if explanations.is_empty() {
+        explanations = look_up(&singular(&name), &topics);
+    }
+    if explanations.is_empty() {
         return Err(unknown(&query, &topics));
-    };
-    // A name can have several meanings; print all.
-    print(&text::fitted(&text.join("\n")));
+    }
+
+    print(&text::fitted(&explanations.join("\n")));
     Ok(ExitCode::Pass)
+}
+
+/// Returns all explanations of a name, which can have several meanings.
+fn look_up(name: &str, topics: &[Topic<'_>]) -> Vec<String> {
+    topics.iter().filter(|topic| topic.name == name).map(|topic| (topic.text)()).collect()
 }
 
 /// Returns the singular of a report heading such as `CANARIES`.
@@ -59,188 +69,246 @@ fn topic<'a>(name: impl ToString, text: impl Fn() -> String + 'a) -> Topic<'a> {
     Topic { name: name.to_string(), text: Box::new(text) }
 }
 
+fn has_topic(topics: &[Topic<'_>], name: &str) -> bool {
+    topics.iter().any(|known| known.name == name)
+}
+
 /// Returns the entries of the glossary, without links to other pages.
 fn glossary() -> impl Iterator<Item = (&'static str, String)> {
     include_str!("../../../docs/glossary.md").lines().filter_map(|line| {
         let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
-        let mut parts = text.split(" ([");
-        let mut plain = parts.next().unwrap_or_default().to_string();
-        plain.extend(parts.filter_map(|link| Some(link.split_once("))")?.1)));
-        Some((word, plain))
+        Some((word, without_links(text)))
     })
 }
 
-/// Returns all topics.
+/// Removes the Markdown links in parentheses: ` ([title](page.md))`.
+fn without_links(text: &str) -> String {
+    let mut parts = text.split(" ([");
+    let mut plain = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        if let Some((_link, after_link)) = part.split_once("))") {
+            plain.push_str(after_link);
+        }
+    }
+    plain
+}
+
+/// Returns all topics. The meanings of one name are printed in this order.
 fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
+    let kinds = catalog::kinds()?;
     let mut topics = Vec::new();
+    add_suite_topics(&mut topics, &kinds);
+    add_store_topics(&mut topics, store);
+    add_report_topics(&mut topics, store);
+    add_glossary_topics(&mut topics);
+    // Settings come last, because they must not hide glossary entries of the same name.
+    add_setting_topics(&mut topics, &kinds);
+    Ok(topics)
+}
+
+/// Adds the shipped suites, and the faults, workloads and targets that a suite can name.
+fn add_suite_topics(topics: &mut Vec<Topic<'_>>, kinds: &KnownTargets) {
     for (file, text) in suite::shipped() {
         let name = file.trim_end_matches(".yaml");
-        topics.push(topic(name, move || {
-            let about = paragraph(&format!("suite {name}: "), &list::introduction(text));
-            about + &format!("\n  splitbrain run {name}\n")
-        }));
+        topics.push(topic(name, move || explain_suite(name, text)));
     }
     for kind in KINDS {
-        topics.push(topic(kind.name, move || {
-            let text = kind.reference();
-            paragraph(&format!("fault {}: ", kind.name), kind.summary) + &format!("\n{text}")
-        }));
+        topics.push(topic(kind.name, move || explain_fault(kind)));
     }
     for (name, summary) in WORKLOADS {
-        topics.push(topic(name, move || workload(name, summary)));
+        topics.push(topic(name, move || explain_workload(name, summary)));
     }
-    let kinds = catalog::kinds()?;
     for kind in kinds.iter().cloned() {
-        topics.push(topic(kind.name(), move || {
-            let name = kind.name();
-            let about = kind.general.about.as_deref().unwrap_or_default();
-            let example = format!("\n  target: {{ {name}: {{ nodes: 3 }} }}\n");
-            paragraph(&format!("target {name}: "), about)
-                + "\nSettings: splitbrain list targets\n"
-                + &example
-        }));
+        topics.push(topic(kind.name(), move || explain_target(&kind)));
     }
-    topics.extend(
-        store.profiles.iter().map(|entry| topic(&entry.name, move || profile(entry, store))),
-    );
-    topics.extend(
-        store.switches.iter().map(|entry| topic(&entry.name, move || switch(entry, store))),
-    );
-    topics.extend(store.bugs.iter().map(|entry| topic(&entry.name, move || bug(entry))));
+}
+
+/// Adds the profiles, switches and seeded bugs of the built-in store.
+fn add_store_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
+    for profile in &store.profiles {
+        topics.push(topic(&profile.name, move || explain_profile(profile, store)));
+    }
+    for switch in &store.switches {
+        topics.push(topic(&switch.name, move || explain_switch(switch, store)));
+    }
+    for bug in &store.bugs {
+        topics.push(topic(&bug.name, move || explain_bug(bug)));
+    }
+}
+
+/// Adds the words of reports: terms, anomalies, levels of consistency, gates and exit codes.
+fn add_report_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
     for (name, text) in terms::all() {
         topics.push(topic(name, move || format!("{text}\n")));
     }
     for kind in AnomalyKind::ALL {
-        let names = names(kind).into_iter();
-        topics.extend(names.map(|name| topic(name, move || anomaly(kind, store))));
+        for name in names(kind) {
+            topics.push(topic(name, move || explain_anomaly(kind, store)));
+        }
     }
-    for (name, meaning) in Level::all() {
-        let plain = name.split('=').next().unwrap_or_default().to_string();
-        if topics.iter().all(|known| known.name != plain) {
-            topics.push(topic(plain.clone(), move || {
-                let first = format!("level of consistency {name}: ");
-                let [weaker, stronger] = Level::relatives(&plain).map(|names| match *names {
-                    [] => "no other level".to_string(),
-                    _ => names.join(", "),
-                });
-                let example = format!("\n  splitbrain check history.edn --consistency {name}\n");
-                paragraph(&first, meaning)
-                    + "\n"
-                    + &paragraph("  It implies: ", &weaker)
-                    + &paragraph("  It is implied by: ", &stronger)
-                    + &example
-            }));
+    for (level, meaning) in Level::all() {
+        let name = without_bound(&level).to_string();
+        if !has_topic(topics, &name) {
+            topics.push(topic(name, move || explain_level(&level, meaning)));
         }
     }
     for metric in Metric::ALL {
-        topics.push(topic(metric.name(), move || {
-            let (meaning, example) = (metric.meaning(), metric.example());
-            let text = manual::section(metric.name()).unwrap_or_default();
-            paragraph(&format!("gate {metric}: "), meaning)
-                + &format!("\n  gates: {{ {metric}: \"{example}\" }}\n\n{text}\n")
-        }));
+        topics.push(topic(metric.name(), move || explain_gate(metric)));
     }
     for code in ExitCode::ALL {
-        topics.push(topic(code as u8, move || {
-            paragraph(&format!("exit code {}: ", code as u8), code.meaning())
-        }));
+        topics.push(topic(code as u8, move || explain_exit_code(code)));
     }
+}
+
+/// Adds the entries of the glossary whose names have no topic yet.
+fn add_glossary_topics(topics: &mut Vec<Topic<'_>>) {
     for (word, text) in glossary() {
         let name = terms::plain(word);
-        if topics.iter().all(|known| known.name != name) {
+        if !has_topic(topics, &name) {
             topics.push(topic(name, move || paragraph(&format!("{word}: "), &text)));
         }
     }
-    // Settings come last, because they must not hide glossary entries of the same name.
-    for kind in kinds.iter() {
-        for (setting, text) in list::settings(kind) {
-            let example = format!("\n  target: {{ {}: {{ {setting}: ... }} }}\n", kind.name());
-            let first = format!("setting {setting}: ");
-            topics.push(topic(setting, move || paragraph(&first, &text) + &example));
-        }
-    }
-    Ok(topics)
 }
 
-fn workload(name: &str, summary: &str) -> String {
+/// Adds each setting of each target.
+fn add_setting_topics(topics: &mut Vec<Topic<'_>>, kinds: &KnownTargets) {
+    for kind in kinds.iter() {
+        for list::Row { name: setting, meaning } in list::setting_rows(kind) {
+            let label = format!("setting {setting}: ");
+            let example = format!("\n  target: {{ {}: {{ {setting}: ... }} }}\n", kind.name());
+            topics.push(topic(setting, move || paragraph(&label, &meaning) + &example));
+        }
+    }
+}
+
+fn explain_suite(name: &str, text: &str) -> String {
+    let about = paragraph(&format!("suite {name}: "), &list::introduction(text));
+    about + &format!("\n  splitbrain run {name}\n")
+}
+
+fn explain_fault(kind: &Kind) -> String {
+    let reference = kind.reference();
+    paragraph(&format!("fault {}: ", kind.name), kind.summary) + &format!("\n{reference}")
+}
+
+fn explain_workload(name: &str, summary: &str) -> String {
     let mut text = paragraph(&format!("workload {name}: "), summary) + "\n";
     // Every parameter has a default, so the empty map gives the default workload.
-    if let Ok(spec) = crate::config::from_json::<splitbrain_workloads::workload::WorkloadSpec>(
-        &json!({ name: {} }),
-    ) {
-        let names = |names: Vec<String>| names.join(", ");
-        let needs = names(spec.needs().iter().map(ToString::to_string).collect());
-        let checkers = spec.checkers(None).iter().map(|checker| checker.name.to_string()).collect();
-        let kinds = names(spec.kinds().iter().map(ToString::to_string).collect());
-        text.push_str(&paragraph("Default     ", &spec.describe()));
-        text.push_str(&paragraph("Operations  ", &kinds));
-        text.push_str(&paragraph("Checkers    ", &names(checkers)));
-        if !needs.is_empty() {
-            text.push_str(&paragraph("Target      ", &format!("must support {needs}")));
-        }
-        text.push('\n');
-        text.push_str(&paragraph("  workload: ", &flow(&json!(spec))));
+    if let Ok(spec) = config::from_json::<WorkloadSpec>(&json!({ name: {} })) {
+        text += &describe_default_workload(&spec);
     }
     text + "\nParameters: docs/suite-reference.md\n"
 }
 
+/// Lists what a workload does and needs, and shows its parameters as a line of a suite.
+fn describe_default_workload(spec: &WorkloadSpec) -> String {
+    let needs: Vec<String> = spec.needs().iter().map(ToString::to_string).collect();
+    let operations: Vec<String> = spec.kinds().iter().map(ToString::to_string).collect();
+    let checkers: Vec<String> =
+        spec.checkers(None).iter().map(|checker| checker.name.to_string()).collect();
+
+    let mut text = paragraph("Default     ", &spec.describe());
+    text += &paragraph("Operations  ", &operations.join(", "));
+    text += &paragraph("Checkers    ", &checkers.join(", "));
+    if !needs.is_empty() {
+        text += &paragraph("Target      ", &format!("must support {}", needs.join(", ")));
+    }
+
+    text.push('\n');
+    text + &paragraph("  workload: ", &flow_style(&json!(spec)))
+}
+
 /// Formats a value without special characters as one line of YAML.
-fn flow(value: &Value) -> String {
+fn flow_style(value: &Value) -> String {
     let replacements =
         [("\"", ""), (":", ": "), (",", ", "), ("{", "{ "), ("}", " }"), ("{  }", "{}")];
     replacements.iter().fold(value.to_string(), |text, (json, yaml)| text.replace(json, yaml))
 }
 
-fn profile(profile: &Profile, store: &StoreMetadata) -> String {
-    let mut text = paragraph(&format!("profile {}: ", profile.name), &profile.meaning);
-    text.push('\n');
-    match &profile.may_show[..] {
-        [] => text.push_str("No anomaly is predicted, whatever the faults.\n"),
-        some => {
-            text.push_str(
-                "Anomalies that these settings allow, under faults unless it says otherwise:\n",
-            );
-            for predicted in some {
-                let mut why = predicted.why.clone();
-                if predicted.without_faults {
-                    why.push_str(" (even without a fault)");
-                }
-                why.push_str(&format!(" [{}]", predicted.switches.join(", ")));
-                text.push_str(&paragraph(&format!("  {}  ", predicted.anomaly), &why));
-            }
-        }
-    }
-    let safe = store.profiles.iter().find(|known| known.may_show.is_empty());
-    let has_same_switches = |safe: &&Profile| safe.settings.keys().eq(profile.settings.keys());
-    if let Some(safe) = safe.filter(has_same_switches).filter(|safe| safe.name != profile.name) {
-        let differs = profile.settings.iter().filter(|(k, v)| safe.settings.get(*k) != Some(*v));
-        let differs: Vec<String> = differs.map(|(name, value)| format!("{name}={value}")).collect();
-        text.push('\n');
-        let first = format!("Differs from {} in:  ", safe.name);
-        text.push_str(&paragraph(&first, &differs.join(", ")));
-    }
+fn explain_target(kind: &Description) -> String {
+    let name = kind.name();
+    let about = kind.general.about.as_deref().unwrap_or_default();
+
+    let mut text = paragraph(&format!("target {name}: "), about);
+    text += "\nSettings: splitbrain list targets\n";
+    text + &format!("\n  target: {{ {name}: {{ nodes: 3 }} }}\n")
+}
+
+fn explain_profile(profile: &Profile, store: &StoreMetadata) -> String {
     let name = &profile.name;
+    let mut text = paragraph(&format!("profile {name}: "), &profile.meaning);
+    text.push('\n');
+    text += &predicted_anomalies(profile);
+
+    // Compare it with the first profile that allows no anomaly, if both have the same switches.
+    if let Some(safe) = store.profiles.iter().find(|known| known.may_show.is_empty())
+        && safe.settings.keys().eq(profile.settings.keys())
+        && safe.name != profile.name
+    {
+        text.push('\n');
+        text += &differences(profile, safe);
+    }
+
     text + &format!("\n  target: {{ store: {{ nodes: 3, profile: {name} }} }}\n")
 }
 
-fn switch(switch: &Switch, store: &StoreMetadata) -> String {
-    let name = &switch.name;
-    let mut text = paragraph(&format!("switch {name}: "), &switch.meaning);
-    text.push_str(&paragraph("Values    ", &switch.values));
-    let mut profiles: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for profile in &store.profiles {
-        if let Some(value) = profile.settings.get(name) {
-            profiles.entry(value).or_default().push(&profile.name);
+/// Lists the anomalies that a profile allows, each with its reason and the switches that allow it.
+fn predicted_anomalies(profile: &Profile) -> String {
+    if profile.may_show.is_empty() {
+        return "No anomaly is predicted, whatever the faults.\n".to_string();
+    }
+
+    let mut text =
+        "Anomalies that these settings allow, under faults unless it says otherwise:\n".to_string();
+    for predicted in &profile.may_show {
+        let mut why = predicted.why.clone();
+        if predicted.without_faults {
+            why += " (even without a fault)";
+        }
+        why += &format!(" [{}]", predicted.switches.join(", "));
+        text += &paragraph(&format!("  {}  ", predicted.anomaly), &why);
+    }
+    text
+}
+
+/// Lists the switches to which `profile` gives another value than `safe`.
+fn differences(profile: &Profile, safe: &Profile) -> String {
+    let mut changed = Vec::new();
+    for (name, value) in &profile.settings {
+        if safe.settings.get(name) != Some(value) {
+            changed.push(format!("{name}={value}"));
         }
     }
-    let set =
-        profiles.iter().map(|(value, profiles)| match profiles.len() == store.profiles.len() {
-            true => format!("{value} in all"),
-            false => format!("{value}: {}", profiles.join(", ")),
-        });
-    text.push_str(&paragraph("Profiles  ", &set.collect::<Vec<_>>().join("; ")));
-    text.push_str(&allowed_anomalies(switch));
+    paragraph(&format!("Differs from {} in:  ", safe.name), &changed.join(", "))
+}
+
+fn explain_switch(switch: &Switch, store: &StoreMetadata) -> String {
+    let name = &switch.name;
+    let mut text = paragraph(&format!("switch {name}: "), &switch.meaning);
+    text += &paragraph("Values    ", &switch.values);
+    text += &paragraph("Profiles  ", &values_in_profiles(switch, store));
+    text += &allowed_anomalies(switch);
     text + &format!("\n  target: {{ store: {{ set: {{ {name}: ... }} }} }}\n")
+}
+
+/// Says which profiles give a switch which value.
+fn values_in_profiles(switch: &Switch, store: &StoreMetadata) -> String {
+    let mut profiles_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for profile in &store.profiles {
+        if let Some(value) = profile.settings.get(&switch.name) {
+            profiles_by_value.entry(value).or_default().push(&profile.name);
+        }
+    }
+
+    let mut clauses = Vec::new();
+    for (value, profiles) in profiles_by_value {
+        if profiles.len() == store.profiles.len() {
+            clauses.push(format!("{value} in all"));
+        } else {
+            clauses.push(format!("{value}: {}", profiles.join(", ")));
+        }
+    }
+    clauses.join("; ")
 }
 
 /// Lists the anomalies that the profile raft allows if only this switch is changed. Skips numeric
@@ -248,27 +316,29 @@ fn switch(switch: &Switch, store: &StoreMetadata) -> String {
 fn allowed_anomalies(switch: &Switch) -> String {
     let is_word =
         |value: &&str| value.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '-');
+
     let mut text = String::new();
     for value in switch.values.split(", ").filter(is_word) {
         let set = format!("{}={value}", switch.name);
         // Some values are invalid with the other settings of raft.
         for predicted in catalog::predicted("raft", &set).unwrap_or_default() {
             let why = format!("{}: {}", predicted.anomaly, predicted.why);
-            text.push_str(&paragraph(&format!("  {set}  "), &why));
+            text += &paragraph(&format!("  {set}  "), &why);
         }
     }
-    match text.is_empty() {
-        true => text,
-        false => format!("\nWith profile raft, each of these changes allows an anomaly:\n{text}"),
+
+    if text.is_empty() {
+        return text;
     }
+    format!("\nWith profile raft, each of these changes allows an anomaly:\n{text}")
 }
 
-fn bug(bug: &Bug) -> String {
+fn explain_bug(bug: &Bug) -> String {
     let Bug { name, meaning, anomaly, place } = bug;
     let mut text = paragraph(&format!("seeded bug {name}: "), meaning);
     text.push('\n');
-    text.push_str(&paragraph("Causes    ", anomaly));
-    text.push_str(&paragraph("Code      ", &format!("node/src/{place}")));
+    text += &paragraph("Causes    ", anomaly);
+    text += &paragraph("Code      ", &format!("node/src/{place}"));
     text + &format!(
         "\n  target: {{ store: {{ bug: {name} }} }}\n\nWhich test catches it: docs/seeded-bugs.md\n"
     )
@@ -277,44 +347,82 @@ fn bug(bug: &Bug) -> String {
 /// Returns the names of an anomaly: the one in suites, and those in reports (`2 own writes not
 /// seen`).
 fn names(kind: AnomalyKind) -> BTreeSet<String> {
+    // The first two characters are the number and a blank.
     let counted = |number| terms::plain(&wording::anomalies(number, kind)[2..]);
     BTreeSet::from([kind.name().to_string(), counted(1), counted(2)])
 }
 
-fn anomaly(kind: AnomalyKind, store: &StoreMetadata) -> String {
+fn explain_anomaly(kind: AnomalyKind, store: &StoreMetadata) -> String {
     let mut text = paragraph(&format!("anomaly {kind}: "), kind.meaning());
-    text.push_str(&format!("\n{}\n", kind.explain()));
-    let shows =
+    text += &format!("\n{}\n", kind.explain());
+
+    let may_show =
         |profile: &&Profile| profile.may_show.iter().any(|entry| entry.anomaly == kind.name());
-    let profiles = store.profiles.iter().filter(shows).map(|profile| profile.name.as_str());
+    let profiles = store.profiles.iter().filter(may_show).map(|profile| profile.name.as_str());
+    text += &names_after("Predicted for the profiles  ", profiles);
+
     let bugs = store.bugs.iter().filter(|bug| bug.anomaly == kind.name());
-    for (first, names) in [
-        ("Predicted for the profiles  ", profiles.collect::<Vec<_>>()),
-        ("Caused by the seeded bugs   ", bugs.map(|bug| bug.name.as_str()).collect()),
-    ] {
-        if !names.is_empty() {
-            text.push('\n');
-            text.push_str(&paragraph(first, &names.join(", ")));
-        }
+    text + &names_after("Caused by the seeded bugs   ", bugs.map(|bug| bug.name.as_str()))
+}
+
+/// Returns an empty line and the names after `label`, or nothing if there are no names.
+fn names_after<'a>(label: &str, names: impl Iterator<Item = &'a str>) -> String {
+    let names: Vec<&str> = names.collect();
+    if names.is_empty() {
+        return String::new();
     }
-    text
+    format!("\n{}", paragraph(label, &names.join(", ")))
 }
 
-/// Wraps `text` after the label `first`.
-fn paragraph(first: &str, text: &str) -> String {
-    text::wrapped(first, text).into_iter().map(|line| line + "\n").collect()
+/// Returns the name of a level without the `=BOUND` that some levels take.
+fn without_bound(level: &str) -> &str {
+    level.split('=').next().unwrap_or_default()
 }
 
+fn explain_level(level: &str, meaning: &str) -> String {
+    let [weaker, stronger] = Level::relatives(without_bound(level)).map(|names| match *names {
+        [] => "no other level".to_string(),
+        _ => names.join(", "),
+    });
+
+    let mut text = paragraph(&format!("level of consistency {level}: "), meaning);
+    text.push('\n');
+    text += &paragraph("  It implies: ", &weaker);
+    text += &paragraph("  It is implied by: ", &stronger);
+    text + &format!("\n  splitbrain check history.edn --consistency {level}\n")
+}
+
+fn explain_gate(metric: Metric) -> String {
+    let example = metric.example();
+    let details = manual::section(metric.name()).unwrap_or_default();
+    paragraph(&format!("gate {metric}: "), metric.meaning())
+        + &format!("\n  gates: {{ {metric}: \"{example}\" }}\n\n{details}\n")
+}
+
+fn explain_exit_code(code: ExitCode) -> String {
+    paragraph(&format!("exit code {}: ", code as u8), code.meaning())
+}
+
+/// Wraps `text` after `label`.
+fn paragraph(label: &str, text: &str) -> String {
+    text::wrapped(label, text).into_iter().map(|line| line + "\n").collect()
+}
+
+/// Returns the error for a name without a topic. It suggests the most similar name, if one is close.
 fn unknown(name: &str, topics: &[Topic<'_>]) -> Failure {
-    let near = topics.iter().map(|topic| (strsim::jaro_winkler(&topic.name, name), topic));
-    let near = near.filter(|(similarity, _)| *similarity > 0.9).max_by(|a, b| a.0.total_cmp(&b.0));
-    let help = match near {
+    let most_similar = topics
+        .iter()
+        .map(|topic| (strsim::jaro_winkler(&topic.name, name), topic))
+        .filter(|(similarity, _)| *similarity > 0.9)
+        .max_by(|(left, _), (right, _)| left.total_cmp(right));
+
+    let help = match most_similar {
         Some((_, known)) => format!("a similar name exists: {}", known.name),
         None => {
             "`splitbrain list` prints the names; docs/glossary.md has the other words".to_string()
         }
     };
-    Failure::usage(format!("unknown name \"{name}\"\n  = help: {help}"))
+    Failure::usage(Diagnostic::new(format!("unknown name \"{name}\""), help))
 }
 
 #[cfg(test)]
@@ -323,7 +431,7 @@ mod tests {
 
     #[test]
     fn a_workload_is_explained_with_its_operations_and_checkers() {
-        insta::assert_snapshot!(workload("set", "adds of unique elements"), @"
+        insta::assert_snapshot!(explain_workload("set", "adds of unique elements"), @"
         workload set: adds of unique elements
 
         Default     set
@@ -335,7 +443,7 @@ mod tests {
         Parameters: docs/suite-reference.md
         ");
         for (name, summary) in WORKLOADS {
-            assert!(workload(name, summary).contains("Checkers"), "{name} has defaults");
+            assert!(explain_workload(name, summary).contains("Checkers"), "{name} has defaults");
         }
     }
 

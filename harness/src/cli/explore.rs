@@ -113,14 +113,16 @@ fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.jobs.unwrap_or_else(Parallelism::workers_max), &|pool| {
         let (subject, seed) = args.subject.load(args.seed, &store::kinds()?)?;
+        let jobs = if subject.allows_parallel_runs() { args.jobs } else { args.jobs.or(Some(1)) };
         let search = Search {
             args,
             pool,
             seed,
-            jobs: args.jobs.or((!subject.allows_parallel_runs()).then_some(1)),
+            jobs,
             // The link `latest` may point elsewhere before the search ends.
             resume: args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone())),
         };
+
         if args.crash_points {
             search.sweep_crash_points(&subject)
         } else if args.stall_points {
@@ -155,16 +157,13 @@ impl Search<'_> {
             budget: args.budget.duration(),
             first: args.first,
         };
-        let output = &args.output;
-        let progress = |step: &ExploreStep<'_>| {
-            output.note(&text::explore_step(step, &style::file(output.style)))
-        };
+        let progress = |step: &ExploreStep<'_>| self.print_step(step);
         let (explorer, log) =
             Explorer::new(subject, options, self.seed, self.resume.as_deref(), &progress)?;
 
-        let batch = self.batch("explore", &explorer.targets(), &log)?;
+        let batch = self.start_batch("explore", &explorer.targets(), &log)?;
         let (report, code) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
-        output.publish(&batch.directory.report(), &|style| text::explore(&report, style))?;
+        args.output.publish(&batch.directory.report(), &|style| text::explore(&report, style))?;
 
         // The finding stands, however shrinking ends.
         if let Some(worst) = report.findings.first()
@@ -176,6 +175,7 @@ impl Search<'_> {
         Ok(code)
     }
 
+    /// Spends the rest of the budget on shrinking a finding. `code` is the exit code of the search.
     fn shrink(&self, finding: &Finding, batch: &Batch<'_>, code: ExitCode) -> Result<(), Failure> {
         let used = u32::try_from(batch.began.elapsed().as_millis()).unwrap_or(u32::MAX);
         let budget = self.args.budget.minus(Time::from_millis(used)).min(SHRINK_MAX);
@@ -208,11 +208,11 @@ impl Search<'_> {
         let log = Log::open(sweep.header(self.seed), self.resume.as_deref())?;
 
         let output = &args.output;
-        let batch = self.batch("crash-points", std::slice::from_ref(sweep.base()), &log)?;
-        let report =
-            sweep.run(Campaign::new(&batch, log, self.parallelism())?, &|trial, left| {
-                output.note(&text::sweep_step(trial, left, &style::file(output.style)));
-            })?;
+        let batch = self.start_batch("crash-points", std::slice::from_ref(sweep.base()), &log)?;
+        let campaign = Campaign::new(&batch, log, self.parallelism())?;
+        let report = sweep.run(campaign, &|trial, left| {
+            output.note(&text::sweep_step(trial, left, &style::file(output.style)));
+        })?;
         output.publish(&batch.directory.report(), &|style| text::sweep(&report, style))?;
         Ok(report.exit)
     }
@@ -226,20 +226,30 @@ impl Search<'_> {
             budget: args.budget.duration(),
             until_failure: args.first,
         };
-        let output = &args.output;
-        let progress = |step: &ExploreStep<'_>| {
-            output.note(&text::explore_step(step, &style::file(output.style)))
-        };
+        let progress = |step: &ExploreStep<'_>| self.print_step(step);
         let sweep = StallSweep::new(subject, scope, &progress)?;
         let log = Log::open(sweep.header(self.seed), self.resume.as_deref())?;
 
-        let batch = self.batch("stall-points", std::slice::from_ref(sweep.example()), &log)?;
+        let batch =
+            self.start_batch("stall-points", std::slice::from_ref(sweep.example()), &log)?;
         let report = sweep.run(Campaign::new(&batch, log, self.parallelism())?)?;
-        output.publish(&batch.directory.report(), &|style| text::stall_sweep(&report, style))?;
+        args.output
+            .publish(&batch.directory.report(), &|style| text::stall_sweep(&report, style))?;
         Ok(report.exit.0)
     }
 
-    fn batch(&self, name: &str, plans: &[PlannedRun], log: &Log) -> Result<Batch<'_>, Failure> {
+    fn print_step(&self, step: &ExploreStep<'_>) {
+        let output = &self.args.output;
+        output.note(&text::explore_step(step, &style::file(output.style)));
+    }
+
+    /// Opens the targets of `plans`, and starts the batch of the search with the seed of its log.
+    fn start_batch(
+        &self,
+        name: &str,
+        plans: &[PlannedRun],
+        log: &Log,
+    ) -> Result<Batch<'_>, Failure> {
         let targets = Targets::open(plans, self.jobs.unwrap_or(self.pool.size()))?;
         let seed = Seed(log.header.seed);
         let batch = self.args.output.batch(

@@ -2,8 +2,8 @@
 //! wrong outside the runs: a report cannot be written, the cleanup fails, or a thread panics.
 
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{RunResult, SuiteRecord};
 
@@ -14,12 +14,12 @@ static RESULTS: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Notes the directory of the command's summary.
 pub(super) fn track(directory: &Path) {
-    *RESULTS.lock().expect("no holder of this lock panics") = Some(directory.to_path_buf());
+    *RESULTS.lock() = Some(directory.to_path_buf());
 }
 
 /// Returns the code to exit with, after writing it to the summary and the screen if they have another.
 pub(super) fn reconcile(code: ExitCode) -> ExitCode {
-    let tracked = RESULTS.lock().expect("no holder of this lock panics").take();
+    let tracked = RESULTS.lock().take();
     let Some(directory) = tracked.as_deref().map(SuiteDirectory::at) else { return code };
     let Ok(mut summary) = directory.read_summary() else { return code };
 

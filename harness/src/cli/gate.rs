@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge;
 use splitbrain_reports::measure::regression;
 use splitbrain_reports::record::SuiteRecord;
@@ -30,24 +31,28 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> CommandResult {
     let read = |path: &Path| summary::open(path).map(|(_, summary)| summary);
     let now = read(&args.run)?;
-    let baseline = distinct_baseline(&args.run, &args.baseline);
-    if baseline.is_empty() {
-        return Err(Failure::usage(format!(
-            "the baseline has only the run itself, {}\n  = help: add earlier runs of the same suite",
-            args.run.display()
+
+    let baseline_paths = distinct_baseline(&args.run, &args.baseline);
+    if baseline_paths.is_empty() {
+        return Err(Failure::usage(Diagnostic::new(
+            format!("the baseline has only the run itself, {}", args.run.display()),
+            "add earlier runs of the same suite",
         )));
     }
-    let baseline: Vec<SuiteRecord> = baseline.into_iter().map(read).collect::<Result<_, _>>()?;
+    let baseline: Vec<SuiteRecord> =
+        baseline_paths.into_iter().map(read).collect::<Result<_, _>>()?;
+
     let comparison = regression::compare(&now, &baseline, f64::from(args.least) / 100.0);
     let (code, reason) = judge::against_baseline(&now, &comparison);
-    let gated = RegressionReport {
+
+    let report = RegressionReport {
         now: &now,
         baseline: &baseline,
         comparison: &comparison,
         exit_code: code as u8,
         exit_reason: reason,
     };
-    print(&text::gated(&gated, &style::stdout(args.style)));
+    print(&text::gated(&report, &style::stdout(args.style)));
     Ok(code)
 }
 

@@ -1,15 +1,16 @@
 //! `splitbrain init`: asks how to start and call a store, probes it, and writes a first suite.
 
 use std::io::{BufRead, IsTerminal, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use serde_json::{Value as Json, json};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 
 use super::{CommandResult, Failure, eprint, number, print, with_pool};
 use crate::results::directory;
-use crate::run::probe::store::{first_suite, probe};
+use crate::run::probe::store::{Pointers, first_suite, probe};
 use crate::store;
 use crate::testbed::compose::project::Project;
 
@@ -54,15 +55,34 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
-    let example =
-        "./kv --id {node} --http {client} --raft {peer} --peers {others.node}={others.dial}";
+    let given_target = target_from_options(args)?;
+    if args.file.symlink_metadata().is_ok() && !args.force {
+        let file = args.file.display();
+        return Err(Failure::usage(format!("{file} exists; --force replaces it")));
+    }
+
+    with_pool(1, &|pool| {
+        // The probe adds what it learns about the store to the target.
+        let mut target = given_target.clone();
+        let pointers = probe(pool, &mut target)?;
+
+        directory::write(&args.file, first_suite(&target))?;
+        print(&describe_probe(&target, &pointers, &args.file));
+        Ok(ExitCode::Pass)
+    })
+}
+
+/// Returns the `target` of a suite as the options describe it. Asks the user for what they leave out.
+fn target_from_options(args: &Args) -> Result<Json, Failure> {
     let mut target = match &args.compose {
         Some(file) => compose_target(file, args)?,
         None => {
+            let example = "./kv --id {node} --http {client} --raft {peer} --peers {others.node}={others.dial}";
             let run = or_prompt(&args.run, "Command that starts a node", example)?;
             json!({ "nodes": args.nodes, "run": run })
         }
     };
+
     if target.get("like").is_none() {
         let read = or_prompt(&args.read, "Request that reads a key", "GET /keys/{key}")?;
         let example = r#"PUT /keys/{key} {"value":"{value}"}"#;
@@ -72,64 +92,85 @@ pub(super) fn main(args: &Args) -> CommandResult {
     if let Some(status) = &args.status {
         target["status"] = parse_request(status)?;
     }
-    let file = args.file.display();
-    if args.file.symlink_metadata().is_ok() && !args.force {
-        return Err(Failure::usage(format!("{file} exists; --force replaces it")));
-    }
-    with_pool(1, &|pool| {
-        let mut target = target.clone();
-        let pointers = probe(pool, &mut target)?;
-        directory::write(&args.file, first_suite(&target))?;
-        let lines = pointers.iter().map(|(key, pointer)| match pointer {
+    Ok(target)
+}
+
+/// Says what the probe has tested and found, and how to run the suite in `file`.
+fn describe_probe(target: &Json, pointers: &Pointers, file: &Path) -> String {
+    let tested = match target["like"].as_str() {
+        Some(like) => format!("became ready as `{like}`"),
+        None => "a value that was written could be read".to_string(),
+    };
+    let mut text = format!("ok: {} nodes were started, and {tested}\n", target["nodes"]);
+
+    for (key, pointer) in pointers {
+        text += &match pointer {
             Some(pointer) => format!("  {key:9}  at {pointer:?} in the answer\n"),
             None => format!("  {key:9}  not found; see docs/targets.md\n"),
-        });
-        let many = "  leaders    many, because every node says that it leads; the suite expects \
-                    `consistency: eventual`\n";
-        let lines = lines.chain((target["leaders"] == "many").then(|| many.to_string()));
-        let tested = match target["like"].as_str() {
-            Some(like) => format!("became ready as `{like}`"),
-            None => "a value that was written could be read".to_string(),
         };
-        print(&format!(
-            "ok: {} nodes were started, and {tested}\n{}wrote {file}\nnext: splitbrain run {file}\n",
-            target["nodes"],
-            lines.collect::<String>()
-        ));
-        Ok(ExitCode::Pass)
-    })
+    }
+    if target["leaders"] == "many" {
+        text += "  leaders    many, because every node says that it leads; the suite expects \
+                 `consistency: eventual`\n";
+    }
+
+    let file = file.display();
+    text + &format!("wrote {file}\nnext: splitbrain run {file}\n")
 }
 
 /// Returns the start of a target for a Compose file. What the options leave open is taken from the file.
 fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
-    let all = project.services();
-    let sharing = |one: &String| -> Vec<String> {
-        all.iter().filter(|other| project.are_alike(one, other)).cloned().collect()
+    let nodes = if args.services.is_empty() {
+        most_alike_services(&project)
+    } else {
+        args.services.clone()
     };
-    let nodes = match args.services.is_empty() {
-        true => all.iter().rev().map(sharing).max_by_key(Vec::len).unwrap_or_default(),
-        false => args.services.clone(),
+    let Some(first) = nodes.first() else {
+        return Err(Failure::usage(format!("{file} has no service")));
     };
-    let first = nodes.first().ok_or_else(|| Failure::usage(format!("{file} has no service")))?;
-    let port = args.client_port.or(project.ports(first).first().copied()).ok_or_else(|| {
-        Failure::usage(format!(
-            "{file} publishes no port of `{first}`\n  = help: add --client-port"
-        ))
-    })?;
+    let Some(port) = args.client_port.or(project.ports(first).first().copied()) else {
+        let message = format!("{file} publishes no port of `{first}`");
+        return Err(Failure::usage(Diagnostic::new(message, "add --client-port")));
+    };
+
     // A suite finds the file relative to its own directory.
     let is_here = args.file.parent().is_none_or(|parent| parent.as_os_str().is_empty());
     let path =
         if is_here { file.into() } else { std::path::absolute(file).context("no such path")? };
     let mut target =
         json!({ "compose": path, "services": nodes, "nodes": nodes.len(), "client-port": port });
-    let image = project.image(first).rsplit('/').next().unwrap_or_default();
-    let is_image = |name: &String| image.split([':', '@', '-']).next() == Some(name);
-    let known = store::kinds()?.iter().map(|kind| kind.name()).find(is_image);
-    if let Some(like) = args.like.clone().or(known.filter(|_| args.read.is_none())) {
-        target["like"] = like.into();
+
+    let known = target_named_like(project.image(first))?;
+    if let Some(like) = &args.like {
+        target["like"] = json!(like);
+    } else if let Some(known) = known
+        && args.read.is_none()
+    {
+        target["like"] = json!(known);
     }
     Ok(target)
+}
+
+/// Returns the largest group of services that are alike; of several as large, the first.
+fn most_alike_services(project: &Project) -> Vec<String> {
+    let services = project.services();
+    let mut largest = Vec::new();
+    for service in &services {
+        let alike: Vec<String> =
+            services.iter().filter(|other| project.are_alike(service, other)).cloned().collect();
+        if alike.len() > largest.len() {
+            largest = alike;
+        }
+    }
+    largest
+}
+
+/// Returns the known target after which an image is named: `NAME` in `registry/NAME-variant:tag`.
+fn target_named_like(image: &str) -> Result<Option<String>, Failure> {
+    let without_registry = image.rsplit('/').next().unwrap_or_default();
+    let image_name = without_registry.split([':', '@', '-']).next().unwrap_or_default();
+    Ok(store::kinds()?.iter().map(|kind| kind.name()).find(|name| name == image_name))
 }
 
 /// Returns the value of an option, or asks the user for it.
@@ -138,12 +179,15 @@ fn or_prompt(option: &Option<String>, question: &str, example: &str) -> Result<S
         return Ok(value.clone());
     }
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(
-            "expected --run or --compose, --read and --write\n  = help: splitbrain init --help",
-        ));
+        return Err(Failure::usage(Diagnostic::new(
+            "expected --run or --compose, --read and --write",
+            "splitbrain init --help",
+        )));
     }
+
     eprint(&format!("{question}, such as\n  {example}"));
     std::io::stderr().write_all(b"> ").ok();
+
     let mut line = String::new();
     std::io::stdin().lock().read_line(&mut line).context("cannot read the answer")?;
     match line.trim() {
@@ -155,11 +199,15 @@ fn or_prompt(option: &Option<String>, question: &str, example: &str) -> Result<S
 /// Parses `METHOD PATH [BODY]` into a request of a store description.
 fn parse_request(line: &str) -> Result<Json, Failure> {
     let mut fields = line.trim().splitn(3, ' ');
-    let (method, path) = (fields.next().unwrap_or_default(), fields.next());
-    let path = path.filter(|_| ["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method));
-    let path = path.ok_or_else(|| {
-        Failure::usage(format!("expected a request such as `GET /keys/{{key}}`, got `{line}`"))
-    })?;
+    let method = fields.next().unwrap_or_default();
+    let path = match fields.next() {
+        Some(path) if ["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method) => path,
+        _ => {
+            let problem = format!("expected a request such as `GET /keys/{{key}}`, got `{line}`");
+            return Err(Failure::usage(problem));
+        }
+    };
+
     let mut request = json!({ method: path });
     if let Some(body) = fields.next() {
         request["body"] = serde_json::from_str(body).unwrap_or_else(|_| json!(body));

@@ -1,6 +1,7 @@
 //! `splitbrain list`: prints the names that suites and reports use, each with a short description.
 
 use clap::ValueEnum as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::Metric;
 use splitbrain_reports::text;
@@ -9,6 +10,7 @@ use splitbrain_workloads::verdict::AnomalyKind;
 use splitbrain_workloads::workload::WORKLOADS;
 
 use super::{CommandResult, Failure, print};
+use crate::config::embedded;
 use crate::faults::KINDS;
 use crate::store::description::Description;
 use crate::store::loading::catalog;
@@ -18,9 +20,11 @@ use crate::suite;
 pub(super) struct Args {
     /// Category to list; by default all
     category: Option<Category>,
+    /// After `suites`: list all suites of this store
+    store: Option<String>,
 }
 
-#[derive(Clone, Copy, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 enum Category {
     Suites,
     Faults,
@@ -35,77 +39,183 @@ enum Category {
     ExitCodes,
 }
 
-pub(super) fn main(args: &Args) -> CommandResult {
-    let mut sections = Vec::new();
-    let categories =
-        args.category.as_ref().map_or(Category::value_variants(), std::slice::from_ref);
-    for category in categories {
-        let (title, rows) = rows(*category)?;
-        let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-        let lines = rows
-            .iter()
-            .flat_map(|(name, meaning)| text::wrapped(&format!("  {name:width$}  "), meaning));
-        sections.push(format!("{title}\n{}\n", lines.collect::<Vec<_>>().join("\n")));
+const SUITES_TITLE: &str = "suites: `splitbrain run NAME`";
+
+/// A name and its description.
+pub(super) struct Row {
+    pub(super) name: String,
+    pub(super) meaning: String,
+}
+
+impl Row {
+    fn new(name: impl ToString, meaning: impl ToString) -> Row {
+        Row { name: name.to_string(), meaning: meaning.to_string() }
     }
-    sections.push("`splitbrain explain NAME` explains each name\n".to_string());
-    print(&text::fitted(&sections.join("\n")));
+}
+
+/// The rows of one category.
+struct Section {
+    title: &'static str,
+    rows: Vec<Row>,
+    overflow: Overflow,
+}
+
+/// What happens to a description that is too long for its line.
+#[derive(Clone, Copy)]
+enum Overflow {
+    Wrap,
+    Cut,
+}
+
+impl Section {
+    fn new(title: &'static str, rows: impl IntoIterator<Item = Row>) -> Section {
+        Section { title, rows: rows.into_iter().collect(), overflow: Overflow::Wrap }
+    }
+
+    /// Renders the title, and the rows in two columns.
+    fn render(&self) -> String {
+        let width = self.rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
+        let mut lines = Vec::new();
+        for Row { name, meaning } in &self.rows {
+            let label = format!("  {name:width$}  ");
+            lines.extend(match self.overflow {
+                Overflow::Wrap => text::wrapped(&label, meaning),
+                Overflow::Cut => cut_to_one_line(&label, meaning),
+            });
+        }
+        format!("{}\n{}\n", self.title, lines.join("\n"))
+    }
+}
+
+/// Like [`text::wrapped`], but replaces the words that need a second line by `...`.
+fn cut_to_one_line(label: &str, meaning: &str) -> Vec<String> {
+    let mut lines = text::wrapped(label, meaning);
+    let mut kept = meaning;
+    while lines.len() > 1
+        && let Some((without_last_word, _)) = kept.rsplit_once(' ')
+    {
+        kept = without_last_word.trim_end_matches([',', ':', ';']);
+        lines = text::wrapped(label, &format!("{kept}..."));
+    }
+    lines
+}
+
+pub(super) fn main(args: &Args) -> CommandResult {
+    print(&render(args)?);
     Ok(ExitCode::Pass)
 }
 
-type Rows = Vec<(String, String)>;
+/// Returns the sections that the arguments ask for, followed by the commands that tell more.
+fn render(args: &Args) -> Result<String, Failure> {
+    let mut paragraphs = Vec::new();
+    let mut hints = "`splitbrain explain NAME` explains each name\n".to_string();
 
-fn rows(category: Category) -> Result<(&'static str, Rows), Failure> {
-    let row = |name: &str, meaning: &str| (name.to_string(), meaning.to_string());
+    if let Some(store) = &args.store {
+        if args.category != Some(Category::Suites) {
+            return Err(Failure::usage(Diagnostic::new(
+                format!("only the category `suites` takes a store, got \"{store}\""),
+                "leave it out, or use `splitbrain list suites STORE`",
+            )));
+        }
+        paragraphs.push(suites_of_store(store)?.render());
+    } else {
+        let categories = match &args.category {
+            Some(category) => std::slice::from_ref(category),
+            None => Category::value_variants(),
+        };
+        for category in categories {
+            paragraphs.push(section(*category)?.render());
+        }
+        if categories.contains(&Category::Suites) {
+            hints += "`splitbrain list suites STORE` shows a store's further suites\n";
+        }
+    }
+
+    paragraphs.push(hints);
+    Ok(text::fitted(&paragraphs.join("\n")))
+}
+
+fn section(category: Category) -> Result<Section, Failure> {
     Ok(match category {
-        Category::Suites => {
-            let rows = suite::shipped().map(|(file, text)| {
-                let introduction = introduction(text);
-                let first = introduction.split(". ").next().unwrap_or_default();
-                row(file.trim_end_matches(".yaml"), first.trim_end_matches('.'))
-            });
-            ("suites: `splitbrain run NAME`", rows.collect())
+        Category::Suites => main_suites(),
+        Category::Faults => {
+            Section::new("faults", KINDS.iter().map(|kind| Row::new(kind.name, kind.summary)))
         }
-        Category::Faults => ("faults", KINDS.iter().map(|k| row(k.name, k.summary)).collect()),
-        Category::Workloads => ("workloads", WORKLOADS.iter().map(|(n, m)| row(n, m)).collect()),
-        Category::Targets => ("targets", targets()?),
-        Category::Profiles => ("profiles of the target store", profiles()?),
-        Category::Switches => {
-            let switches = catalog::describe()?.switches.into_iter();
-            (
-                "switches of the target store",
-                switches.map(|entry| (entry.name, entry.meaning)).collect(),
-            )
+        Category::Workloads => {
+            Section::new("workloads", WORKLOADS.map(|(name, summary)| Row::new(name, summary)))
         }
-        Category::Bugs => {
-            let bugs = catalog::describe()?.bugs.into_iter();
-            let row = |entry: catalog::Bug| {
-                (entry.name, format!("{} ({})", entry.meaning, entry.anomaly))
-            };
-            (
-                "bugs: seeded bugs of the target store, and the anomaly that each causes",
-                bugs.map(row).collect(),
-            )
-        }
-        Category::Anomalies => (
+        Category::Targets => Section::new("targets", target_rows()?),
+        Category::Profiles => Section::new(
+            "profiles of the target store",
+            catalog::describe()?.profiles.iter().map(profile_row),
+        ),
+        Category::Switches => Section::new(
+            "switches of the target store",
+            catalog::describe()?.switches.iter().map(switch_row),
+        ),
+        Category::Bugs => Section::new(
+            "bugs: seeded bugs of the target store, and the anomaly that each causes",
+            catalog::describe()?.bugs.iter().map(bug_row),
+        ),
+        Category::Anomalies => Section::new(
             "anomalies",
-            AnomalyKind::ALL.iter().map(|kind| row(kind.name(), kind.meaning())).collect(),
+            AnomalyKind::ALL.iter().map(|kind| Row::new(kind.name(), kind.meaning())),
         ),
-        Category::Levels => (
+        Category::Levels => Section::new(
             "levels of consistency: one stands before those that it implies",
-            Level::all().map(|(name, meaning)| row(&name, meaning)).collect(),
+            Level::all().map(|(name, meaning)| Row::new(name, meaning)),
         ),
-        Category::Gates => (
+        Category::Gates => Section::new(
             "gates",
-            Metric::ALL.iter().map(|metric| row(metric.name(), metric.meaning())).collect(),
+            Metric::ALL.iter().map(|metric| Row::new(metric.name(), metric.meaning())),
         ),
-        Category::ExitCodes => (
+        Category::ExitCodes => Section::new(
             "exit codes",
-            ExitCode::ALL
-                .iter()
-                .map(|code| (format!("{:3}", *code as u8), code.meaning().to_string()))
-                .collect(),
+            ExitCode::ALL.iter().map(|code| Row::new(format!("{:3}", *code as u8), code.meaning())),
         ),
     })
+}
+
+/// Returns the short list of suites, which fits one screen: those of the built-in store, and for each
+/// other store the suite that has its name.
+fn main_suites() -> Section {
+    let stores = stores_with_suites();
+    let mut rows = Vec::new();
+    for (file, text) in suite::shipped() {
+        let row = suite_row(file, text);
+        let is_of_built_in_store = embedded::suites().all(|(other, _)| other != file);
+        if is_of_built_in_store || stores.contains(&row.name.as_str()) {
+            rows.push(row);
+        }
+    }
+    Section { title: SUITES_TITLE, rows, overflow: Overflow::Cut }
+}
+
+/// Returns all suites in the directory of a store.
+fn suites_of_store(store: &str) -> Result<Section, Failure> {
+    let stores = stores_with_suites();
+    if !stores.contains(&store) {
+        return Err(Failure::usage(Diagnostic::new(
+            format!("unknown store \"{store}\""),
+            format!("expected one of {}", stores.join(", ")),
+        )));
+    }
+
+    let suites = embedded::suites_beside(store);
+    Ok(Section::new(SUITES_TITLE, suites.into_iter().map(|(file, text)| suite_row(file, text))))
+}
+
+/// Returns the directories of `workloads/stores/` that have a suite of their own name.
+fn stores_with_suites() -> Vec<&'static str> {
+    let stores = embedded::descriptions().map(|(store, _)| store);
+    stores.filter(|store| !embedded::suites_beside(store).is_empty()).collect()
+}
+
+/// Describes a suite by the first sentence of its introduction.
+fn suite_row(file: &str, text: &str) -> Row {
+    let introduction = introduction(text);
+    let first_sentence = introduction.split(". ").next().unwrap_or_default();
+    Row::new(file.trim_end_matches(".yaml"), first_sentence.trim_end_matches('.'))
 }
 
 /// Returns the comment at the top of a suite.
@@ -115,17 +225,19 @@ pub(super) fn introduction(suite: &str) -> String {
 }
 
 /// Returns a row for each target, followed by an indented row for each of its settings.
-fn targets() -> Result<Rows, Failure> {
+fn target_rows() -> Result<Vec<Row>, Failure> {
     let mut rows = Vec::new();
     for kind in catalog::kinds()?.iter() {
-        rows.push((kind.name(), kind.general.about.clone().unwrap_or_default()));
-        rows.extend(settings(kind).into_iter().map(|(name, text)| (format!("  {name}"), text)));
+        rows.push(Row::new(kind.name(), kind.general.about.as_deref().unwrap_or_default()));
+        for setting in setting_rows(kind) {
+            rows.push(Row::new(format!("  {}", setting.name), setting.meaning));
+        }
     }
     Ok(rows)
 }
 
 /// Returns the name and the description of each setting of a target.
-pub(super) fn settings(kind: &Description) -> Rows {
+pub(super) fn setting_rows(kind: &Description) -> Vec<Row> {
     let mut rows = Vec::new();
     for (name, setting) in &kind.general.set {
         let values = match name.as_str() {
@@ -134,27 +246,102 @@ pub(super) fn settings(kind: &Description) -> Rows {
             _ => setting.values.join(", "),
         };
         let default = if setting.default.is_empty() { "none" } else { &setting.default };
-        rows.push((name.clone(), format!("{}: {values} (default {default})", setting.about)));
+        rows.push(Row::new(name, format!("{}: {values} (default {default})", setting.about)));
     }
+
     if kind.general.switches.is_some() {
         let text = "change single switches of the profile: any of `splitbrain list switches`";
-        rows.push(("set".to_string(), text.to_string()));
+        rows.push(Row::new("set", text));
     }
     rows
 }
 
-/// Returns a row for each profile of the built-in store, with the anomalies that it allows.
-fn profiles() -> Result<Rows, Failure> {
-    let row = |profile: catalog::Profile| {
-        let mut shows: Vec<String> =
-            profile.may_show.into_iter().map(|entry| entry.anomaly).collect();
-        shows.sort();
-        shows.dedup();
-        let shows = match &shows[..] {
-            [] => "no anomaly is predicted".to_string(),
-            _ => format!("can show {}", shows.join(", ")),
-        };
-        (profile.name, format!("{}; {shows}", profile.meaning))
+/// Describes a profile of the built-in store, with the anomalies that it allows.
+fn profile_row(profile: &catalog::Profile) -> Row {
+    let mut anomalies: Vec<&str> =
+        profile.may_show.iter().map(|predicted| predicted.anomaly.as_str()).collect();
+    anomalies.sort();
+    anomalies.dedup();
+
+    let prediction = if anomalies.is_empty() {
+        "no anomaly is predicted".to_string()
+    } else {
+        format!("can show {}", anomalies.join(", "))
     };
-    Ok(catalog::describe()?.profiles.into_iter().map(row).collect())
+    Row::new(&profile.name, format!("{}; {prediction}", profile.meaning))
+}
+
+fn switch_row(switch: &catalog::Switch) -> Row {
+    Row::new(&switch.name, &switch.meaning)
+}
+
+fn bug_row(bug: &catalog::Bug) -> Row {
+    Row::new(&bug.name, format!("{} ({})", bug.meaning, bug.anomaly))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the output of `list CATEGORY [STORE]` on a screen of 100 columns, or its error.
+    fn list(category: Category, store: Option<&str>) -> Result<String, String> {
+        let args = Args { category: Some(category), store: store.map(String::from) };
+        text::of_width(Some(100), || render(&args)).map_err(|failure| {
+            assert_eq!(failure.code, ExitCode::Usage);
+            failure.text
+        })
+    }
+
+    /// Returns the first column of a list.
+    fn names(list: &str) -> Vec<String> {
+        let rows = list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        rows.filter(|name| !name.is_empty()).map(String::from).collect()
+    }
+
+    #[test]
+    fn the_list_of_suites_fits_one_screen() {
+        let short = list(Category::Suites, None).unwrap();
+        assert!(short.lines().count() <= 40, "{short}");
+        assert!(short.lines().all(|line| line.chars().count() <= 100), "{short}");
+        assert!(!short.contains("\n   "), "a row has a second line in\n{short}");
+        assert!(short.lines().last().unwrap().contains("`splitbrain list suites STORE`"));
+    }
+
+    #[test]
+    fn every_shipped_suite_is_in_the_short_list_or_in_that_of_a_store_named_there() {
+        let short = names(&list(Category::Suites, None).unwrap());
+        let mut reached = short.clone();
+        for name in &short {
+            if let Ok(of_store) = list(Category::Suites, Some(name.as_str())) {
+                reached.extend(names(&of_store));
+            }
+        }
+
+        for (file, _) in suite::shipped() {
+            let name = file.trim_end_matches(".yaml");
+            assert!(reached.iter().any(|listed| listed == name), "{name} is in no list");
+        }
+    }
+
+    #[test]
+    fn a_long_description_is_cut_after_a_word() {
+        let cut = |meaning: &str| text::of_width(Some(60), || cut_to_one_line("  name  ", meaning));
+        assert_eq!(cut("short, and whole"), ["  name  short, and whole"]);
+        assert_eq!(
+            cut(&"abcdefghijklmn, ".repeat(9)),
+            ["  name  abcdefghijklmn, abcdefghijklmn, abcdefghijklmn..."]
+        );
+    }
+
+    #[test]
+    fn a_store_must_be_known_and_follow_the_category_suites() {
+        let store = stores_with_suites()[0];
+        for unknown in ["no-such-store", "release"] {
+            let error = list(Category::Suites, Some(unknown)).unwrap_err();
+            assert!(error.contains("help: expected one of") && error.contains(store), "{error}");
+        }
+
+        let error = list(Category::Faults, Some(store)).unwrap_err();
+        assert!(error.contains("help: leave it out"), "{error}");
+    }
 }

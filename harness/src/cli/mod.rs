@@ -191,15 +191,25 @@ impl Failure {
         Failure { code, text: text.into() }
     }
 
+    /// Creates a failure whose text is `problem` after `error: `.
+    fn error(code: ExitCode, problem: impl Display) -> Failure {
+        Failure::new(code, format!("error: {problem}"))
+    }
+
     fn usage(problem: impl Display) -> Failure {
-        Failure::new(ExitCode::Usage, format!("error: {problem}"))
+        Failure::error(ExitCode::Usage, problem)
+    }
+
+    /// Creates the failure for a suite or a description with mistakes.
+    fn invalid_document(error: &DocumentError) -> Failure {
+        Failure::new(ExitCode::Usage, error.render(style::stderr_color()))
     }
 }
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Failure {
         if let Some(error) = error.downcast_ref::<DocumentError>() {
-            Failure::new(ExitCode::Usage, error.render(style::stderr_color()))
+            Failure::invalid_document(error)
         } else if error.is::<UsageError>() {
             Failure::usage(error)
         } else if error.is::<Aborted>() {
@@ -226,6 +236,7 @@ fn with_pool(workers: u32, command: &dyn Fn(&Pool) -> CommandResult) -> CommandR
         Err(Failure { code: ExitCode::Interrupted, .. }) => Ok(ExitCode::Undecided),
         result => result,
     };
+
     let signals = pool.signals.clone();
     pool.shutdown()?;
     result.map(|code| signals.exit_code(code))
@@ -235,7 +246,9 @@ fn with_pool(workers: u32, command: &dyn Fn(&Pool) -> CommandResult) -> CommandR
 pub fn command() -> clap::Command {
     // clap cannot group subcommands, so their list is part of the template.
     let command = Cli::command();
-    let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
+    let header = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
+
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_string();
     for (title, names) in GROUPS {
         template += &format!("\n{header}{title}:{header:#}\n");
@@ -246,14 +259,16 @@ pub fn command() -> clap::Command {
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+
     command.help_template(template)
 }
 
 /// Parses the command line and runs the command.
 pub fn main() -> std::process::ExitCode {
     panic::install_hook();
-    let cli = match command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches))
-    {
+
+    let parsed = command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
+    let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
             // clap also returns --help and --version as errors, for stdout.
@@ -262,7 +277,15 @@ pub fn main() -> std::process::ExitCode {
             return std::process::ExitCode::from(code as u8);
         }
     };
-    let level = match cli.verbose {
+
+    start_logging(cli.verbose);
+    let code = account_for_own_errors(execute(cli));
+    std::process::ExitCode::from(final_code::reconcile(code) as u8)
+}
+
+/// Sends the log to stderr. `verbosity` is the number of `-v` options.
+fn start_logging(verbosity: u8) {
+    let level = match verbosity {
         0 => tracing::Level::WARN,
         1 => tracing::Level::INFO,
         _ => tracing::Level::DEBUG,
@@ -274,24 +297,31 @@ pub fn main() -> std::process::ExitCode {
         // If stderr is closed, the run continues without a log.
         .log_internal_errors(false)
         .init();
-    let code = match std::panic::catch_unwind(|| text::of_width(style::columns(), || dispatch(cli)))
-    {
+}
+
+/// Runs the command with the width of the screen, and prints its error if it fails.
+fn execute(cli: Cli) -> ExitCode {
+    match std::panic::catch_unwind(|| text::of_width(style::columns(), || dispatch(cli))) {
         Ok(Ok(code)) => code,
         Ok(Err(failure)) => {
             eprint(&failure.text);
             failure.code
         }
+        // The panic hook has printed the message.
         Err(_) => ExitCode::HarnessBug,
-    };
-    let code = match code {
+    }
+}
+
+/// Replaces a pass or an undecided result if any thread has panicked, or if printing has failed.
+fn account_for_own_errors(code: ExitCode) -> ExitCode {
+    match code {
         // A panic masks neither a proven violation nor an error of the environment.
         ExitCode::Pass | ExitCode::Undecided if panics::count() > 0 => ExitCode::HarnessBug,
         ExitCode::Pass | ExitCode::Undecided if STDOUT_FAILED.load(Ordering::Relaxed) => {
             ExitCode::Environment
         }
         code => code,
-    };
-    std::process::ExitCode::from(final_code::reconcile(code) as u8)
+    }
 }
 
 fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
@@ -303,7 +333,8 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Command::Validate(args) => validate::main(&args),
         Command::Plan(args) => plan::main(&args),
         Command::Schema => {
-            print(&format!("{:#}\n", crate::suite::schema::schema(&crate::store::kinds()?).0));
+            let schema = crate::suite::schema::schema(&crate::store::kinds()?);
+            print(&format!("{:#}\n", schema.0));
             Ok(ExitCode::Pass)
         }
         Command::Driver(driver::Command::Test(args)) => driver::main(&args),
@@ -331,6 +362,7 @@ fn print(text: &str) {
     const EIO: i32 = nix::errno::Errno::EIO as i32;
     let mut out = io::stdout().lock();
     let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) else { return };
+
     let is_closed = error.kind() == io::ErrorKind::BrokenPipe || error.raw_os_error() == Some(EIO);
     if !is_closed && !STDOUT_FAILED.swap(true, Ordering::Relaxed) {
         eprint(&format!("error: cannot print: {error}"));

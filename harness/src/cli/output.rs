@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context as _, anyhow};
-use splitbrain_reports::record::SuiteRecord;
+use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
+use splitbrain_reports::record::{RunRecord, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_workloads::seed::Seed;
 
@@ -41,25 +42,22 @@ impl Output {
     ) -> anyhow::Result<Batch<'a>> {
         pool.signals.make_graceful();
         let started = chrono::Local::now().to_rfc3339_opts(chrono::SecondsFormat::Secs, false);
+
         let directory = match resume {
             Some(path) => SuiteDirectory::resume(path)
                 .with_context(|| format!("cannot write to {}", path.display()))?,
             None => self.create_directory(&name)?,
         };
         super::final_code::track(directory.path());
-        // The path of the program would be meaningless on another machine.
-        let arguments: Vec<String> = std::env::args().skip(1).collect();
-        let arguments = std::iter::once("splitbrain").chain(arguments.iter().map(String::as_str));
-        let command = shlex::try_join(arguments).context("an argument has a zero byte")?;
-        let (suite_sha256, part, repeat) = (None, None, None);
+
         let origin = Origin {
             name,
-            suite_sha256,
+            suite_sha256: None,
             seed,
-            command,
+            command: command_line(std::env::args().skip(1))?,
             started,
-            part,
-            repeat,
+            part: None,
+            repeat: None,
             has_answer: false,
             given_settings: Vec::new(),
             scenarios: Vec::new(),
@@ -72,11 +70,8 @@ impl Output {
         self.clean_abandoned();
         let stamp = chrono::Local::now().format("%Y%m%d-%H%M%S").to_string();
         SuiteDirectory::create(&self.out, &stamp, name).map_err(|error| {
-            anyhow!(
-                "cannot create a directory in {}: {error}\n  = help: use --out with a directory that \
-                 you can write to",
-                self.out.display()
-            )
+            let message = format!("cannot create a directory in {}: {error}", self.out.display());
+            Diagnostic::new(message, "use --out with a directory that you can write to").into()
         })
     }
 
@@ -85,14 +80,17 @@ impl Output {
         if !self.out.is_dir() {
             return;
         }
+
         match abandoned::sweep(&self.out) {
-            Ok(cleaned) => cleaned.iter().for_each(|path| {
-                eprint(&format!(
-                    "cleaned up {}, which a killed splitbrain left behind: removed the data of its \
-                     nodes, kept histories, events and logs",
-                    path.display()
-                ));
-            }),
+            Ok(cleaned) => {
+                for path in cleaned {
+                    eprint(&format!(
+                        "cleaned up {}, which a killed splitbrain left behind: removed the data of its \
+                         nodes, kept histories, events and logs",
+                        path.display()
+                    ));
+                }
+            }
             Err(error) => eprint(&format!(
                 "cannot clean up what a killed splitbrain left behind in {}: {error}",
                 self.out.display()
@@ -136,18 +134,37 @@ impl Output {
         summary: &SuiteRecord,
         verbose: bool,
     ) -> anyhow::Result<()> {
-        let detail = |run: &_| report::detail(directory, run);
         for run in &summary.runs {
-            let has_anomaly =
-                run.judgements.iter().any(|judgement| !judgement.anomalies.is_empty());
-            let render = || text::counterexample(run, &detail(run)?, &style::file(self.style));
-            if has_anomaly && let Some(counterexample) = text::of_width(None, render) {
-                directory::write(&directory.run(&run.directory).counterexample(), counterexample)?;
-            }
+            self.write_counterexample(directory, run)?;
         }
+
+        let detail = |run: &_| report::detail(directory, run);
         self.write(&directory.report(), &|style| text::suite(summary, &detail, style))?;
+
         let render = if verbose { text::suite } else { text::brief };
         print(&render(summary, &detail, &style::stdout(self.style)));
         Ok(())
     }
+
+    /// Writes the counterexample into the directory of a run, if the run has one.
+    fn write_counterexample(&self, suite: &SuiteDirectory, run: &RunRecord) -> anyhow::Result<()> {
+        if run.judgements.iter().all(|judgement| judgement.anomalies.is_empty()) {
+            return Ok(());
+        }
+        let Some(detail) = report::detail(suite, run) else { return Ok(()) };
+
+        let render = || text::counterexample(run, &detail, &style::file(self.style));
+        if let Some(counterexample) = text::of_width(None, render) {
+            directory::write(&suite.run(&run.directory).counterexample(), counterexample)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the shell command that calls Splitbrain with `arguments`. It has only the name of the
+/// program, because its path would be meaningless on another machine.
+pub(super) fn command_line(arguments: impl IntoIterator<Item = String>) -> anyhow::Result<String> {
+    let mut words = vec!["splitbrain".to_string()];
+    words.extend(arguments);
+    shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
 }

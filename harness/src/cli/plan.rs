@@ -28,9 +28,14 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let (suite, seed) = sources::load_one(args.suite.as_deref(), args.seed)?;
     let kinds = store::kinds()?;
     let runs = plan::expand(&suite, &kinds, seed, args.only.as_deref()).map_err(Failure::usage)?;
+
+    let mut output = format!("seed {seed}\n{}", plan::render(&suite.suite, &runs));
     let legends: BTreeSet<String> = runs.iter().filter_map(|run| legend(run, &kinds)).collect();
-    let legends: String = legends.into_iter().map(|line| format!("\n{line}\n")).collect();
-    print(&text::fitted(&format!("seed {seed}\n{}{legends}", plan::render(&suite.suite, &runs))));
+    for legend in legends {
+        output += &format!("\n{legend}\n");
+    }
+
+    print(&text::fitted(&output));
     Ok(ExitCode::Pass)
 }
 
@@ -41,6 +46,10 @@ fn legend(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
     let sidecars = kind.numbered_sidecars(spec.nodes + spec.spares());
     let names: Vec<String> =
         sidecars.iter().map(|(node, name)| format!("{node} is {name}")).collect();
+    if names.is_empty() {
+        return None;
+    }
+
     let lines = text::wrapped(&format!("{}: ", kind.name()), &names.join(", "));
-    (!names.is_empty()).then(|| lines.join("\n"))
+    Some(lines.join("\n"))
 }

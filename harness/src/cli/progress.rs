@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::IsTerminal;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use parking_lot::Mutex;
 use splitbrain_reports::record::{
     EarlyViolation, Event, FaultId, FaultStep, Purpose, Role, RunRecord, RunResult, TargetRecord,
     process_name,
@@ -27,9 +28,31 @@ pub(super) fn is_interactive() -> bool {
 /// Returns a progress bar if stderr is interactive and shows no log, else a printer of lines.
 pub(super) fn on_stderr(style: Style) -> Arc<dyn Progress> {
     let is_logged = tracing::enabled!(tracing::Level::INFO);
-    match is_interactive() && !is_logged {
-        true => Arc::new(Bar { style, bar: ProgressBar::hidden(), current: Mutex::default() }),
-        false => Arc::new(Lines { style, faults: Mutex::default(), beside: Mutex::default() }),
+    if is_interactive() && !is_logged {
+        Arc::new(Bar { style, bar: ProgressBar::hidden(), current: Mutex::default() })
+    } else {
+        Arc::new(Lines { style, faults: Mutex::default(), sidecars: Mutex::default() })
+    }
+}
+
+/// What the events so far have told about a fault.
+struct ShownFault {
+    kind: String,
+    /// Only the first event of a fault names them.
+    victims: Vec<String>,
+    /// Only the bar tracks this.
+    is_in_force: bool,
+}
+
+impl ShownFault {
+    /// Returns the faults of a run before it begins.
+    fn planned_in(run: &PlannedRun) -> BTreeMap<FaultId, ShownFault> {
+        let mut faults = BTreeMap::new();
+        for planned in &run.faults {
+            let kind = planned.fault.kind().to_string();
+            faults.insert(planned.id, ShownFault { kind, victims: Vec::new(), is_in_force: false });
+        }
+        faults
     }
 }
 
@@ -53,50 +76,66 @@ struct CurrentRun {
     at: Micros,
     /// The expected duration of all earlier runs.
     before: Duration,
+    /// The expected duration of this run.
     length: Duration,
     /// The names of the sidecars.
-    beside: BTreeMap<NodeId, String>,
+    sidecars: BTreeMap<NodeId, String>,
     leaders: BTreeSet<NodeId>,
-    /// The kind and victims of each fault, and whether it is active.
-    faults: BTreeMap<FaultId, (String, bool)>,
-    /// The time and the operation count when `rate` was last computed.
-    last_count: (Micros, u64),
-    rate: u64,
+    faults: BTreeMap<FaultId, ShownFault>,
+    rate: OperationRate,
+}
+
+/// The recent rate of successful operations.
+#[derive(Default)]
+struct OperationRate {
+    per_second: u64,
+    /// The time of the last update.
+    updated_at: Micros,
+    /// The number of operations up to the last update.
+    operations: u64,
+}
+
+impl OperationRate {
+    /// Updates the rate about once a second. `operations` counts from the start of the run.
+    fn update(&mut self, at: Micros, operations: u64) {
+        let elapsed = at.0.saturating_sub(self.updated_at.0);
+        if elapsed >= 1_000_000 {
+            self.per_second = operations.saturating_sub(self.operations) * 1_000_000 / elapsed;
+            self.updated_at = at;
+            self.operations = operations;
+        }
+    }
 }
 
 impl Progress for Bar {
     fn batch_begins(&self, runs: &[PlannedRun]) {
-        let all: Duration = runs.iter().map(length).sum();
+        let characters = match self.style.charset {
+            text::Charset::Unicode => "━╸─",
+            text::Charset::Ascii => "#>-",
+        };
         let style = ProgressStyle::with_template("{bar:16} {eta:>3} left  {wide_msg}");
-        self.bar.set_style(style.expect("the template is right").progress_chars(
-            match self.style.charset {
-                text::Charset::Unicode => "━╸─",
-                text::Charset::Ascii => "#>-",
-            },
-        ));
-        self.bar.set_length(all.as_millis() as u64);
+        self.bar.set_style(style.expect("the template is right").progress_chars(characters));
+
+        let total: Duration = runs.iter().map(length).sum();
+        self.bar.set_length(total.as_millis() as u64);
         self.bar.set_draw_target(ProgressDrawTarget::stderr());
     }
 
     fn run_begins(&self, number: usize, of: usize, run: &PlannedRun, target: &TargetRecord) {
-        let mut current = self.current.lock().expect("no holder of this lock panics");
+        let mut current = self.current.lock();
         *current = CurrentRun {
             run: format!("{number} of {of}  {}", run.name),
             before: current.before + current.length,
             length: length(run),
             is_test: run.purpose == Purpose::Test,
-            faults: run
-                .faults
-                .iter()
-                .map(|planned| (planned.id, (planned.fault.kind().to_string(), false)))
-                .collect(),
-            beside: target.sidecars.clone(),
+            faults: ShownFault::planned_in(run),
+            sidecars: target.sidecars.clone(),
             ..CurrentRun::default()
         };
     }
 
     fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
-        let mut current = self.current.lock().expect("no holder of this lock panics");
+        let mut current = self.current.lock();
         match event {
             Some(Event::Role { node, role: Role::Leader, .. }) => {
                 current.leaders.insert(*node);
@@ -104,7 +143,7 @@ impl Progress for Bar {
             Some(Event::Role { node, .. }) => {
                 current.leaders.remove(node);
             }
-            Some(Event::Fault { fault, step }) => current.fault(*fault, step),
+            Some(Event::Fault { fault, step }) => current.update_fault(*fault, step),
             // A violation in a canary is expected.
             Some(Event::ViolationFound(EarlyViolation { kind, what, .. })) if current.is_test => {
                 self.bar.println(text::progress::violation(at, *kind, what, &self.style));
@@ -112,7 +151,8 @@ impl Progress for Bar {
             _ => {}
         }
         current.at = at;
-        current.count(at, operations_ok);
+        current.rate.update(at, operations_ok);
+
         let done = current.before + Duration::from_micros(at.0).min(current.length);
         self.bar.set_position(done.as_millis() as u64);
         self.bar.set_message(current.to_string());
@@ -134,26 +174,16 @@ impl Drop for Bar {
 }
 
 impl CurrentRun {
-    fn fault(&mut self, id: FaultId, step: &FaultStep) {
-        let Some((fault, in_force)) = self.faults.get_mut(&id) else { return };
+    fn update_fault(&mut self, id: FaultId, step: &FaultStep) {
+        let Some(fault) = self.faults.get_mut(&id) else { return };
         match step {
             FaultStep::Requested { victims, .. } => {
-                let called = |node: &NodeId| format!(" {}", process_name(&self.beside, *node));
-                fault.extend(victims.iter().map(called));
+                let names = victims.iter().map(|node| process_name(&self.sidecars, *node));
+                fault.victims.extend(names);
             }
-            FaultStep::InForce => *in_force = true,
+            FaultStep::InForce => fault.is_in_force = true,
             FaultStep::HealRequested => {}
-            FaultStep::Healed | FaultStep::Skipped { .. } => *in_force = false,
-        }
-    }
-
-    /// Updates the rate of operations about once a second.
-    fn count(&mut self, at: Micros, operations: u64) {
-        let (since, before) = self.last_count;
-        let time = at.0.saturating_sub(since.0);
-        if time >= 1_000_000 {
-            self.rate = operations.saturating_sub(before) * 1_000_000 / time;
-            self.last_count = (at, operations);
+            FaultStep::Healed | FaultStep::Skipped { .. } => fault.is_in_force = false,
         }
     }
 }
@@ -161,14 +191,19 @@ impl CurrentRun {
 /// Formats as `3 of 11  leader-cut-off  4 s  451/s  n2 leads  partition n3`.
 impl fmt::Display for CurrentRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}  {:>3} s  {:>5}/s", self.run, self.at.0 / 1_000_000, self.rate)?;
+        write!(f, "{}  {:>3} s  {:>5}/s", self.run, self.at.0 / 1_000_000, self.rate.per_second)?;
+
         let leaders: Vec<String> = self.leaders.iter().map(ToString::to_string).collect();
         if !leaders.is_empty() {
             let leads = if leaders.len() == 1 { "leads" } else { "lead" };
             write!(f, "  {} {leads}", leaders.join(" "))?;
         }
-        for (fault, _) in self.faults.values().filter(|(_, in_force)| *in_force) {
-            write!(f, "  {fault}")?;
+
+        for fault in self.faults.values().filter(|fault| fault.is_in_force) {
+            write!(f, "  {}", fault.kind)?;
+            for victim in &fault.victims {
+                write!(f, " {victim}")?;
+            }
         }
         Ok(())
     }
@@ -178,53 +213,57 @@ impl fmt::Display for CurrentRun {
 fn length(run: &PlannedRun) -> Duration {
     run.duration.duration() + OVERHEAD
 }
+
 /// Prints one line when a run or a fault begins or ends.
 struct Lines {
     style: Style,
-    /// The kind and victims of each fault. Only a fault's first event names the victims.
-    faults: Mutex<BTreeMap<FaultId, (String, Vec<String>)>>,
+    faults: Mutex<BTreeMap<FaultId, ShownFault>>,
     /// The names of the sidecars.
-    beside: Mutex<BTreeMap<NodeId, String>>,
+    sidecars: Mutex<BTreeMap<NodeId, String>>,
+}
+
+impl Lines {
+    /// Prints the line for a step of a fault, and remembers the victims for its later steps.
+    fn print_fault(&self, at: Micros, id: FaultId, step: &FaultStep, operations_ok: u64) {
+        let mut faults = self.faults.lock();
+        let Some(fault) = faults.get_mut(&id) else { return };
+
+        if let FaultStep::Requested { victims, .. } = step {
+            let sidecars = self.sidecars.lock();
+            fault.victims = victims.iter().map(|node| process_name(&sidecars, *node)).collect();
+        }
+        // The confirmation follows at once, and gets the line.
+        if matches!(step, FaultStep::Requested { .. } | FaultStep::HealRequested) {
+            return;
+        }
+
+        let ShownFault { kind, victims, .. } = &*fault;
+        print_fitted(|| {
+            text::progress::fault(at, id, kind, victims, step, operations_ok, &self.style)
+        });
+    }
 }
 
 impl Progress for Lines {
     fn run_begins(&self, number: usize, of: usize, run: &PlannedRun, target: &TargetRecord) {
-        let mut faults = self.faults.lock().expect("no holder of this lock panics");
-        let kind = |fault: &crate::suite::plan::PlannedFault| fault.fault.kind().to_string();
-        *faults = run.faults.iter().map(|fault| (fault.id, (kind(fault), Vec::new()))).collect();
-        self.beside.lock().expect("no holder of this lock panics").clone_from(&target.sidecars);
+        let mut faults = self.faults.lock();
+        *faults = ShownFault::planned_in(run);
+        self.sidecars.lock().clone_from(&target.sidecars);
+
+        let PlannedRun { name, purpose, .. } = run;
         let workload = run.describe_workloads();
-        let (name, style) = (&run.name, &self.style);
-        let (part, of) = (&run.purpose, of);
         print_fitted(|| {
-            text::progress::run_begins(number, of, name, part, target, &workload, style)
+            text::progress::run_begins(number, of, name, purpose, target, &workload, &self.style)
         });
     }
 
     fn event(&self, at: Micros, event: Option<&Event>, operations_ok: u64) {
-        let Some(event) = event else { return };
         match event {
-            Event::Fault { fault, step } => {
-                let mut faults = self.faults.lock().expect("no holder of this lock panics");
-                let Some((kind, victim_names)) = faults.get_mut(fault) else { return };
-                if let FaultStep::Requested { victims, .. } = step {
-                    let beside = self.beside.lock().expect("no holder of this lock panics");
-                    *victim_names =
-                        victims.iter().map(|node| process_name(&beside, *node)).collect();
-                }
-                // The confirmation follows at once, and gets the line.
-                if matches!(step, FaultStep::Requested { .. } | FaultStep::HealRequested) {
-                    return;
-                }
-                let (style, id) = (&self.style, *fault);
-                print_fitted(|| {
-                    text::progress::fault(at, id, kind, victim_names, step, operations_ok, style)
-                });
-            }
-            Event::ViolationFound(EarlyViolation { kind, what, .. }) => {
+            Some(Event::Fault { fault, step }) => self.print_fault(at, *fault, step, operations_ok),
+            Some(Event::ViolationFound(EarlyViolation { kind, what, .. })) => {
                 print_fitted(|| text::progress::violation(at, *kind, what, &self.style));
             }
-            Event::Frozen { nodes } => {
+            Some(Event::Frozen { nodes }) => {
                 print_fitted(|| text::progress::frozen(at, nodes, &self.style));
             }
             _ => {}

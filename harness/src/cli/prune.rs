@@ -41,8 +41,11 @@ pub(super) fn main(args: &Args) -> CommandResult {
         days: args.keep_days,
         failed_days: args.keep_failed_days,
     };
-    let [doing, done] = if args.dry_run { ["would remove"; 2] } else { ["removing", "removed"] };
-    let (mut removed, mut bytes, mut code) = (0, 0, ExitCode::Pass);
+
+    let doing = if args.dry_run { "would remove" } else { "removing" };
+    let mut removed = 0;
+    let mut bytes = 0;
+    let mut code = ExitCode::Pass;
     for run in retention.removable(&args.out, &runs) {
         let directory = SuiteDirectory::at(&args.out).inner(&run.name);
         print(&format!("{doing} {}, {}\n", directory.path().display(), units::bytes(run.bytes)));
@@ -53,9 +56,13 @@ pub(super) fn main(args: &Args) -> CommandResult {
             code = ExitCode::Environment;
             continue;
         }
-        (removed, bytes) = (removed + 1, bytes + run.bytes);
+        removed += 1;
+        bytes += run.bytes;
     }
-    let (results, stay) = (units::counted(removed as u64, "result"), runs.len() - removed);
+
+    let done = if args.dry_run { "would remove" } else { "removed" };
+    let results = units::counted(removed as u64, "result");
+    let stay = runs.len() - removed;
     print(&format!("{done} {results}, {}; {stay} stay\n", units::bytes(bytes)));
     Ok(code)
 }

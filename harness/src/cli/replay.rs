@@ -5,13 +5,15 @@
 use std::path::PathBuf;
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::record::{RunRecord, Symptom};
+use splitbrain_reports::record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_workloads::history::Micros;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
+use crate::results::directory::SuiteDirectory;
 use crate::run::batch::Targets;
+use crate::run::pool::Pool;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::{Campaign, Parallelism};
 use crate::search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
@@ -44,54 +46,106 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
-    let (output, jobs) = (&args.output, args.parallel.jobs.min(args.runs));
+    let jobs = args.parallel.jobs.min(args.runs);
     with_pool(jobs, &|pool| {
         let recorded = RecordedRun::open(&args.run, args.only.as_deref(), &store::kinds()?)?;
         let replay = ReplayPlan::new(&recorded);
         let symptom = recorded.symptom();
-        let runs = replay.runs(args.runs, args.fresh, &symptom);
-        let (name, seed) = (format!("{}-replay", replay.plan.name), replay.plan.seed);
+        Replayer { args, jobs, recorded, replay, symptom }.run(pool)
+    })
+}
 
-        let progress = |records: &[RunRecord], took| print_rate(args, &symptom, records, took);
-        let repetitions = Repetitions { plans: &runs, progress: &progress };
+/// Replays one recorded run, and reports the outcome.
+struct Replayer<'a> {
+    args: &'a Args,
+    /// The number of clusters at a time.
+    jobs: u32,
+    recorded: RecordedRun,
+    replay: ReplayPlan,
+    /// What a replay must show to count as failed.
+    symptom: Symptom,
+}
+
+impl Replayer<'_> {
+    fn run(&self, pool: &Pool) -> CommandResult {
+        let args = self.args;
+        let plans = self.replay.runs(args.runs, args.fresh, &self.symptom);
+        let progress = |records: &[RunRecord], took| print_rate(args, &self.symptom, records, took);
+        let repetitions = Repetitions { plans: &plans, progress: &progress };
         let resume = args.resume.as_deref();
         let log = Log::open(repetitions.header(), resume)?;
-        let mut batch = output.batch(pool, Targets::open(&runs, jobs)?, name, seed, resume)?;
+
+        let targets = Targets::open(&plans, self.jobs)?;
+        let name = format!("{}-replay", self.replay.plan.name);
+        let mut batch = args.output.batch(pool, targets, name, self.replay.plan.seed, resume)?;
         batch.keep_data = args.keep_data;
 
-        let summary = match args.runs {
-            1 => batch.run(&runs, output.progress())?,
-            _ => repetitions.run(Campaign::new(&batch, log, Parallelism::fixed(jobs))?)?,
-        };
-
-        let (directory, of) = (&batch.directory, &recorded.directory.path().display().to_string());
-        let notes = &replay.notes[..];
-        if args.runs > 1 {
-            let first =
-                |run: &RunRecord| first_anomaly(run, &directory.run(&run.directory), &symptom);
-            let rate = FailureRate {
-                of,
-                symptom: &symptom,
-                planned: args.runs.into(),
-                jobs: jobs.into(),
-                fresh: args.fresh,
-                suite: &summary,
-                first_anomalies: summary.runs.iter().filter_map(first).collect(),
-                notes,
-            };
-            output.publish(&directory.report(), &|style| text::failure_rate(&rate, style))?;
+        if args.runs == 1 {
+            let summary = batch.run(&plans, args.output.progress())?;
+            self.publish_comparison(&batch.directory, &summary)?;
+            Ok(ExitCode::of(summary.result))
         } else {
-            // The comparison comes first, so that the last line is the one with the exit code.
-            if let Some(now) = summary.runs.first() {
-                let faults = replay.compare(&recorded, &directory.run(&now.directory));
-                let comparison = Replay { of, then: recorded.record.as_ref(), now, faults, notes };
-                output.publish(&directory.replay(), &|style| text::replay(&comparison, style))?;
-                print("\n");
-            }
-            output.publish_suite(directory, &summary, false)?;
+            let campaign = Campaign::new(&batch, log, Parallelism::fixed(self.jobs))?;
+            let summary = repetitions.run(campaign)?;
+            self.publish_failure_rate(&batch.directory, &summary)?;
+            Ok(ExitCode::of(summary.result))
         }
-        Ok(ExitCode::of(summary.result))
-    })
+    }
+
+    /// Reports a single replay: how it differs from the recorded run, and then its own result.
+    fn publish_comparison(
+        &self,
+        directory: &SuiteDirectory,
+        summary: &SuiteRecord,
+    ) -> anyhow::Result<()> {
+        let output = &self.args.output;
+
+        // The comparison comes first, so that the last line is the one with the exit code.
+        if let Some(now) = summary.runs.first() {
+            let recorded_path = self.recorded_path();
+            let comparison = Replay {
+                of: &recorded_path,
+                then: self.recorded.record.as_ref(),
+                now,
+                faults: self.replay.compare(&self.recorded, &directory.run(&now.directory)),
+                notes: &self.replay.notes,
+            };
+            output.publish(&directory.replay(), &|style| text::replay(&comparison, style))?;
+            print("\n");
+        }
+
+        output.publish_suite(directory, summary, false)
+    }
+
+    /// Reports how many of several replays have failed.
+    fn publish_failure_rate(
+        &self,
+        directory: &SuiteDirectory,
+        summary: &SuiteRecord,
+    ) -> anyhow::Result<()> {
+        let first_anomalies = summary
+            .runs
+            .iter()
+            .filter_map(|run| first_anomaly(run, &directory.run(&run.directory), &self.symptom))
+            .collect();
+
+        let recorded_path = self.recorded_path();
+        let rate = FailureRate {
+            of: &recorded_path,
+            symptom: &self.symptom,
+            planned: self.args.runs.into(),
+            jobs: self.jobs.into(),
+            fresh: self.args.fresh,
+            suite: summary,
+            first_anomalies,
+            notes: &self.replay.notes,
+        };
+        self.args.output.publish(&directory.report(), &|style| text::failure_rate(&rate, style))
+    }
+
+    fn recorded_path(&self) -> String {
+        self.recorded.directory.path().display().to_string()
+    }
 }
 
 /// Prints a line for the last of the finished replays, with the failure rate so far.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{RunRecord, SuiteRecord, json};
@@ -46,6 +47,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let is_suite = SuiteDirectory::open(&args.run).is_some();
     let (directory, summary) =
         if is_suite { summary::open(&args.run)? } else { open_run(&args.run)? };
+
     let mut bytes = Vec::new();
     let written = match args.format {
         Format::Json => json::write_suite(&summary, &mut bytes),
@@ -57,27 +59,36 @@ pub(super) fn main(args: &Args) -> CommandResult {
             return Ok(ExitCode::Pass);
         }
         Format::Text => {
-            let summary = SuiteRecord { directory: current_path(&directory, &summary), ..summary };
-            let (detail, style) = (|run: &_| detail(&directory, run), style::stdout(args.style));
-            // A single run in the summary has ended, even if its suite has not.
-            print(&match abandoned::writer(directory.path()).filter(|_| is_suite) {
-                Some(Writer { process, alive }) => {
-                    let begun = unfinished_runs(&directory, &summary);
-                    text::unfinished(
-                        &summary,
-                        &UnfinishedSuite { process, alive, begun },
-                        &detail,
-                        &style,
-                    )
-                }
-                None => text::suite(&summary, &detail, &style),
-            });
+            print(&text_report(&directory, summary, is_suite, args.style));
             return Ok(ExitCode::Pass);
         }
     };
     written.context("cannot write the report")?;
+
     print(&String::from_utf8_lossy(&bytes));
     Ok(ExitCode::Pass)
+}
+
+/// Renders the report as text. Without `is_suite`, the summary has only the run that was asked for.
+fn text_report(
+    directory: &SuiteDirectory,
+    mut summary: SuiteRecord,
+    is_suite: bool,
+    style_args: StyleArgs,
+) -> String {
+    summary.directory = current_path(directory, &summary);
+    let read_detail = |run: &_| detail(directory, run);
+    let style = style::stdout(style_args);
+
+    match abandoned::writer(directory.path()) {
+        // A single run in the summary has ended, even if its suite has not.
+        Some(Writer { process, alive }) if is_suite => {
+            let begun = unfinished_runs(directory, &summary);
+            let unfinished = UnfinishedSuite { process, alive, begun };
+            text::unfinished(&summary, &unfinished, &read_detail, &style)
+        }
+        _ => text::suite(&summary, &read_detail, &style),
+    }
 }
 
 /// Returns the runs that have a directory but are not in the summary.
@@ -88,17 +99,17 @@ fn unfinished_runs(directory: &SuiteDirectory, summary: &SuiteRecord) -> Vec<Str
     names.filter(|name| summary.runs.iter().all(|run| run.directory != *name)).collect()
 }
 
+/// Draws the timeline of the only run of `summary` as SVG.
 fn picture(directory: &SuiteDirectory, summary: &SuiteRecord) -> Result<String, Failure> {
     let [run] = &summary.runs[..] else {
         let example =
             summary.runs.first().map(|run| format!("{}/{}", summary.directory, run.directory));
-        return Err(Failure::usage(format!(
-            "a picture shows one run, and this suite has {}\n  = help: give the directory of a run, \
-             such as {}",
-            summary.runs.len(),
-            example.unwrap_or_default()
+        return Err(Failure::usage(Diagnostic::new(
+            format!("a picture shows one run, and this suite has {}", summary.runs.len()),
+            format!("give the directory of a run, such as {}", example.unwrap_or_default()),
         )));
     };
+
     let detail = detail(directory, run).ok_or_else(|| {
         Failure::usage(format!(
             "{}: history.jsonl or events.jsonl of this run is missing",
@@ -111,13 +122,18 @@ fn picture(directory: &SuiteDirectory, summary: &SuiteRecord) -> Result<String, 
 /// Opens the suite that contains the run at `path`, and reduces its summary to that run.
 fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     let canonical = path.canonicalize().map_err(|_| not_a_suite(path))?;
-    let directory = canonical.parent().and_then(SuiteDirectory::open);
-    let directory = directory.ok_or_else(|| not_a_suite(path))?;
+    let Some(directory) = canonical.parent().and_then(SuiteDirectory::open) else {
+        return Err(not_a_suite(path));
+    };
+
     let mut summary = directory.read_summary()?;
     summary.runs.retain(|run| directory.run(&run.directory).path() == canonical);
     let [run] = &summary.runs[..] else { return Err(not_a_suite(path)) };
+
     let code = ExitCode::of(run.result);
-    (summary.result, summary.exit_code, summary.planned) = (run.result, code as u8, None);
+    summary.result = run.result;
+    summary.exit_code = code as u8;
+    summary.planned = None;
     summary.exit_reason = judge::exit_reason(code, &summary.runs, 1);
     Ok((directory, summary))
 }
@@ -126,9 +142,10 @@ fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
 /// this directory, so that the report equals `report.txt`.
 fn current_path(directory: &SuiteDirectory, summary: &SuiteRecord) -> String {
     let canonical = |path: &Path| path.canonicalize().ok();
-    match canonical(Path::new(&summary.directory)) == canonical(directory.path()) {
-        true => summary.directory.clone(),
-        false => directory.path().display().to_string(),
+    if canonical(Path::new(&summary.directory)) == canonical(directory.path()) {
+        summary.directory.clone()
+    } else {
+        directory.path().display().to_string()
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use anyhow::anyhow;
+use anyhow::bail;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{PartRecord, Purpose, RunResult, Scenario, SuiteRecord};
 use splitbrain_reports::units;
@@ -10,6 +11,7 @@ use splitbrain_workloads::seed::Seed;
 use splitbrain_workloads::verdict::Verdict;
 
 use super::output::Output;
+use super::sources::HashedSuite;
 use super::{CommandResult, Failure, database, eprint, number, sources, with_pool};
 use crate::results::sparse::on_disk;
 use crate::run::batch::selection::{self, Part};
@@ -86,50 +88,62 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         return database::main(&args.database, &args.suite, args.seed, &args.output, verbose);
     }
 
-    with_pool(1, &|pool| {
-        // Report the errors of all suites before the first cluster starts.
-        let kinds = store::kinds()?;
-        let suites = sources::load(&args.suite)?.into_iter();
-        let suites = suites.map(|(suite, sha256)| prepare(args, suite, sha256, &kinds));
-        let suites: Vec<PlannedSuite> = suites.collect::<Result<_, _>>()?;
-        let mut results = Vec::new();
-        for suite in suites.into_iter().take_while(|_| !pool.signals.is_interrupted()) {
-            match run(args, verbose, suite, pool, &kinds) {
-                Ok(result) => results.push(result),
-                Err(error) if error.is::<Aborted>() => break,
-                // An error in one suite must not hide a violation in another.
-                Err(error) => {
-                    eprint(&format!("error: {error:#}"));
-                    results.push(RunResult::Environment);
-                }
+    with_pool(1, &|pool| run_suites(args, verbose, pool))
+}
+
+/// Runs the suites one after the other, and returns the exit code of the worst result.
+fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
+    // Report the errors of all suites before the first cluster starts.
+    let kinds = store::kinds()?;
+    let mut suites = Vec::new();
+    for loaded in sources::load(&args.suite)? {
+        suites.push(prepare(args, loaded, &kinds)?);
+    }
+
+    let mut results = Vec::new();
+    for suite in suites {
+        if pool.signals.is_interrupted() {
+            break;
+        }
+        match run_suite(args, verbose, suite, pool, &kinds) {
+            Ok(result) => results.push(result),
+            Err(error) if error.is::<Aborted>() => break,
+            // An error in one suite must not hide a violation in another.
+            Err(error) => {
+                eprint(&format!("error: {error:#}"));
+                results.push(RunResult::Environment);
             }
         }
-        let bytes = on_disk(&args.output.out);
-        if bytes > LARGE {
-            let (out, size) = (args.output.out.display(), units::bytes(bytes));
-            args.output
-                .note(&format!("{out} holds {size}: `splitbrain prune` removes old results"));
-        }
-        Ok(ExitCode::of(judge::worst(results.into_iter())))
-    })
+    }
+
+    suggest_pruning(&args.output);
+    Ok(ExitCode::of(judge::worst(results.into_iter())))
+}
+
+/// Prints a note if the directory of results has grown large.
+fn suggest_pruning(output: &Output) {
+    let bytes = on_disk(&output.out);
+    if bytes > LARGE {
+        let out = output.out.display();
+        let size = units::bytes(bytes);
+        output.note(&format!("{out} holds {size}: `splitbrain prune` removes old results"));
+    }
 }
 
 /// Applies `--set`, `--only`, `--part` and `--repeat`, in this order, and plans the runs.
 fn prepare(
     args: &Args,
-    mut suite: Suite,
-    sha256: String,
+    loaded: HashedSuite,
     kinds: &KnownTargets,
 ) -> Result<PlannedSuite, Failure> {
+    let HashedSuite { mut suite, sha256 } = loaded;
     if !args.hosts.is_empty() {
         suite.hosts = args.hosts.clone();
     }
     let fixed_seed = args.seed.or(suite.seed);
     let seed = fixed_seed.unwrap_or_else(sources::random_seed);
-    let expand = |suite: &Suite| {
-        plan::expand(&selection::repeat(suite, args.repeat)?, kinds, seed, None)
-            .map_err(Failure::usage)
-    };
+
+    // The settings are checked after `--only`, because they need not suit the other runs.
     let (mut suite, alternatives) =
         settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
     if let Some(glob) = &args.only {
@@ -138,33 +152,34 @@ fn prepare(
     if !args.set.is_empty() {
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
-    // The release gate shows how a failure is explained, also under `--set`.
+
+    // The report of a named suite begins with an answer: what the given settings lose. The default
+    // suite has none: the release gate shows how a failure is explained, also under `--set`.
     let has_answer = !args.set.is_empty() && !args.suite.is_empty();
     let scenarios = if has_answer { scenarios::of(&suite, kinds) } else { Vec::new() };
-    let mut record = None;
+    let alternatives = has_answer.then_some(alternatives);
+
+    let mut part_record = None;
     if let Some(part) = args.part {
         let selected = part.select(&suite)?;
         if fixed_seed.is_none() {
-            return Err(Failure::usage(format!(
-                "--part needs a seed, so that all parts are planned together\n  = help: give every \
-                 part the same one, such as --part {part} --seed 7"
-            )));
+            return Err(part_needs_seed(part));
         }
-        record = Some(part.record(&expand(&suite)?)?);
+        let runs_of_all_parts = plan_runs(&suite, args.repeat, seed, kinds)?;
+        part_record = Some(part.record(&runs_of_all_parts)?);
         suite = selected;
     }
     if args.stop_on_violation {
-        let runs = suite.runs.iter_mut().filter(|run| run.stop == Stop::AtEnd);
-        runs.for_each(|run| run.stop = Stop::OnViolation);
+        stop_runs_on_violation(&mut suite);
     }
-    let runs = expand(&suite)?;
+
+    let runs = plan_runs(&suite, args.repeat, seed, kinds)?;
     let targets = Targets::open(&runs, 1)?;
-    let alternatives = has_answer.then_some(alternatives);
     Ok(PlannedSuite {
         name: suite.suite,
         sha256,
         seed,
-        part: record,
+        part: part_record,
         runs,
         targets,
         alternatives,
@@ -172,7 +187,35 @@ fn prepare(
     })
 }
 
-fn run(
+/// Plans each run of a suite `repeat` times.
+fn plan_runs(
+    suite: &Suite,
+    repeat: u32,
+    seed: Seed,
+    kinds: &KnownTargets,
+) -> Result<Vec<PlannedRun>, Failure> {
+    let repeated = selection::repeat(suite, repeat)?;
+    plan::expand(&repeated, kinds, seed, None).map_err(Failure::usage)
+}
+
+fn part_needs_seed(part: Part) -> Failure {
+    Failure::usage(Diagnostic::new(
+        "--part needs a seed, so that all parts are planned together",
+        format!("give every part the same one, such as --part {part} --seed 7"),
+    ))
+}
+
+/// Applies `--stop-on-violation` to the runs that would otherwise go on to their end.
+fn stop_runs_on_violation(suite: &mut Suite) {
+    for run in &mut suite.runs {
+        if run.stop == Stop::AtEnd {
+            run.stop = Stop::OnViolation;
+        }
+    }
+}
+
+/// Runs one suite in a new directory, and prints its report.
+fn run_suite(
     args: &Args,
     verbose: bool,
     suite: PlannedSuite,
@@ -180,36 +223,43 @@ fn run(
     kinds: &KnownTargets,
 ) -> anyhow::Result<RunResult> {
     let PlannedSuite { name, sha256, seed, part, runs, targets, alternatives, scenarios } = suite;
+
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;
     batch.keep_data = args.keep_data;
-    (batch.origin.suite_sha256, batch.origin.part) = (Some(sha256), part);
+    batch.origin.suite_sha256 = Some(sha256);
+    batch.origin.part = part;
     batch.origin.repeat = (args.repeat > 1).then_some(args.repeat);
     batch.origin.has_answer = alternatives.is_some();
     batch.origin.scenarios = scenarios;
     batch.origin.given_settings = args.set.iter().map(|given| given.name().to_string()).collect();
-    // Otherwise `splitbrain report runs/latest` would show other results than these.
+
+    // Without the link, `splitbrain report runs/latest` would show other results than these.
     if let Err(error) = batch.directory.be_latest() {
         batch.directory.remove()?;
-        return Err(anyhow!(
-            "cannot link {} to the new results: {error}\n  = help: move it away, or use another --out",
-            args.output.out.join("latest").display()
+        let link = args.output.out.join("latest");
+        bail!(Diagnostic::new(
+            format!("cannot link {} to the new results: {error}", link.display()),
+            "move it away, or use another --out",
         ));
     }
+
     let mut summary = batch.run(&runs, args.output.progress())?;
+
     // `merge` expects only planned runs in a part, and `--stop-on-violation` asks for a quick end.
-    if let Some(alternatives) =
-        alternatives.filter(|_| args.part.is_none() && !args.stop_on_violation)
-    {
-        let of = |run: &PlannedRun| alternatives.of(run, kinds);
+    let may_add_runs = args.part.is_none() && !args.stop_on_violation;
+    if may_add_runs && let Some(alternatives) = &alternatives {
+        let tried = try_alternatives(args, &mut batch, &runs, alternatives, kinds, &mut summary);
         // An error must not hide the violation that is proven already.
-        if let Err(error) = try_alternatives(args, &mut batch, &runs, &of, &mut summary) {
+        if let Err(error) = tried {
             eprint(&format!("error: {error:#}"));
         }
     }
+
     match args.output.publish_suite(&batch.directory, &summary, verbose) {
+        Ok(()) => {}
         // A full disk must not hide a proven violation.
         Err(error) if summary.result == RunResult::Fail => eprint(&format!("error: {error:#}")),
-        published => published?,
+        Err(error) => return Err(error),
     }
     Ok(summary.result)
 }
@@ -220,32 +270,46 @@ fn try_alternatives(
     args: &Args,
     batch: &mut Batch<'_>,
     runs: &[PlannedRun],
-    alternatives: &dyn Fn(&PlannedRun) -> Vec<PlannedRun>,
+    alternatives: &Alternatives,
+    kinds: &KnownTargets,
     summary: &mut SuiteRecord,
 ) -> anyhow::Result<()> {
     for attempt in 0..TRIES_MAX {
-        let is_unsolved = |run: &&PlannedRun| {
-            let alternative = Purpose::Control { of: run.name.clone() };
-            let mut records = summary.runs.iter();
-            records.clone().any(|own| {
-                own.name == run.name
-                    && own.result == RunResult::Fail
-                    && own.verdict == Verdict::Fail
-            }) && !records
-                .any(|other| other.purpose == alternative && other.result == RunResult::Pass)
-        };
-        let unsolved = runs.iter().filter(is_unsolved);
-        let plans = unsolved.filter_map(|run| alternatives(run).into_iter().nth(attempt));
-        // The settings of the suite can name a program that is not installed.
-        let plans: Vec<PlannedRun> =
-            plans.filter(|plan| Targets::open(std::slice::from_ref(plan), 1).is_ok()).collect();
+        let plans: Vec<PlannedRun> = runs
+            .iter()
+            .filter(|run| needs_alternative(run, summary))
+            .filter_map(|run| alternatives.of(run, kinds).into_iter().nth(attempt))
+            .filter(has_usable_target)
+            .collect();
         if plans.is_empty() || batch.pool.signals.is_interrupted() {
             continue;
         }
+
         let count = units::counted(plans.len() as u64, "failed run");
         args.output.note(&format!("repeating {count} with other settings"));
         batch.targets = Targets::open(&plans, 1)?;
         *summary = batch.run_after(summary.runs.clone(), &plans, args.output.progress())?;
     }
     Ok(())
+}
+
+/// Returns whether `run` failed with an anomaly, and none of its alternatives has passed yet.
+fn needs_alternative(run: &PlannedRun, summary: &SuiteRecord) -> bool {
+    let showed_anomaly = summary.runs.iter().any(|own| {
+        own.name == run.name && own.result == RunResult::Fail && own.verdict == Verdict::Fail
+    });
+
+    // An alternative is recorded as a control of its run.
+    let control = Purpose::Control { of: run.name.clone() };
+    let has_passing_alternative = summary
+        .runs
+        .iter()
+        .any(|other| other.purpose == control && other.result == RunResult::Pass);
+
+    showed_anomaly && !has_passing_alternative
+}
+
+/// The settings of an alternative can name a program that is not installed.
+fn has_usable_target(plan: &PlannedRun) -> bool {
+    Targets::open(std::slice::from_ref(plan), 1).is_ok()
 }

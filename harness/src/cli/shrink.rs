@@ -63,24 +63,16 @@ pub(super) fn shrink(
 ) -> CommandResult {
     let failure = RecordedFailure::new(recorded)?;
     let log = Log::open(failure.header(), resume)?;
+
     let plan = &failure.plan;
     let targets = Targets::open(std::slice::from_ref(plan), pool.size())?;
     let batch = output.batch(pool, targets, format!("{}-shrink", plan.name), plan.seed, resume)?;
-    let progress = |progress: Progress<'_>| {
-        output.note(&match progress {
-            Progress::Original(rate) => format!("recorded plan: failed {rate}"),
-            Progress::Step(step) => text::shrink_step(&step, &style::file(output.style)),
-            Progress::Fallback(rate) => {
-                format!("the result failed {rate}: going back to the previous plan")
-            }
-        });
-    };
-    match failure.shrink(
-        Campaign::new(&batch, log, parallelism)?,
-        &store::kinds()?,
-        budget.duration(),
-        &progress,
-    )? {
+
+    let campaign = Campaign::new(&batch, log, parallelism)?;
+    let on_progress = |progress: Progress<'_>| print_progress(progress, output);
+    let outcome = failure.shrink(campaign, &store::kinds()?, budget.duration(), &on_progress)?;
+
+    match outcome {
         Outcome::NotReproduced(runs) => {
             print(&format!(
                 "{} did not happen in {runs} runs of the recorded plan, so there is nothing to shrink\n",
@@ -91,11 +83,23 @@ pub(super) fn shrink(
         Outcome::Finished(mut report, code) => {
             // The last line must show the exit code of the whole command.
             if let Some(explored) = explored {
-                report.exit =
-                    (explored as u8, format!("{}; {}", explored.meaning(), report.exit.1));
+                let (_, own_reason) = &report.exit;
+                let reason = format!("{}; {own_reason}", explored.meaning());
+                report.exit = (explored as u8, reason);
             }
             output.publish(&batch.directory.report(), &|style| text::shrink(&report, style))?;
             Ok(code)
         }
     }
+}
+
+fn print_progress(progress: Progress<'_>, output: &Output) {
+    let line = match progress {
+        Progress::Original(rate) => format!("recorded plan: failed {rate}"),
+        Progress::Step(step) => text::shrink_step(&step, &style::file(output.style)),
+        Progress::Fallback(rate) => {
+            format!("the result failed {rate}: going back to the previous plan")
+        }
+    };
+    output.note(&line);
 }

@@ -4,9 +4,11 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::seed::Seed;
 
+use crate::config::FILE_MAX;
 use crate::results::hash::hexadecimal;
 use crate::store;
 use crate::suite::plan::{self, PlannedRun};
@@ -15,19 +17,41 @@ use crate::suite::{self, Suite};
 use super::{Failure, style};
 
 /// A suite and the SHA-256 of its file.
-type HashedSuite = (Suite, String);
+pub(super) struct HashedSuite {
+    pub(super) suite: Suite,
+    /// In hexadecimal digits.
+    pub(super) sha256: String,
+}
+
+/// The outcome of loading several suites.
+#[derive(Default)]
+pub(super) struct LoadedSuites {
+    pub(super) valid: Vec<HashedSuite>,
+    /// The message for each of the others, ready to print.
+    pub(super) errors: Vec<String>,
+}
+
+/// A suite that is not parsed yet.
+struct SuiteText {
+    /// The name of its file in error messages.
+    name: String,
+    text: String,
+}
 
 /// Loads and validates suites, by default the built-in release suite. Reports the errors of all
 /// files together.
 pub(super) fn load(paths: &[PathBuf]) -> Result<Vec<HashedSuite>, Failure> {
-    let (suites, failure) = load_valid(paths)?;
-    failure.map_or(Ok(suites), Err)
+    let LoadedSuites { valid, errors } = load_valid(paths)?;
+    if !errors.is_empty() {
+        return Err(Failure::new(ExitCode::Usage, errors.join("\n")));
+    }
+    Ok(valid)
 }
 
 /// Loads one suite and chooses its seed: `seed`, else the suite's own, else a random one.
 pub(super) fn load_one(path: Option<&Path>, seed: Option<Seed>) -> Result<(Suite, Seed), Failure> {
     let paths: Vec<PathBuf> = path.map(Path::to_path_buf).into_iter().collect();
-    let (suite, _) = load(&paths)?.swap_remove(0);
+    let suite = load(&paths)?.swap_remove(0).suite;
     let seed = seed.or(suite.seed).unwrap_or_else(random_seed);
     Ok((suite, seed))
 }
@@ -45,83 +69,90 @@ pub(super) fn plan_one(
     only: Option<&str>,
 ) -> Result<PlannedRun, Failure> {
     let runs = plan::expand(suite, &store::kinds()?, seed, None).map_err(Failure::usage)?;
-    let run = runs.iter().find(|run| only.is_none_or(|only| run.name == only));
-    run.cloned().ok_or_else(|| {
-        let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
-        Failure::usage(format!(
-            "--only: the suite {} has no run \"{}\"\n  = help: expected one of {}",
-            suite.suite,
-            only.unwrap_or_default(),
-            names.join(", ")
-        ))
-    })
+    if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name == only)) {
+        return Ok(run.clone());
+    }
+
+    let names: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+    Err(Failure::usage(Diagnostic::new(
+        format!("--only: the suite {} has no run \"{}\"", suite.suite, only.unwrap_or_default()),
+        format!("expected one of {}", names.join(", ")),
+    )))
 }
 
 /// Returns the valid suites, and the errors of the others.
-pub(super) fn load_valid(
-    paths: &[PathBuf],
-) -> Result<(Vec<HashedSuite>, Option<Failure>), Failure> {
+pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
     let kinds = store::kinds()?;
+    let mut loaded = LoadedSuites::default();
+
     let mut texts = Vec::new();
-    let mut errors = Vec::new();
     if paths.is_empty() {
         let (name, text) = suite::builtin();
-        texts.push((name.to_string(), text.to_string()));
+        texts.push(SuiteText { name: name.to_string(), text: text.to_string() });
     }
     for path in paths {
-        if let Some((name, text)) = path.to_str().and_then(suite::named) {
-            texts.push((name.to_string(), text.to_string()));
-            continue;
-        }
         match read(path) {
-            Ok(text) if is_stdin(path) => texts.push(("stdin".to_string(), text)),
-            Ok(text) => texts.push((path.display().to_string(), text)),
-            Err(error) => errors.push(error),
+            Ok(text) => texts.push(text),
+            Err(failure) => loaded.errors.push(failure.text),
         }
     }
-    let mut suites = Vec::new();
-    for (name, text) in texts {
+
+    for SuiteText { name, text } in texts {
         match suite::parse(&name, &text, &kinds) {
-            Ok(suite) => suites.push((suite, hexadecimal(&Sha256::digest(&text)))),
-            Err(error) => errors.push(error.render(style::stderr_color())),
+            Ok(suite) => {
+                let sha256 = hexadecimal(&Sha256::digest(&text));
+                loaded.valid.push(HashedSuite { suite, sha256 });
+            }
+            Err(error) => loaded.errors.push(error.render(style::stderr_color())),
         }
     }
-    let failure = || Failure::new(ExitCode::Usage, errors.join("\n"));
-    Ok((suites, (!errors.is_empty()).then(failure)))
+    Ok(loaded)
 }
 
-fn is_stdin(path: &Path) -> bool {
-    path == Path::new("-")
-}
-
-fn read(path: &Path) -> Result<String, String> {
-    let limit = crate::config::FILE_MAX as u64;
-    if is_stdin(path) {
-        let mut text = String::new();
-        // One extra byte lets the parser see that the limit is exceeded.
-        let read = io::stdin().lock().take(limit + 1).read_to_string(&mut text);
-        return read.map(|_| text).map_err(|error| {
-            format!("error: cannot read a suite from stdin: {error}\n  = help: pipe YAML in UTF-8")
-        });
+/// Reads the shipped suite of this name, else stdin for `-`, else a file.
+fn read(path: &Path) -> Result<SuiteText, Failure> {
+    if let Some((name, text)) = path.to_str().and_then(suite::named) {
+        Ok(SuiteText { name: name.to_string(), text: text.to_string() })
+    } else if path == Path::new("-") {
+        Ok(SuiteText { name: "stdin".to_string(), text: read_stdin()? })
+    } else {
+        Ok(SuiteText { name: path.display().to_string(), text: read_file(path)? })
     }
-    let size = std::fs::metadata(path).map(|metadata| metadata.len());
-    if let Ok(size) = size.as_ref().map(|size| *size)
-        && size > limit
+}
+
+fn read_stdin() -> Result<String, Failure> {
+    // One extra byte lets the parser see that the limit is exceeded.
+    let mut input = io::stdin().lock().take(FILE_MAX as u64 + 1);
+    let mut text = String::new();
+    input.read_to_string(&mut text).map_err(|error| {
+        let message = format!("cannot read a suite from stdin: {error}");
+        Failure::usage(Diagnostic::new(message, "pipe YAML in UTF-8"))
+    })?;
+    Ok(text)
+}
+
+fn read_file(path: &Path) -> Result<String, Failure> {
+    let file = path.display();
+    if let Ok(size) = std::fs::metadata(path).map(|metadata| metadata.len())
+        && size > FILE_MAX as u64
     {
-        return Err(format!(
-            "error: {} has {size} bytes, expected a suite of at most {limit}",
-            path.display()
-        ));
+        let problem = format!("{file} has {size} bytes, expected a suite of at most {FILE_MAX}");
+        return Err(Failure::usage(problem));
     }
+
     std::fs::read_to_string(path).map_err(|error| {
-        let help = match error.kind() {
-            io::ErrorKind::NotFound => {
-                "give the path of a suite file, or a name that `splitbrain list suites` prints"
-            }
-            io::ErrorKind::IsADirectory => "give the suite files in it, such as suites/*.yaml",
-            io::ErrorKind::InvalidData => "save it as UTF-8; a suite is YAML in that encoding",
-            _ => "check that your user can read the file",
-        };
-        format!("error: cannot read the suite {}: {error}\n  = help: {help}", path.display())
+        let message = format!("cannot read the suite {file}: {error}");
+        Failure::usage(Diagnostic::new(message, help_for_unreadable(&error)))
     })
+}
+
+fn help_for_unreadable(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::NotFound => {
+            "give the path of a suite file, or a name that `splitbrain list suites` prints"
+        }
+        io::ErrorKind::IsADirectory => "give the suite files in it, such as suites/*.yaml",
+        io::ErrorKind::InvalidData => "save it as UTF-8; a suite is YAML in that encoding",
+        _ => "check that your user can read the file",
+    }
 }

@@ -54,7 +54,8 @@ fn charset(requested: CharsetChoice) -> Charset {
     // The first of these that is set and not empty decides, as in locale(7).
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(variable).unwrap_or_default();
     let utf8 = ["utf-8", "utf8"].iter().any(|name| locale.to_lowercase().contains(name));
-    let dumb = variable("TERM").is_some_and(|term| term == "dumb");
+    let dumb = is_dumb_terminal();
+
     match requested {
         CharsetChoice::Unicode => Charset::Unicode,
         CharsetChoice::Ascii => Charset::Ascii,
@@ -71,10 +72,15 @@ fn color(when: ColorChoice, terminal: bool) -> bool {
         // no-color.org, and the convention of CLICOLOR_FORCE.
         ColorChoice::Auto if variable("NO_COLOR").is_some() => false,
         ColorChoice::Auto if variable("CLICOLOR_FORCE").is_some() => true,
-        ColorChoice::Auto => terminal && variable("TERM").is_none_or(|term| term != "dumb"),
+        ColorChoice::Auto => terminal && !is_dumb_terminal(),
     }
 }
 
+fn is_dumb_terminal() -> bool {
+    variable("TERM").is_some_and(|term| term == "dumb")
+}
+
+/// Returns an environment variable, unless it is missing or empty.
 fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }

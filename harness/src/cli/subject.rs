@@ -3,11 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::Seed;
 
-use super::{Failure, sources, style};
+use super::{Failure, sources};
 use crate::config::Document;
 use crate::search::subject::{Given, Subject};
 use crate::store::KnownTargets;
@@ -41,14 +40,17 @@ impl SubjectArgs {
         kinds: &KnownTargets,
     ) -> Result<(Subject, Seed), Failure> {
         let is_suite = is_suite(&self.target, kinds);
-        let suite = match is_suite {
-            true => self.adapt(sources::load_one(Some(&self.target), seed)?.0, kinds)?,
-            false => self.suite_of_target(kinds)?,
+        let suite = if is_suite {
+            let (loaded, _) = sources::load_one(Some(&self.target), seed)?;
+            self.adapt(loaded, kinds)?
+        } else {
+            self.suite_of_target(kinds)?
         };
+
         let seed = seed.or(suite.seed).unwrap_or_else(sources::random_seed);
         let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
 
-        let settings = self.set.iter().map(|one| one.name().to_string()).collect();
+        let settings = self.set.iter().map(|assignment| assignment.name().to_string()).collect();
         Ok((Subject::new(plan, Given { is_suite, settings }, kinds)?, seed))
     }
 
@@ -58,12 +60,13 @@ impl SubjectArgs {
         suite_with_any_workload("explore", &run, kinds, &|suite| self.adapt(suite, kinds))
     }
 
+    /// Applies `--set` and `--consistency` to every run.
     fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
-        suite
-            .runs
-            .iter_mut()
-            .for_each(|run| run.consistency = self.consistency.or(run.consistency));
+        for run in &mut suite.runs {
+            run.consistency = self.consistency.or(run.consistency);
+        }
+
         if !self.set.is_empty() || self.consistency.is_some() {
             settings::check(&suite, kinds).map_err(Failure::usage)?;
         }
@@ -79,24 +82,35 @@ pub(super) fn suite_with_any_workload(
     kinds: &KnownTargets,
     adapt: &dyn Fn(Suite) -> Result<Suite, Failure>,
 ) -> Result<Suite, Failure> {
-    let with = |workload| {
-        let mut run = run.clone();
-        let target = run.as_object_mut().and_then(|keys| keys.remove("target"));
-        run["name"] = json!(name);
-        run["workload"] = workload;
+    let try_workload = |workload| suite_with_workload(name, run, workload, kinds).and_then(adapt);
 
-        let suite = json!({ "suite": name, "target": target, "runs": [run] });
-        let suite = suite::parse("TARGET", &suite::write(&suite, &[]), kinds);
-        adapt(
-            suite
-                .map_err(|why| Failure::new(ExitCode::Usage, why.render(style::stderr_color())))?,
-        )
+    let register_failure = match try_workload(json!({ "register": { "compare-and-sets": 0 } })) {
+        Ok(suite) => return Ok(suite),
+        Err(failure) => failure,
     };
+    for workload in ["set", "append", "counter", "log", "queue", "lock", "bank"] {
+        if let Ok(suite) = try_workload(json!(workload)) {
+            return Ok(suite);
+        }
+    }
+    Err(register_failure)
+}
 
-    with(json!({ "register": { "compare-and-sets": 0 } })).or_else(|error| {
-        let others = ["set", "append", "counter", "log", "queue", "lock", "bank"];
-        others.into_iter().find_map(|workload| with(json!(workload)).ok()).ok_or(error)
-    })
+/// Returns a validated suite of one run with the keys of `run` and this workload.
+fn suite_with_workload(
+    name: &str,
+    run: &Json,
+    workload: Json,
+    kinds: &KnownTargets,
+) -> Result<Suite, Failure> {
+    let mut run = run.clone();
+    let target = run.as_object_mut().and_then(|keys| keys.remove("target"));
+    run["name"] = json!(name);
+    run["workload"] = workload;
+
+    let document = json!({ "suite": name, "target": target, "runs": [run] });
+    suite::parse("TARGET", &suite::write(&document, &[]), kinds)
+        .map_err(|error| Failure::invalid_document(&error))
 }
 
 /// Returns whether `path` names a suite. A target wins over a shipped suite of the same name.
@@ -105,6 +119,7 @@ pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     if kinds.names().any(|known| known == name) {
         return false;
     }
+
     let has_runs = |text: String| {
         Document::parse(&name, &text).is_ok_and(|document| document.root.get("runs").is_some())
     };

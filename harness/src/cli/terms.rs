@@ -23,10 +23,13 @@ pub(super) const SPELLINGS: [(&str, &str); 7] = [
 
 /// Normalizes a name for lookup: `Read Skew (G-single)` becomes `read-skew`.
 pub(super) fn plain(name: &str) -> String {
-    let name = name.split(" (").next().unwrap_or_default();
-    let name = name.trim().to_lowercase().split([' ', '_']).collect::<Vec<_>>().join("-");
-    let known = SPELLINGS.iter().find(|(spelling, _)| *spelling == name);
-    known.map_or(name, |(_, known)| (*known).to_string())
+    let without_remark = name.split(" (").next().unwrap_or_default();
+    let hyphenated = without_remark.trim().to_lowercase().replace([' ', '_'], "-");
+
+    match SPELLINGS.iter().find(|(spelling, _)| *spelling == hyphenated) {
+        Some((_, canonical)) => (*canonical).to_string(),
+        None => hyphenated,
+    }
 }
 
 #[cfg(test)]

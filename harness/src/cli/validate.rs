@@ -1,16 +1,18 @@
 //! `splitbrain validate`: prints all errors of suites and descriptions without running them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use splitbrain_reports::judge::ExitCode;
-use splitbrain_reports::{text, units};
+use splitbrain_reports::{Diagnostic, text, units};
 use splitbrain_workloads::seed::Seed;
 
+use super::sources::HashedSuite;
 use super::{CommandResult, Failure, print, sources, style};
 use crate::run::batch::machine;
 use crate::store::loading::standalone;
-use crate::store::{self};
-use crate::suite::plan;
+use crate::store::{self, KnownTargets};
+use crate::suite::Suite;
+use crate::suite::plan::{self, PlannedRun};
 use crate::testbed::ssh::HostName;
 
 #[derive(clap::Args)]
@@ -22,54 +24,81 @@ pub(super) struct Args {
     hosts: Vec<HostName>,
 }
 
+/// What the command prints at its end.
+#[derive(Default)]
+struct ValidationReport {
+    /// The lines about valid files, for stdout.
+    lines: String,
+    /// The messages about invalid files, for stderr.
+    errors: Vec<String>,
+}
+
 pub(super) fn main(args: &Args) -> CommandResult {
     let kinds = store::kinds()?;
-    let mut lines = String::new();
-    let mut errors = Vec::new();
+    let mut report = ValidationReport::default();
 
-    let mut paths = Vec::new();
+    let mut suite_paths = Vec::new();
     for path in &args.suite {
-        match standalone::text_of(path).map(|text| standalone::parse(path, &text, &kinds)) {
-            Some(Ok(_)) => lines.push_str(&format!("ok: {}, a description\n", path.display())),
-            Some(Err(error)) => errors.push(error.render(style::stderr_color())),
-            None => paths.push(path.clone()),
+        match standalone::text_of(path) {
+            Some(text) => report.add_description(path, &text, &kinds),
+            None => suite_paths.push(path.clone()),
         }
     }
 
-    let has_only_descriptions = paths.is_empty() && !args.suite.is_empty();
-    let (suites, failure) =
-        if has_only_descriptions { (Vec::new(), None) } else { sources::load_valid(&paths)? };
-    errors.extend(failure.map(|failure| failure.text));
+    // Without any path, `load_valid` loads the built-in suite.
+    let has_only_descriptions = suite_paths.is_empty() && !args.suite.is_empty();
+    if !has_only_descriptions {
+        let loaded = sources::load_valid(&suite_paths)?;
+        report.errors.extend(loaded.errors);
+        for HashedSuite { mut suite, .. } in loaded.valid {
+            if !args.hosts.is_empty() {
+                suite.hosts = args.hosts.clone();
+            }
+            report.add_suite(&suite, &kinds)?;
+        }
+    }
 
-    for (mut suite, _) in suites {
-        if !args.hosts.is_empty() {
-            suite.hosts = args.hosts.clone();
+    print(&text::fitted(&report.lines));
+    if !report.errors.is_empty() {
+        return Err(Failure::new(ExitCode::Usage, report.errors.join("\n")));
+    }
+    Ok(ExitCode::Pass)
+}
+
+impl ValidationReport {
+    fn add_description(&mut self, path: &Path, text: &str, kinds: &KnownTargets) {
+        match standalone::parse(path, text, kinds) {
+            Ok(_) => self.lines.push_str(&format!("ok: {}, a description\n", path.display())),
+            Err(error) => self.errors.push(error.render(style::stderr_color())),
         }
+    }
+
+    /// Plans a suite that could be parsed, and notes whether its hosts and this machine can run it.
+    fn add_suite(&mut self, suite: &Suite, kinds: &KnownTargets) -> Result<(), Failure> {
         // The number of runs does not depend on the seed.
-        let planned = plan::expand(&suite, &kinds, Seed(0), None).map_err(Failure::usage)?;
-        let refusal = planned.iter().find_map(|run| {
-            let description = run.target.kind_in(&kinds)?.with(&run.target.all_settings()).ok()?;
-            run.refusal_of_hosts(&description)
-        });
-        if let Some(why) = refusal {
-            let refusal =
-                Failure::usage(format!("{}: {why}\n  = help: see docs/hosts.md", suite.suite));
-            errors.push(refusal.text);
-            continue;
+        let planned = plan::expand(suite, kinds, Seed(0), None).map_err(Failure::usage)?;
+        if let Some(why) = planned.iter().find_map(|run| refusal_of_hosts(run, kinds)) {
+            let refusal = Diagnostic::new(format!("{}: {why}", suite.suite), "see docs/hosts.md");
+            self.errors.push(Failure::usage(refusal).text);
+            return Ok(());
         }
+
         let has_controls = planned.len() > suite.runs.len();
         let controls = if has_controls { ", controls and fault-free runs included" } else { "" };
         let runs = units::counted(planned.len() as u64, "run");
-        lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
+        self.lines.push_str(&format!("ok: {}, {runs}{controls}\n", suite.suite));
+
         let obstacle =
-            planned.iter().find_map(|run| machine::obstacle(run, run.target.kind_in(&kinds)?));
+            planned.iter().find_map(|run| machine::obstacle(run, run.target.kind_in(kinds)?));
         if let Some(obstacle) = obstacle {
-            lines.push_str(&format!("but it cannot run on this machine: {obstacle}\n"));
+            self.lines.push_str(&format!("but it cannot run on this machine: {obstacle}\n"));
         }
+        Ok(())
     }
-    print(&text::fitted(&lines));
-    if !errors.is_empty() {
-        return Err(Failure::new(ExitCode::Usage, errors.join("\n")));
-    }
-    Ok(ExitCode::Pass)
+}
+
+/// Returns why a run cannot take place on its hosts, if there is a reason.
+fn refusal_of_hosts(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
+    let description = run.target.kind_in(kinds)?.with(&run.target.all_settings()).ok()?;
+    run.refusal_of_hosts(&description)
 }

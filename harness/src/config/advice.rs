@@ -101,6 +101,15 @@ impl Failure<'_> {
         }
     }
 
+    /// Returns the help for a missing key, with an example if the schema has one.
+    fn how_to_add(&self, key: &str) -> String {
+        let examples = self.schema.at(&self.path.key(key)).strings("examples");
+        match examples.first() {
+            Some(example) => format!("add for example `{key}: {example}`"),
+            None => self.see_docs(key),
+        }
+    }
+
     /// Returns a help text that refers to the innermost `x-docs` page of the schema.
     fn see_docs(&self, key: &str) -> String {
         let page = |length| self.schema.at(&self.path[..length]).strings("x-docs").pop();
@@ -110,20 +119,17 @@ impl Failure<'_> {
 }
 
 impl Advice {
-    pub(super) fn on(failure: &Failure<'_>) -> Advice {
+    /// Returns the advice that applies to any file format.
+    pub(super) fn for_failure(failure: &Failure<'_>) -> Advice {
         let problem = Problem::new(failure.path.clone(), failure.kind.to_string());
         let mut advice = Advice { problem, repair: None };
+
         match failure.kind {
-            ErrorKind::UnknownKey(key, known) => advice.unknown("key", key, known),
-            ErrorKind::UnknownVariant(name, known) => advice.unknown("value", name, known),
+            ErrorKind::UnknownKey(key, known) => advice.explain_unknown("key", key, known),
+            ErrorKind::UnknownVariant(name, known) => advice.explain_unknown("value", name, known),
             ErrorKind::MissingKey(key) => {
                 advice.problem.message = format!("{} has no `{key}`", failure.subject());
-                advice.help(
-                    match failure.schema.at(&failure.path.key(key)).strings("examples")[..] {
-                        [example, ..] => format!("add for example `{key}: {example}`"),
-                        [] => failure.see_docs(key),
-                    },
-                );
+                advice.help(failure.how_to_add(key));
             }
             ErrorKind::SecondKey(key) => {
                 advice.problem.label("expected only one");
@@ -133,8 +139,8 @@ impl Advice {
                 advice.problem.label(format!("expected a map such as `{{ {name}: ... }}`"));
                 advice.help(failure.see_docs(failure.key()));
             }
-            ErrorKind::WrongType(expected) => advice.wrong_type(failure, expected),
-            ErrorKind::Invalid(message) => advice.invalid(failure, message),
+            ErrorKind::WrongType(expected) => advice.explain_wrong_type(failure, expected),
+            ErrorKind::Invalid(message) => advice.explain_invalid(failure, message),
         }
         advice
     }
@@ -150,11 +156,13 @@ impl Advice {
         self.repair = Some(repair);
     }
 
-    fn unknown(&mut self, noun: &str, name: &str, known: &[&str]) {
+    /// Explains an unknown key or value, and suggests the known one that was probably meant.
+    fn explain_unknown(&mut self, noun: &str, name: &str, known: &[&str]) {
         self.problem.message = format!("unknown {noun} `{name}`");
         self.problem.label(one_of(known));
+
         let is_key = matches!(self.problem.path.last(), Some(Step::Name(_)));
-        if let Some((key, value)) = name.split_once(':').filter(|_| is_key) {
+        if is_key && let Some((key, value)) = name.split_once(':') {
             let help = format!("write a space after the colon: `{key}: {value}`");
             self.suggest(help, Repair::Split(key.to_string(), value.to_string()));
         } else if let Some(meant) = meant(name, known) {
@@ -164,7 +172,7 @@ impl Advice {
         }
     }
 
-    fn wrong_type(&mut self, failure: &Failure<'_>, expected: &Expected) {
+    fn explain_wrong_type(&mut self, failure: &Failure<'_>, expected: &Expected) {
         self.problem.message = failure.wrong_value();
         let node = failure.node();
         self.problem.label(match (expected, &node.value) {
@@ -176,6 +184,7 @@ impl Advice {
             }
             _ => format!("expected {expected}"),
         });
+
         match (expected, node.text()) {
             (Expected::List, Some("none" | "no" | "null" | "false")) => {
                 self.help(format!("leave `{}` out", failure.key()));
@@ -185,7 +194,9 @@ impl Advice {
             }
             (Expected::List, text) => {
                 self.help("begin each item with `- `");
-                self.repair = text.is_none().then_some(Repair::WrapInList);
+                if text.is_none() {
+                    self.repair = Some(Repair::WrapInList);
+                }
             }
             (Expected::Bool, _) => self.help("write one of them"),
             _ => self.suggest_value(failure),
@@ -193,10 +204,11 @@ impl Advice {
     }
 
     /// Lays out the message of a type's own parser: `[HEADLINE, ]expected X[, got Y][; help: Z]`.
-    fn invalid(&mut self, failure: &Failure<'_>, message: &str) {
+    fn explain_invalid(&mut self, failure: &Failure<'_>, message: &str) {
         let (message, help) = message.split_once("; help: ").unwrap_or((message, ""));
         let (headline, label) =
             message.split_at(message.find("expected ").unwrap_or(message.len()));
+
         if headline.is_empty() {
             self.problem.message = failure.wrong_value();
             self.problem.label(label.rsplit_once(", got ").map_or(label, |(expected, _)| expected));
@@ -204,45 +216,87 @@ impl Advice {
             self.problem.message = headline.trim_end_matches([',', ' ']).to_string();
             self.problem.label(label);
         }
+
         if help.is_empty() { self.suggest_value(failure) } else { self.help(help) }
     }
 
     /// Suggests a valid value, preferably the one that was meant.
     fn suggest_value(&mut self, failure: &Failure<'_>) {
-        let forms = failure.schema.at(failure.path);
+        let valid = ValidValues::from_schema(failure.schema, failure.path);
         let got = failure.node().text().unwrap_or_default();
+
+        if got.contains(['“', '”', '„', '‘', '’']) {
+            self.help("write straight quotes, `\"` or `'`: YAML reads all others as letters");
+        } else if let Some(value) = valid.correct(got) {
+            self.suggest(format!("write {}", failure.written(&value)), Repair::Replace(value));
+        } else if valid.is_time && got.parse::<u32>().is_ok() {
+            let help = format!("add the unit: `{got}s` are seconds, `{got}ms` milliseconds");
+            self.suggest(help, Repair::Replace(format!("{got}s")));
+        } else {
+            self.help(valid.describe(failure));
+        }
+    }
+}
+
+/// What a schema tells about the valid values at one path.
+struct ValidValues<'s> {
+    examples: Vec<&'s str>,
+    /// The names that are valid values.
+    words: Vec<&'s str>,
+    is_time: bool,
+    is_number: bool,
+}
+
+impl<'s> ValidValues<'s> {
+    fn from_schema(schema: &'s Schema, path: &[Step]) -> ValidValues<'s> {
+        let forms = schema.at(path);
         let examples = forms.strings("examples");
         let mut words = [forms.strings("enum"), forms.strings("const")].concat();
         // Several examples are the valid names of a type that also has other forms.
-        words.extend(examples.iter().filter(|_| examples.len() > 1));
-        let is_time = forms.strings("format").contains(&Time::FORMAT);
-        let is_number = forms.strings("type").contains(&"integer");
-        let digits = &got[..got.find(|c: char| !c.is_ascii_digit()).unwrap_or(got.len())];
-        let correction = match &got[digits.len()..] {
-            _ if is_time => Time::with_standard_unit(got),
-            "k" | "K" if is_number && !digits.is_empty() => Some(format!("{digits}000")),
-            unit if is_number && !digits.is_empty() && !unit.is_empty() => Some(digits.to_string()),
-            _ => meant(got, &words).map(str::to_string),
-        };
-        if got.contains(['“', '”', '„', '‘', '’']) {
-            self.help("write straight quotes, `\"` or `'`: YAML reads all others as letters");
-        } else if let Some(value) = correction {
-            self.suggest(format!("write {}", failure.written(&value)), Repair::Replace(value));
-        } else if is_time && got.parse::<u32>().is_ok() {
-            let help = format!("add the unit: `{got}s` are seconds, `{got}ms` milliseconds");
-            self.suggest(help, Repair::Replace(format!("{got}s")));
-        } else if is_time {
-            self.help("write a number and its unit, without a sign, such as `3s`");
-        } else if let Some(example) = examples.first() {
-            self.help(format!("write for example {}", failure.written(example)));
-        } else if is_number {
-            self.help(format!("write the number in digits, such as {}", failure.written("10")));
-        } else if !words.is_empty() {
-            self.help("write one of them");
+        if examples.len() > 1 {
+            words.extend_from_slice(&examples);
+        }
+
+        ValidValues {
+            examples,
+            words,
+            is_time: forms.strings("format").contains(&Time::FORMAT),
+            is_number: forms.strings("type").contains(&"integer"),
+        }
+    }
+
+    /// Returns the valid value that `got` probably stands for, such as `5000` for `5k`.
+    fn correct(&self, got: &str) -> Option<String> {
+        if self.is_time {
+            return Time::with_standard_unit(got);
+        }
+
+        let unit_start = got.find(|c: char| !c.is_ascii_digit()).unwrap_or(got.len());
+        let (digits, unit) = got.split_at(unit_start);
+        if self.is_number && !digits.is_empty() && !unit.is_empty() {
+            return Some(match unit {
+                "k" | "K" => format!("{digits}000"),
+                _ => digits.to_string(),
+            });
+        }
+
+        meant(got, &self.words).map(str::to_string)
+    }
+
+    /// Returns a help text that says what a valid value looks like.
+    fn describe(&self, failure: &Failure<'_>) -> String {
+        if self.is_time {
+            "write a number and its unit, without a sign, such as `3s`".to_string()
+        } else if let Some(example) = self.examples.first() {
+            format!("write for example {}", failure.written(example))
+        } else if self.is_number {
+            format!("write the number in digits, such as {}", failure.written("10"))
+        } else if !self.words.is_empty() {
+            "write one of them".to_string()
         } else if matches!(failure.kind, ErrorKind::WrongType(Expected::Scalar)) {
-            self.help("put the text in quotes");
+            "put the text in quotes".to_string()
         } else {
-            self.help(failure.see_docs(failure.key()));
+            failure.see_docs(failure.key())
         }
     }
 }
@@ -253,6 +307,7 @@ fn meant<'n>(word: &str, names: &[&'n str]) -> Option<&'n str> {
     let is_synonym = |name: &&str| {
         SYNONYMS.iter().any(|(theirs, ours)| ours == name && theirs.contains(&normal.as_str()))
     };
+
     let names = || names.iter().copied();
     let same = names().find(|name| name.to_lowercase().replace('_', "-") == normal);
     same.or_else(|| names().find(is_synonym)).or_else(|| nearest(word, names()))

@@ -139,7 +139,7 @@ impl de::Error for Error {
 #[derive(Clone, Copy)]
 struct Reader<'t> {
     node: &'t Node,
-    share: KeySubset<'t>,
+    keys: KeySubset<'t>,
 }
 
 /// The keys of a map that a struct gets.
@@ -154,24 +154,30 @@ enum KeySubset<'t> {
     Except(&'t [&'static str]),
 }
 
+impl KeySubset<'_> {
+    fn contains(self, key: &str) -> bool {
+        match self {
+            KeySubset::All | KeySubset::OwnFields(_) => true,
+            KeySubset::Only(fields) => fields.contains(&key),
+            KeySubset::Except(taken) => !taken.contains(&key),
+        }
+    }
+}
+
 impl<'t> Reader<'t> {
     fn new(node: &'t Node) -> Reader<'t> {
-        Reader { node, share: KeySubset::All }
+        Reader { node, keys: KeySubset::All }
     }
 
     /// Returns the entries to read. A key without a value counts as an empty map.
     fn entries(self) -> Option<Entries<'t>> {
-        let is_mine = |entry: &&Entry| match self.share {
-            KeySubset::All | KeySubset::OwnFields(_) => true,
-            KeySubset::Only(fields) => fields.contains(&entry.key.as_str()),
-            KeySubset::Except(taken) => !taken.contains(&entry.key.as_str()),
-        };
-        let rest: Vec<&Entry> = self.node.entries().iter().filter(is_mine).collect();
-        matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)).then(|| Entries {
-            rest: rest.into_iter(),
-            current: None,
-            step: None,
-        })
+        if !matches!(self.node.value, Value::Map(_) | Value::Scalar(Scalar::Null, _)) {
+            return None;
+        }
+
+        let all = self.node.entries().iter();
+        let selected: Vec<&Entry> = all.filter(|entry| self.keys.contains(&entry.key)).collect();
+        Some(Entries { rest: selected.into_iter(), current: None, step: None })
     }
 }
 
@@ -237,7 +243,11 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_seq(Parts { node: self.node, taken: RefCell::default(), remaining: len })
+        visitor.visit_seq(TupleElements {
+            node: self.node,
+            taken: RefCell::default(),
+            remaining: len,
+        })
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -256,12 +266,12 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         self.entries().ok_or(Expected::Map)?;
-        let KeySubset::OwnFields(taken) = self.share else {
+        let KeySubset::OwnFields(taken) = self.keys else {
             return self.deserialize_map(visitor);
         };
 
         taken.borrow_mut().extend(fields);
-        Reader { node: self.node, share: KeySubset::Only(fields) }.deserialize_map(visitor)
+        Reader { node: self.node, keys: KeySubset::Only(fields) }.deserialize_map(visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -271,8 +281,12 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match (self.node.text(), self.node.entries()) {
-            (Some(name), _) if !name.is_empty() => visitor.visit_enum(Variant(name, None)),
-            (_, [Entry { key, value, .. }]) => visitor.visit_enum(Variant(key, Some(value))),
+            (Some(name), _) if !name.is_empty() => {
+                visitor.visit_enum(Variant { name, value: None })
+            }
+            (_, [Entry { key, value, .. }]) => {
+                visitor.visit_enum(Variant { name: key, value: Some(value) })
+            }
             (_, [_, second, ..]) => Err(second_key(second)),
             _ => Err(Expected::Other(super::suggest::alternatives(variants)).into()),
         }
@@ -305,7 +319,7 @@ impl<'de> SeqAccess<'de> for Items<'_> {
 }
 
 /// Access to the elements of a tuple, which share one map.
-struct Parts<'t> {
+struct TupleElements<'t> {
     node: &'t Node,
     /// The fields of the structs that were read.
     taken: RefCell<Vec<&'static str>>,
@@ -313,7 +327,7 @@ struct Parts<'t> {
     remaining: usize,
 }
 
-impl<'de> SeqAccess<'de> for Parts<'_> {
+impl<'de> SeqAccess<'de> for TupleElements<'_> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(
@@ -322,12 +336,12 @@ impl<'de> SeqAccess<'de> for Parts<'_> {
     ) -> Result<Option<T::Value>, Error> {
         self.remaining -= 1;
         if self.remaining > 0 {
-            let reader = Reader { node: self.node, share: KeySubset::OwnFields(&self.taken) };
+            let reader = Reader { node: self.node, keys: KeySubset::OwnFields(&self.taken) };
             return seed.deserialize(reader).map(Some);
         }
 
         let taken = self.taken.borrow();
-        let reader = Reader { node: self.node, share: KeySubset::Except(&taken) };
+        let reader = Reader { node: self.node, keys: KeySubset::Except(&taken) };
         seed.deserialize(reader).map(Some).map_err(|mut error| {
             // The last struct knows only its own keys, but the message must offer all.
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
@@ -373,16 +387,25 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     }
 }
 
-/// Access to an enum: the name of the variant, and its value unless it is a word alone.
-struct Variant<'t>(&'t str, Option<&'t Node>);
+/// Access to the variant of an enum.
+struct Variant<'t> {
+    name: &'t str,
+    /// `None` if the variant is written as a word alone.
+    value: Option<&'t Node>,
+}
 
 impl Variant<'_> {
     fn read_value<T>(self, read: impl FnOnce(Reader<'_>) -> Result<T, Error>) -> Result<T, Error> {
-        let Variant(name, value) = self;
-        read(Reader::new(value.unwrap_or(&Node::default()))).map_err(|error| match value {
-            Some(_) => error.under(Some(Step::Key(name.to_string()))),
-            None => ErrorKind::MissingValue(name.to_string()).into(),
-        })
+        let Variant { name, value } = self;
+        match value {
+            Some(value) => read(Reader::new(value))
+                .map_err(|error| error.under(Some(Step::Key(name.to_string())))),
+            None => {
+                let empty = Node::default();
+                read(Reader::new(&empty))
+                    .map_err(|_| ErrorKind::MissingValue(name.to_string()).into())
+            }
+        }
     }
 }
 
@@ -391,9 +414,10 @@ impl<'de> EnumAccess<'de> for Variant<'_> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
-        match seed.deserialize(StrDeserializer::<Error>::new(self.0)) {
+        match seed.deserialize(StrDeserializer::<Error>::new(self.name)) {
             Ok(variant) => Ok((variant, self)),
-            Err(error) => Err(error.under(self.1.map(|_| Step::Name(self.0.to_string())))),
+            Err(error) if self.value.is_none() => Err(error),
+            Err(error) => Err(error.under(Some(Step::Name(self.name.to_string())))),
         }
     }
 }
@@ -402,8 +426,10 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
-        let word_alone = || Expected::Other(format!("only the word `{}`", self.0)).into();
-        self.1.map_or(Ok(()), |_| Err(word_alone()))
+        match self.value {
+            None => Ok(()),
+            Some(_) => Err(Expected::Other(format!("only the word `{}`", self.name)).into()),
+        }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {

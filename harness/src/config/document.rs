@@ -7,7 +7,7 @@ use super::advice::{Advice, Failure, Format};
 use super::de::{self, Error, ErrorKind};
 use super::error::{DocumentError, LocatedProblem};
 use super::schema::Schema;
-use super::tree::Node;
+use super::tree::{Entry, Node};
 use super::{Problem, Step, yaml};
 
 /// The number of problems after which reading stops.
@@ -70,24 +70,20 @@ impl Document {
 
     /// Records an error and edits the tree to get past it. Returns whether that was possible.
     fn recover(&mut self, error: &Error, schema: &Schema, format: &Format<'_>) -> bool {
-        if self.fix_indentation(&error.path, schema).is_some() {
+        if self.fix_indentation(&error.path, schema) {
             return true;
         }
-        // Do not report errors caused by our own removal or repair of a bad value.
-        let (node, span) = (self.root.follow(&error.path), self.root.span_of(&error.path));
-        let is_our_doing = match error.kind {
-            ErrorKind::MissingKey(key) => node.removed_keys.iter().any(|removed| removed == key),
-            _ => node.is_partial,
-        };
+
         let mut repair = None;
-        if !is_our_doing && self.problems.iter().all(|reported| reported.span != span) {
+        if self.is_worth_reporting(error) {
             let failure =
                 Failure { kind: &error.kind, path: &error.path, root: &self.root, schema };
-            let mut advice = Advice::on(&failure);
+            let mut advice = Advice::for_failure(&failure);
             (format.refine)(&failure, &mut advice);
             repair = advice.repair;
             self.report(advice.problem);
         }
+
         match repair {
             Some(repair) => self.root.repair(&error.path, repair),
             None if error.path.is_empty() => return false,
@@ -96,30 +92,60 @@ impl Document {
         true
     }
 
-    /// Fixes an error that comes from a key which is not indented below its parent. `path` leads to
-    /// the parent's empty value, or to the key.
-    fn fix_indentation(&mut self, path: &[Step], schema: &Schema) -> Option<()> {
-        let (last, map) = path.split_last()?;
-        let entries = self.root.follow(map).entries();
-        let position = |key: &str| entries.iter().position(|entry| entry.key == key);
-        let index = match last {
-            Step::Key(key) => position(key)?,
-            Step::Name(key) => position(key)?.checked_sub(1)?,
-            Step::Index(_) => return None,
+    /// Returns false for an error that our own removal or repair of a bad value has caused.
+    fn is_worth_reporting(&self, error: &Error) -> bool {
+        let node = self.root.follow(&error.path);
+        let follows_removal = match error.kind {
+            ErrorKind::MissingKey(key) => node.removed_keys.iter().any(|removed| removed == key),
+            _ => node.is_partial,
         };
-        let [parent, child] = entries.get(index..index + 2)? else { return None };
-        // The key after an empty value may well be in its right place.
-        if matches!(last, Step::Key(_)) && !schema.at(path).keys().contains(&child.key.as_str()) {
-            return None;
-        }
-        let is_first = parent.value.entries().is_empty();
-        let (parent, key) = (&parent.key, &child.key);
+
+        let span = self.root.span_of(&error.path);
+        !follows_removal && self.problems.iter().all(|reported| reported.span != span)
+    }
+
+    /// Fixes an error that comes from a key which is not indented below its parent. `path` leads to
+    /// the parent's empty value, or to the key. Returns whether the tree was changed.
+    fn fix_indentation(&mut self, path: &[Step], schema: &Schema) -> bool {
+        let Some((_, map)) = path.split_last() else { return false };
+        let Some(index) = self.find_intended_parent(path, schema) else { return false };
+
+        let entries = self.root.follow(map).entries();
+        let is_first_child = entries[index].value.entries().is_empty();
+        let parent = &entries[index].key;
+        let Entry { key, key_span, .. } = &entries[index + 1];
         let located = LocatedProblem::new(
-            child.key_span,
+            *key_span,
             format!("`{key}` is at the same level as `{parent}`, not inside it"),
             format!("indent the keys of `{parent}` further than `{parent}` itself"),
         );
-        self.root.indent(map, index).then(|| self.problems.extend(is_first.then_some(located)))
+
+        let is_moved = self.root.indent(map, index);
+        // One report covers all keys of the parent.
+        if is_moved && is_first_child {
+            self.problems.push(located);
+        }
+        is_moved
+    }
+
+    /// Looks in the map that has the error at `path` for an entry that may be meant to contain the next
+    /// one, and returns its index.
+    fn find_intended_parent(&self, path: &[Step], schema: &Schema) -> Option<usize> {
+        let (last, map) = path.split_last()?;
+        let entries = self.root.follow(map).entries();
+        let position = |key: &str| entries.iter().position(|entry| entry.key == key);
+
+        match last {
+            Step::Key(parent) => {
+                let index = position(parent)?;
+                let next = entries.get(index + 1)?;
+                // The key after an empty value may well be in its right place.
+                let fits_inside = schema.at(path).keys().contains(&next.key.as_str());
+                if fits_inside { Some(index) } else { None }
+            }
+            Step::Name(child) => position(child)?.checked_sub(1),
+            Step::Index(_) => None,
+        }
     }
 
     /// Records a problem.
@@ -135,8 +161,10 @@ impl Document {
     /// Returns the value from [`Document::read`] if no problem was recorded.
     pub(crate) fn finish<T>(&self, value: Option<T>) -> Result<T, DocumentError> {
         let is_incomplete = value.is_none() || self.root.is_partial;
-        let value = value.filter(|_| !self.has_problems());
-        value.ok_or_else(|| self.error_of(self.problems.clone(), is_incomplete))
+        match value {
+            Some(value) if !self.has_problems() => Ok(value),
+            _ => Err(self.error_of(self.problems.clone(), is_incomplete)),
+        }
     }
 
     /// Returns an error that shows only this problem.

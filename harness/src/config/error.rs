@@ -12,7 +12,7 @@ use super::{Path, Problem};
 /// A longer label does not fit beside the underlined text, and becomes a note below it.
 const LABEL_MAX: usize = 64;
 
-/// The width of the margin and of `= help: `.
+/// The width of the margin and of the label in front of a help text.
 const NOTE_INDENT: &str = "             ";
 
 /// A problem and its position. The position is resolved at once, because removing an item from a
@@ -34,6 +34,27 @@ impl LocatedProblem {
     ) -> LocatedProblem {
         let problem = Problem { help: Some(help.into()), ..Problem::new(Path::root(), message) };
         LocatedProblem { problem, span, first: None }
+    }
+
+    /// Renders the problem with its line of `text`, which is the contents of `file`.
+    fn render(&self, renderer: &Renderer, file: &str, text: &str) -> String {
+        let LocatedProblem { problem, span, first } = self;
+        let is_long = problem.label.chars().count() > LABEL_MAX;
+        let has_label = !problem.label.is_empty() && !is_long;
+        let label = if has_label { Some(problem.label.as_str()) } else { None };
+        let note = if is_long { Some(Level::NOTE.message(wrapped(&problem.label))) } else { None };
+        let help = problem.help.as_deref().map(|help| Level::HELP.message(wrapped(help)));
+
+        let underline = AnnotationKind::Primary.span(byte_range(text, *span)).label(label);
+        let first_occurrence = first.map(|first| {
+            AnnotationKind::Context.span(byte_range(text, first)).label("given here first")
+        });
+        let snippet =
+            Snippet::source(text).path(file).annotation(underline).annotations(first_occurrence);
+
+        let title = Level::ERROR.primary_title(problem.message.as_str());
+        let group = title.element(snippet).elements(note).elements(help);
+        renderer.render(&[group])
     }
 }
 
@@ -58,29 +79,14 @@ impl DocumentError {
     pub fn render(&self, color: bool) -> String {
         let renderer = if color { Renderer::styled() } else { Renderer::plain() };
         let mut out = String::new();
-        for LocatedProblem { problem, span, first } in &self.problems {
-            let is_long = problem.label.chars().count() > LABEL_MAX;
-            let label = Some(problem.label.as_str()).filter(|label| !label.is_empty() && !is_long);
-            let first = first.map(|first| {
-                AnnotationKind::Context.span(bytes(&self.text, first)).label("given here first")
-            });
-            let snippet = Snippet::source(self.text.as_str())
-                .path(self.file.as_str())
-                .annotation(AnnotationKind::Primary.span(bytes(&self.text, *span)).label(label))
-                .annotations(first);
-            let group = Level::ERROR
-                .primary_title(problem.message.as_str())
-                .element(snippet)
-                .elements(is_long.then(|| Level::NOTE.message(wrapped(&problem.label))))
-                .elements(problem.help.as_deref().map(|help| Level::HELP.message(wrapped(help))));
-            out += &renderer.render(&[group]);
+        for problem in &self.problems {
+            out += &problem.render(&renderer, &self.file, &self.text);
             out += "\n\n";
         }
+
         let count = units::counted(self.problems.len() as u64, "problem");
-        let more = match self.is_incomplete {
-            true => ", and perhaps more in what could not be read",
-            false => "",
-        };
+        let more =
+            if self.is_incomplete { ", and perhaps more in what could not be read" } else { "" };
         format!("{out}{}: {count}{more}; nothing was run\n", self.file)
     }
 }
@@ -100,26 +106,32 @@ fn wrapped(note: &str) -> String {
 
 /// Returns the bytes to underline: the part of `span` in its first line. A span past the end of the
 /// text refers to the end of the last line.
-fn bytes(text: &str, span: Span) -> Range<usize> {
+fn byte_range(text: &str, span: Span) -> Range<usize> {
     let mut lines = text.split_inclusive('\n');
-    let before: usize =
-        lines.by_ref().take(span.start.line().saturating_sub(1)).map(str::len).sum();
+    let lines_above = lines.by_ref().take(span.start.line().saturating_sub(1));
+    let line_offset: usize = lines_above.map(str::len).sum();
     let Some(line) = lines.next().map(str::trim_end) else {
         return text.trim_end().len()..text.trim_end().len();
     };
+
     // The parser counts characters.
     let offset = |column| line.char_indices().nth(column).map_or(line.len(), |(offset, _)| offset);
     let start = offset(span.start.col());
     let end =
         if span.end.line() == span.start.line() { offset(span.end.col()) } else { line.len() };
-    let mut token = line[start..end.max(start)].trim_end();
-    // The span of a quoted scalar includes a comment after it.
+
+    let token = without_comment(line[start..end.max(start)].trim_end());
+    line_offset + start..line_offset + start + token.len()
+}
+
+/// Cuts off the comment after a quoted scalar, which the parser includes in its span.
+fn without_comment(token: &str) -> &str {
     if let Some(quote @ ('"' | '\'')) = token.chars().next()
-        && let Some(length) = token.find(&format!("{quote} "))
-        && length > 0
-        && token[length + 1..].trim_start().starts_with('#')
+        && let Some(closing) = token.find(&format!("{quote} "))
+        && closing > 0
+        && token[closing + 1..].trim_start().starts_with('#')
     {
-        token = &token[..=length];
+        return &token[..=closing];
     }
-    before + start..before + start + token.len()
+    token
 }

@@ -16,9 +16,9 @@ pub struct Problem {
     pub help: Option<String>,
 }
 
-/// A row for [`Problem::found`]: whether the check failed, the keys that lead to the value, the
-/// message, and the help (empty for none).
-pub type Check<'a> = (bool, &'a [&'static str], &'a str, &'a str);
+/// A row of the table that [`Problem::found`] takes: whether the problem exists, the keys that lead
+/// to the value, the message, and the help (empty for none).
+pub type ProblemRow<'a> = (bool, &'a [&'static str], &'a str, &'a str);
 
 impl Problem {
     /// Creates a problem without label and help.
@@ -26,14 +26,21 @@ impl Problem {
         Problem { path, message: message.into(), ..Problem::default() }
     }
 
-    /// Returns a problem for each failed check.
-    pub fn found(checks: &[Check<'_>]) -> Vec<Problem> {
-        let failed = checks.iter().filter(|(has_failed, ..)| *has_failed);
-        let problem = |(_, keys, message, help): &Check<'_>| Problem {
-            help: (!help.is_empty()).then(|| help.to_string()),
-            ..Problem::new(Path::of(keys), *message)
-        };
-        failed.map(problem).collect()
+    /// Returns the problems of those rows whose condition holds.
+    pub fn found(rows: &[ProblemRow<'_>]) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for &(exists, keys, message, help) in rows {
+            if !exists {
+                continue;
+            }
+
+            let mut problem = Problem::new(Path::of(keys), message);
+            if !help.is_empty() {
+                problem.help(help);
+            }
+            problems.push(problem);
+        }
+        problems
     }
 
     /// Sets the label.
@@ -138,8 +145,12 @@ impl Problems {
         value: T,
         range: RangeInclusive<T>,
     ) -> Option<&mut Problem> {
+        if range.contains(&value) {
+            return None;
+        }
+
         let expected = format!("expected {} to {}", range.start(), range.end());
         let help = "docs/suite-reference.md lists all limits";
-        (!range.contains(&value)).then(|| self.add(path, message).label(expected).help(help))
+        Some(self.add(path, message).label(expected).help(help))
     }
 }

@@ -22,30 +22,40 @@ impl Schema {
     /// Returns the forms that the value at `path` may have.
     pub(crate) fn at(&self, path: &[Step]) -> Forms<'_> {
         let mut forms = Vec::new();
-        match path.split_last() {
-            None => self.flatten(&self.0, &mut forms),
-            Some((step, parent)) => {
-                for form in self.at(parent).0 {
-                    let child = match step {
-                        Step::Index(_) => &form["items"],
-                        Step::Key(key) | Step::Name(key) => {
-                            form["properties"].get(key).unwrap_or(&form["additionalProperties"])
-                        }
-                    };
-                    self.flatten(child, &mut forms);
+        let Some((step, parent)) = path.split_last() else {
+            self.flatten(&self.0, &mut forms);
+            return Forms(forms);
+        };
+
+        for form in self.at(parent).0 {
+            let child = match step {
+                Step::Index(_) => &form["items"],
+                Step::Key(key) | Step::Name(key) => {
+                    form["properties"].get(key).unwrap_or(&form["additionalProperties"])
                 }
-            }
+            };
+            self.flatten(child, &mut forms);
         }
         Forms(forms)
     }
 
     /// Collects `schema` and all that it refers to or offers as alternatives.
     fn flatten<'s>(&'s self, schema: &'s Json, forms: &mut Vec<&'s Json>) {
-        forms.extend(schema.is_object().then_some(schema));
-        let referred = schema["$ref"].as_str().and_then(|name| self.0.pointer(&name[1..]));
-        let nested = ["anyOf", "oneOf", "allOf"].map(|keyword| schema[keyword].as_array());
-        for other in nested.into_iter().flatten().flatten().chain(referred) {
-            self.flatten(other, forms);
+        if schema.is_object() {
+            forms.push(schema);
+        }
+
+        for keyword in ["anyOf", "oneOf", "allOf"] {
+            for nested in schema[keyword].as_array().into_iter().flatten() {
+                self.flatten(nested, forms);
+            }
+        }
+
+        // A reference is `#` followed by a JSON pointer.
+        if let Some(reference) = schema["$ref"].as_str()
+            && let Some(referred) = self.0.pointer(&reference[1..])
+        {
+            self.flatten(referred, forms);
         }
     }
 }
@@ -118,7 +128,11 @@ pub(crate) enum Either<A, B> {
 fn accept_any_scalar(schema: &mut schemars::Schema) {
     let is_free =
         ["enum", "const", "pattern", "format"].iter().all(|key| schema.get(*key).is_none());
-    match schema.get_mut("type").filter(|_| is_free) {
+    if !is_free {
+        return;
+    }
+
+    match schema.get_mut("type") {
         Some(Json::Array(types)) if *types == ["string", "null"] => {
             types.extend([json!("number"), json!("boolean")]);
         }

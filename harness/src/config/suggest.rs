@@ -6,20 +6,20 @@ const SIMILARITY_MIN: f64 = 0.8;
 
 /// Returns the name that is most similar to `got`, if one is similar enough.
 pub(crate) fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    // Jaro-Winkler alone would suggest names that merely have letters in common.
-    let is_close = |name: &&str| {
-        let length = got.chars().count().max(name.chars().count());
-        name.starts_with(got)
-            || got.starts_with(name)
-            || strsim::levenshtein(got, name) * 2 < length
-    };
     names
         .into_iter()
-        .filter(|name| *name != got && !got.is_empty() && is_close(name))
+        .filter(|name| *name != got && !got.is_empty() && is_close(got, name))
         .map(|name| (strsim::jaro_winkler(got, name), name))
         .filter(|(similarity, _)| *similarity >= SIMILARITY_MIN)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, name)| name)
+}
+
+/// Returns whether one word begins with the other, or fewer than half of their letters differ.
+/// Jaro-Winkler alone would suggest names that merely have letters in common.
+fn is_close(got: &str, name: &str) -> bool {
+    let length = got.chars().count().max(name.chars().count());
+    name.starts_with(got) || got.starts_with(name) || strsim::levenshtein(got, name) * 2 < length
 }
 
 /// Returns a help text that suggests the [`nearest`] name, or `fallback` if there is none.
@@ -40,7 +40,7 @@ pub(super) fn alternatives(names: &[&str]) -> String {
     match names {
         [] => "nothing, because there are none".to_string(),
         [only] => format!("`{only}`"),
-        [one, other] => format!("`{one}` or `{other}`"),
+        [first, second] => format!("`{first}` or `{second}`"),
         _ => format!("one of `{}`", names.join("`, `")),
     }
 }

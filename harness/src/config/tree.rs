@@ -67,17 +67,18 @@ impl Default for Value {
     }
 }
 
+impl Entry {
+    fn from_json((key, value): (&String, &Json)) -> Entry {
+        Entry { key: key.clone(), key_span: Span::default(), value: Node::from(value) }
+    }
+}
+
 impl From<&Json> for Node {
     fn from(json: &Json) -> Node {
-        let entry = |(key, value): (&String, &Json)| Entry {
-            key: key.clone(),
-            key_span: Span::default(),
-            value: Node::from(value),
-        };
         let value = match json {
             Json::String(text) => Value::Scalar(Scalar::String, text.clone()),
             Json::Array(items) => Value::List(items.iter().map(Node::from).collect()),
-            Json::Object(entries) => Value::Map(entries.iter().map(entry).collect()),
+            Json::Object(entries) => Value::Map(entries.iter().map(Entry::from_json).collect()),
             scalar => yaml::plain(&scalar.to_string()),
         };
         Node::new(value, Span::default())
@@ -164,15 +165,19 @@ impl Node {
     /// Applies a repair to the key or value at `path`.
     pub(super) fn repair(&mut self, path: &[Step], repair: Repair) {
         let Some(node) = self.follow_mut(path) else { return };
-        let new_key = match (repair, path.last()) {
-            (Repair::Replace(key), Some(Step::Name(_))) => key,
+        match (repair, path.last()) {
+            (Repair::Replace(key), Some(Step::Name(_))) => self.rename_key(path, key),
+            (Repair::Replace(value), _) => node.value = yaml::plain(&value),
             (Repair::Split(key, value), _) => {
                 node.value = yaml::plain(&value);
-                key
+                self.rename_key(path, key);
             }
-            (Repair::Replace(value), _) => return node.value = yaml::plain(&value),
-            (Repair::WrapInList, _) => return node.value = Value::List(vec![node.clone()]),
-        };
+            (Repair::WrapInList, _) => node.value = Value::List(vec![node.clone()]),
+        }
+    }
+
+    /// Replaces the key at `path`. Does nothing if the path leads to a value.
+    fn rename_key(&mut self, path: &[Step], new_key: String) {
         if let [parent @ .., Step::Name(key)] = path
             && let Some(Node { value: Value::Map(entries), .. }) = self.follow_mut(parent)
             && let Some(entry) = entries.iter_mut().find(|entry| entry.key == *key)
@@ -190,10 +195,14 @@ impl Node {
             }
             (Value::Map(entries), [step @ (Step::Key(key) | Step::Name(key))]) => {
                 entries.retain(|entry| entry.key != *key);
-                self.removed_keys.extend(matches!(step, Step::Key(_)).then(|| key.clone()));
+                if matches!(step, Step::Key(_)) {
+                    self.removed_keys.push(key.clone());
+                }
             }
             (_, [_, rest @ ..]) if !rest.is_empty() => {
-                self.follow_mut(&path[..1]).into_iter().for_each(|child| child.remove(rest));
+                if let Some(child) = self.follow_mut(&path[..1]) {
+                    child.remove(rest);
+                }
             }
             _ => {}
         }
@@ -206,11 +215,13 @@ impl Node {
         let Some(Node { value: Value::Map(entries), .. }) = self.follow_mut(path) else {
             return false;
         };
+
         let Some([upper, lower]) = entries.get(parent..parent + 2) else { return false };
         let is_open = upper.value.text() == Some("") || upper.value.is_indented;
         if !is_open || upper.key_span.start.col() != lower.key_span.start.col() {
             return false;
         }
+
         let lower = entries.remove(parent + 1);
         let upper = &mut entries[parent].value;
         upper.is_indented = true;

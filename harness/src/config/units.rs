@@ -75,7 +75,8 @@ impl Time {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (secs, millis) = (self.0 / 1000, self.0 % 1000);
+        let secs = self.0 / 1000;
+        let millis = self.0 % 1000;
         let text = match (secs, millis) {
             (0, 1..) => format!("{millis}ms"),
             (_, 0) => format!("{secs}s"),
@@ -99,11 +100,15 @@ impl FromStr for Time {
             "h" => 3_600_000,
             _ => return Err(expected()),
         };
-        match scaled(number, per_unit).ok_or_else(expected)? {
-            (millis, 0) if millis <= u64::from(Time::MAX.0) => Ok(Time(millis as u32)),
-            (_, 0) => Err(format!("expected a time of at most 24 h, got `{text}`")),
-            _ => Err(format!("expected whole milliseconds, got `{text}`")),
+
+        let millis = scaled(number, per_unit).ok_or_else(expected)?;
+        if !millis.is_exact {
+            return Err(format!("expected whole milliseconds, got `{text}`"));
         }
+        if millis.integer > u64::from(Time::MAX.0) {
+            return Err(format!("expected a time of at most 24 h, got `{text}`"));
+        }
+        Ok(Time(millis.integer as u32))
     }
 }
 
@@ -140,7 +145,8 @@ impl Percent {
 
 impl fmt::Display for Percent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, rest) = (self.0 / 100, self.0 % 100);
+        let whole = self.0 / 100;
+        let rest = self.0 % 100;
         let text = match rest {
             0 => format!("{whole}%"),
             _ => format!("{whole}.{}%", format!("{rest:02}").trim_end_matches('0')),
@@ -155,13 +161,20 @@ impl FromStr for Percent {
     fn from_str(text: &str) -> Result<Self, String> {
         let expected = || format!("expected a percentage from `0%` to `100%`, got `{text}`");
         let (number, unit) = split_unit(text).ok_or_else(expected)?;
-        match (unit, scaled(number, 100)) {
-            ("%", Some((hundredths @ ..=10_000, 0))) => Ok(Percent(hundredths as u16)),
-            ("%", Some((_, 1..))) => {
-                Err(format!("expected at most two digits after the decimal point, got `{text}`"))
-            }
-            _ => Err(expected()),
+        if unit != "%" {
+            return Err(expected());
         }
+
+        let hundredths = scaled(number, 100).ok_or_else(expected)?;
+        if !hundredths.is_exact {
+            return Err(format!(
+                "expected at most two digits after the decimal point, got `{text}`"
+            ));
+        }
+        if hundredths.integer > u64::from(Percent::WHOLE.0) {
+            return Err(expected());
+        }
+        Ok(Percent(hundredths.integer as u16))
     }
 }
 
@@ -208,15 +221,15 @@ impl Serialize for Rate {
 
 impl<'de> Deserialize<'de> for Rate {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match serde_json::Value::deserialize(deserializer)? {
-            word if word == "max" => Ok(Rate::Max),
-            number => match number.as_u64().map(u32::try_from) {
-                Some(Ok(rate)) => Ok(Rate::PerSecond(rate)),
-                Some(Err(_)) => Err(Error::custom("expected a smaller number")),
-                None => {
-                    Err(Error::custom("expected operations per second, such as `500`, or `max`"))
-                }
-            },
+        let value = serde_json::Value::deserialize(deserializer)?;
+        if value == "max" {
+            return Ok(Rate::Max);
+        }
+
+        match value.as_u64().map(u32::try_from) {
+            Some(Ok(rate)) => Ok(Rate::PerSecond(rate)),
+            Some(Err(_)) => Err(Error::custom("expected a smaller number")),
+            None => Err(Error::custom("expected operations per second, such as `500`, or `max`")),
         }
     }
 }
@@ -228,18 +241,25 @@ fn split_unit(text: &str) -> Option<(&str, &str)> {
     (!number.is_empty()).then_some((number, unit.trim_start()))
 }
 
-/// Multiplies a decimal number by `per_unit`. Returns the integer part of the product and a
-/// remainder that is zero if the product is exact, or `None` if the number is malformed or
-/// overflows.
-fn scaled(number: &str, per_unit: u64) -> Option<(u64, u64)> {
+/// The result of [`scaled`].
+struct Product {
+    /// The part before the decimal point.
+    integer: u64,
+    /// Whether the part after the decimal point is zero.
+    is_exact: bool,
+}
+
+/// Multiplies a decimal number by `per_unit`. Returns `None` if the number is malformed or overflows.
+fn scaled(number: &str, per_unit: u64) -> Option<Product> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if (number.contains('.') && fraction.is_empty()) || fraction.len() > 9 {
         return None;
     }
+
     let denominator = 10_u64.pow(fraction.len() as u32);
     let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
     let product = digits.checked_mul(per_unit)?;
-    Some((product / denominator, product % denominator))
+    Some(Product { integer: product / denominator, is_exact: product.is_multiple_of(denominator) })
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@ pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
         let message = format!("a file has at most {FILE_MAX} bytes, got {}", text.len());
         return fail(start, message, "split it into several files");
     }
+
     let mut builder = Builder::default();
     let mut documents = 0;
     for event in Parser::new_from_str(text) {
@@ -45,10 +46,12 @@ pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
             event => builder.record(text, event, span)?,
         }
     }
+
     if builder.events.is_empty() {
         return fail(start, "the file is empty", "`splitbrain init` writes a first suite");
     }
-    Ok((builder.node(&mut 0, 0)?, builder.duplicates))
+    let root = builder.build_node(&mut 0, 0)?;
+    Ok((root, builder.duplicates))
 }
 
 /// Writes a value as YAML, below `header` as comment lines.
@@ -58,6 +61,7 @@ pub fn write(value: &impl Serialize, header: &[String]) -> String {
         out.extend_from_slice(format!("# {line}").trim_end().as_bytes());
         out.push(b'\n');
     }
+
     let mut serializer = serde_yaml::Serializer::new(&mut out);
     // Without this adapter, enums would be written as `!tags`.
     let written = serde_yaml::with::singleton_map_recursive::serialize(value, &mut serializer);
@@ -82,6 +86,7 @@ struct Builder<'t> {
 }
 
 impl<'t> Builder<'t> {
+    /// Stores an event for [`Builder::build_node`]. Fails for a value that needs quotes.
     fn record(&mut self, text: &str, event: Event<'t>, span: Span) -> YamlResult<()> {
         if let Event::Scalar(_, _, anchor, tag)
         | Event::SequenceStart(anchor, tag)
@@ -93,6 +98,7 @@ impl<'t> Builder<'t> {
                 return fail(span, message, "put the value in quotes");
             }
         }
+
         // The parser accepts these between braces, but the standard and other tools do not.
         if let Event::Scalar(value, ScalarStyle::Plain, ..) = &event
             && value.starts_with(['>', '|'])
@@ -100,15 +106,43 @@ impl<'t> Builder<'t> {
             let error = saphyr_parser::ScanError::new_str(span.start, "a value needs quotes");
             return Err(syntax::explain(text, &error));
         }
+
         self.events.push((event, span));
         Ok(())
     }
 
     /// Builds the value whose first event has the index `next`, and moves `next` past it.
-    fn node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
+    fn build_node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
         let (event, span) = self.events[*next].clone();
         *next += 1;
         self.size += if let Event::Scalar(text, ..) = &event { 1 + text.len() } else { 1 };
+        self.check_limits(span, depth)?;
+
+        let collection = match event {
+            Event::Alias(anchor) => {
+                let mut anchored = self.anchors[&anchor];
+                return self.build_node(&mut anchored, depth + 1);
+            }
+            Event::Scalar(text, style, _, tag) => {
+                return Ok(Node::new(scalar(&text, style, tag.as_deref()), span));
+            }
+            Event::SequenceStart(..) => Value::List(self.build_items(next, depth + 1)?),
+            _ => Value::Map(self.build_entries(next, depth + 1)?),
+        };
+
+        // Consume the event that ends the list or map.
+        let end = self.events[*next].1.start;
+        *next += 1;
+        let span = match &collection {
+            // A map without braces is underlined at its first key.
+            Value::Map(entries) if span.is_empty() && !entries.is_empty() => entries[0].key_span,
+            _ => Span::new(span.start, Marker::new(end.index() + 1, end.line(), end.col() + 1)),
+        };
+        Ok(Node::new(collection, span))
+    }
+
+    /// Fails at `span` if the tree has become too large or too deep.
+    fn check_limits(&self, span: Span, depth: usize) -> YamlResult<()> {
         if self.size > EXPANSION_MAX {
             return fail(span, "the aliases in this file repeat too many values", "use fewer");
         }
@@ -116,82 +150,87 @@ impl<'t> Builder<'t> {
             let message = format!("values are nested more than {DEPTH_MAX} levels deep");
             return fail(span, message, "nest fewer lists, maps and aliases");
         }
-        let value = match event {
-            Event::Alias(anchor) => {
-                return self.node(&mut self.anchors[&anchor].clone(), depth + 1);
-            }
-            Event::Scalar(text, style, _, tag) => {
-                return Ok(Node::new(scalar(&text, style, tag.as_deref()), span));
-            }
-            Event::SequenceStart(..) => {
-                let mut items = Vec::new();
-                while self.events[*next].0 != Event::SequenceEnd {
-                    items.push(self.node(next, depth + 1)?);
-                }
-                Value::List(items)
-            }
-            _ => Value::Map(self.entries(next, depth + 1)?),
-        };
-        let end = self.events[*next].1.start;
-        *next += 1;
-        let span = match &value {
-            // A map without braces is underlined at its first key.
-            Value::Map(entries) if span.is_empty() && !entries.is_empty() => entries[0].key_span,
-            _ => Span::new(span.start, Marker::new(end.index() + 1, end.line(), end.col() + 1)),
-        };
-        Ok(Node::new(value, span))
+        Ok(())
     }
 
-    fn entries(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Entry>> {
+    /// Builds the items of a list, and leaves `next` at the event that ends it.
+    fn build_items(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Node>> {
+        let mut items = Vec::new();
+        while self.events[*next].0 != Event::SequenceEnd {
+            items.push(self.build_node(next, depth)?);
+        }
+        Ok(items)
+    }
+
+    /// Builds the entries of a map, and leaves `next` at the event that ends it.
+    fn build_entries(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut first_spans = HashMap::new();
         while self.events[*next].0 != Event::MappingEnd {
-            let Node { value: key, span: key_span, .. } = self.node(next, depth)?;
-            let Value::Scalar(_, key) = key else {
-                let help = "put a value that begins with `{` or `[` in quotes";
-                return fail(key_span, "a map or a list cannot be a key", help);
-            };
-            let mut value = self.node(next, depth)?;
-            if value.span.is_empty() || value.text() == Some("") {
-                value.span = Span::empty(key_span.end);
-            }
-            let Some(first) = first_spans.get(&key) else {
-                first_spans.insert(key.clone(), key_span);
-                entries.push(Entry { key, key_span, value });
+            let entry = self.build_entry(next, depth)?;
+            if let Some(&first) = first_spans.get(&entry.key) {
+                self.duplicates.push(duplicate_key(&entry, first));
                 continue;
-            };
-            let message = format!("the key `{key}` is given twice in one map");
-            let mut duplicate = LocatedProblem::new(key_span, message, "remove one of them");
-            duplicate.problem.label("given again here");
-            self.duplicates.push(LocatedProblem { first: Some(*first), ..duplicate });
+            }
+
+            first_spans.insert(entry.key.clone(), entry.key_span);
+            entries.push(entry);
         }
         Ok(entries)
     }
+
+    fn build_entry(&mut self, next: &mut usize, depth: usize) -> YamlResult<Entry> {
+        let Node { value: key, span: key_span, .. } = self.build_node(next, depth)?;
+        let Value::Scalar(_, key) = key else {
+            let help = "put a value that begins with `{` or `[` in quotes";
+            return fail(key_span, "a map or a list cannot be a key", help);
+        };
+
+        let mut value = self.build_node(next, depth)?;
+        // A value without text has nothing to underline, so its errors point to the end of the key.
+        if value.span.is_empty() || value.text() == Some("") {
+            value.span = Span::empty(key_span.end);
+        }
+        Ok(Entry { key, key_span, value })
+    }
+}
+
+/// Returns the problem of an entry whose key the same map already has at `first`.
+fn duplicate_key(entry: &Entry, first: Span) -> LocatedProblem {
+    let Entry { key, key_span, .. } = entry;
+    let message = format!("the key `{key}` is given twice in one map");
+    let mut duplicate = LocatedProblem::new(*key_span, message, "remove one of them");
+    duplicate.problem.label("given again here");
+    LocatedProblem { first: Some(first), ..duplicate }
 }
 
 /// Types a scalar. Quotes and the tag `!!str` make it a string, and `!!int` and the like undo quotes.
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
-    let is_typed = |tag: &Tag| ["null", "bool", "int", "float"].contains(&tag.suffix.as_str());
-    match tag.map_or(style == ScalarStyle::Plain, is_typed) {
-        true => plain(text),
-        false => Value::Scalar(Scalar::String, text.to_string()),
-    }
+    let is_plain = match tag {
+        Some(tag) => ["null", "bool", "int", "float"].contains(&tag.suffix.as_str()),
+        None => style == ScalarStyle::Plain,
+    };
+    if is_plain { plain(text) } else { Value::Scalar(Scalar::String, text.to_string()) }
 }
 
 /// Types an unquoted scalar. Numbers follow the rules of serde_yaml, which writes our YAML.
 pub(super) fn plain(text: &str) -> Value {
-    let number = |number: serde_yaml::Number| match (number.as_u64(), number.as_i64()) {
-        (Some(unsigned), _) => Some(Scalar::Unsigned(unsigned)),
-        (None, Some(signed)) => Some(Scalar::Signed(signed)),
-        (None, None) => number.as_f64().map(Scalar::Float),
-    };
     let scalar = match text {
         "" | "~" | "null" | "Null" | "NULL" => Scalar::Null,
         "true" | "True" | "TRUE" => Scalar::Bool(true),
         "false" | "False" | "FALSE" => Scalar::Bool(false),
-        _ => text.parse().ok().and_then(number).unwrap_or(Scalar::String),
+        _ => parse_number(text).unwrap_or(Scalar::String),
     };
     Value::Scalar(scalar, text.to_string())
+}
+
+fn parse_number(text: &str) -> Option<Scalar> {
+    let number: serde_yaml::Number = text.parse().ok()?;
+    match (number.as_u64(), number.as_i64()) {
+        (Some(unsigned), _) => Some(Scalar::Unsigned(unsigned)),
+        (None, Some(signed)) => Some(Scalar::Signed(signed)),
+        (None, None) => number.as_f64().map(Scalar::Float),
+    }
 }
 
 #[cfg(test)]

@@ -2,14 +2,16 @@
 //!
 //! The history already has the acknowledgement, so the wait adds no latency and hides no violation.
 
-use std::sync::{Mutex, MutexGuard};
-
+use parking_lot::Mutex;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::mpsc;
 
 /// The connection between the clients of a run and the triggers on `acknowledged-write`.
 #[derive(Default)]
-pub struct Acknowledgements(Mutex<Vec<mpsc::UnboundedSender<HeldClient>>>);
+pub struct Acknowledgements {
+    /// One channel for each trigger that waits for an acknowledged write.
+    triggers: Mutex<Vec<mpsc::UnboundedSender<HeldClient>>>,
+}
 
 /// A client that sends no further operation until this is dropped.
 pub(super) struct HeldClient {
@@ -22,14 +24,14 @@ impl Acknowledgements {
     /// Holds every client after an acknowledged write, until the receiver is dropped.
     pub(super) fn hold(&self) -> mpsc::UnboundedReceiver<HeldClient> {
         let (trigger, clients) = mpsc::unbounded_channel();
-        self.triggers().push(trigger);
+        self.triggers.lock().push(trigger);
         clients
     }
 
     /// Reports a write that `node` has acknowledged, and waits until no trigger holds the client.
     pub async fn report(&self, node: NodeId) {
         let mut released = {
-            let mut triggers = self.triggers();
+            let mut triggers = self.triggers.lock();
             if triggers.is_empty() {
                 return;
             }
@@ -38,11 +40,8 @@ impl Acknowledgements {
             triggers.retain(|trigger| trigger.send(client()).is_ok());
             released
         };
+        // Nothing is ever sent: this returns when every `HeldClient` has been dropped.
         released.recv().await;
-    }
-
-    fn triggers(&self) -> MutexGuard<'_, Vec<mpsc::UnboundedSender<HeldClient>>> {
-        self.0.lock().expect("no holder of this lock panics")
     }
 }
 

@@ -80,6 +80,8 @@ impl FaultContext<'_> {
     /// Changes several nodes concurrently, and waits for all of them even if one fails.
     pub async fn change_all(&self, nodes: &[NodeId], change: NodeChange) -> anyhow::Result<()> {
         let results = join_all(nodes.iter().map(|node| self.change(*node, change.clone()))).await;
+
+        // An error of the environment is returned as it is. Failures of the target are merged.
         let mut failures = Vec::new();
         for error in results.into_iter().filter_map(Result::err) {
             failures.push(error.downcast::<TargetFailure>()?);

@@ -23,21 +23,25 @@ pub(super) fn report(
 ) {
     let healed = Instant::now();
     tokio::spawn(async move {
+        // The first commit index that is known for each group after the heal.
         let mut goals = CommitIndices::new();
         let mut caught_up = BTreeSet::new();
         while status.changed().await.is_ok() {
             let latest = status.borrow_and_update().clone();
             let fresh = latest.since(healed);
+
             for group in fresh.groups() {
                 if let Some(index) = fresh.authoritative_commit_index(group) {
                     goals.entry(group).or_insert(index);
                 }
             }
+
             for node in fresh.nodes() {
                 if fresh.has_caught_up(node, &goals, &before) && caught_up.insert(node) {
                     events.emit(Event::CaughtUp { fault, node });
                 }
             }
+
             if latest.nodes().all(|node| caught_up.contains(&node)) {
                 return;
             }

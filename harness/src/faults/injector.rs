@@ -28,7 +28,7 @@ use super::reservations::{Claim, Occupied, Reservations};
 use super::wait::{Blocked, NoEvent, Scope, Wait, WriteCounts};
 use super::{
     Action, ActivePeriod, ClusterView, Evidence, FaultContext, Feature, GroupView, MAX_WAIT,
-    ResolvedFault, Resource, Selector, Skip, catch_up,
+    ResolvedFault, Resource, Skip, catch_up,
 };
 use crate::config::units::Time;
 use crate::faults::schedule::{Condition, End, FaultPlan, FollowRule, PlannedFault, Start};
@@ -60,6 +60,7 @@ pub struct Injector {
 /// A handle to the running fault tasks.
 pub struct Injection {
     tasks: JoinSet<(FaultRecord, anyhow::Result<()>)>,
+    /// Set to true when the load has ended, so that all faults are healed or skipped.
     over: watch::Sender<bool>,
     shared: Arc<SharedState>,
 }
@@ -79,18 +80,15 @@ impl Injector {
 
         let mut injection =
             Injection { tasks: JoinSet::new(), over: watch::Sender::new(false), shared };
-        let mut turn = None;
+        let mut previous = None;
         for fault in plan.faults.iter().cloned() {
-            let (after, turn) = match fault.start {
-                Start::At(_) => {
-                    let (taken, is_taken) = watch::channel(false);
-                    (turn.replace(is_taken), taken)
-                }
-                // A condition may hold at any time or never, so no other fault waits for this one.
-                Start::When { .. } => (None, watch::Sender::new(false)),
-            };
+            let mut turn = Turn::default();
+            // A condition may hold at any time or never, so only faults with a fixed time take turns.
+            if matches!(fault.start, Start::At(_)) {
+                turn.previous = previous.replace(turn.passed.subscribe());
+            }
             let rng = plan.rng(fault.id);
-            injection.spawn(fault, rng, after, turn);
+            injection.spawn(fault, rng, turn);
         }
         injection
     }
@@ -99,16 +97,10 @@ impl Injector {
 impl Injection {
     /// Starts a fault that is not in the plan. No trigger can refer to it.
     pub fn add(&mut self, fault: PlannedFault, rng: Stream) {
-        self.spawn(fault, rng, None, watch::Sender::new(false));
+        self.spawn(fault, rng, Turn::default());
     }
 
-    fn spawn(
-        &mut self,
-        fault: PlannedFault,
-        rng: Stream,
-        after: Option<watch::Receiver<bool>>,
-        turn: watch::Sender<bool>,
-    ) {
+    fn spawn(&mut self, fault: PlannedFault, rng: Stream, turn: Turn) {
         let task = FaultTask {
             shared: self.shared.clone(),
             over: self.over.subscribe(),
@@ -118,7 +110,6 @@ impl Injection {
             source: None,
             client: None,
             before: ClusterStatus::default(),
-            after,
             turn,
         };
         self.tasks.spawn(task.run());
@@ -148,6 +139,7 @@ impl Injection {
     /// Like [`Injection::finish`], but further faults can be added afterwards.
     pub async fn heal_all(&mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
         self.over.send_replace(true);
+
         let mut records = Vec::new();
         let mut result = Ok(());
         while let Some(joined) = self.tasks.join_next().await {
@@ -169,6 +161,7 @@ impl Injection {
 /// State shared by the fault tasks of a run.
 struct SharedState {
     injector: Injector,
+    /// The time from which the times of the plan count.
     began: Micros,
     reservations: Arc<Reservations>,
     in_order: bool,
@@ -179,24 +172,28 @@ struct SharedState {
 }
 
 impl SharedState {
+    /// Returns the latest state of the cluster, with the roles in `group` and without any faults.
     fn view(&self, group: Option<GroupId>) -> ClusterView {
         let status = self.injector.status.borrow();
-        let leader = group.and_then(|group| status.leader(group));
         let nodes: Vec<NodeId> = status.nodes().collect();
-        let follows = |node: &NodeId| {
-            Some(*node) != leader
-                && group.is_some_and(|group| status.replica(*node, group).is_some())
-        };
-        let groups = status.members().into_iter();
-        let groups = groups
-            .map(|(group, members)| (group, GroupView { members, leader: status.leader(group) }));
+
+        let leader = group.and_then(|group| status.leader(group));
+        let has_replica = |node| group.is_some_and(|group| status.replica(node, group).is_some());
+        let is_follower = |node: &NodeId| Some(*node) != leader && has_replica(*node);
+        let followers = nodes.iter().copied().filter(is_follower).collect();
+
+        let mut groups = BTreeMap::new();
+        for (id, members) in status.members() {
+            groups.insert(id, GroupView { members, leader: status.leader(id) });
+        }
+
         ClusterView {
-            followers: nodes.iter().copied().filter(follows).collect(),
             nodes,
             leaders: self.injector.testbed.leaders(),
-            groups: groups.collect(),
+            groups,
             group,
             leader,
+            followers,
             services: self.injector.testbed.services(),
             spares: self.injector.testbed.spares(),
             faulted: BTreeSet::new(),
@@ -205,8 +202,14 @@ impl SharedState {
         }
     }
 
+    /// Converts a time of the plan to an instant.
+    fn instant_at(&self, time: Duration) -> Instant {
+        let since_run_began = Micros(self.began.0 + micros(time).0);
+        self.injector.clock.instant(since_run_began).into()
+    }
+
     /// Returns the nodes to which `processes` belong.
-    fn owners(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
+    fn nodes_of(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
         processes.iter().map(|process| self.injector.testbed.owner(*process)).collect()
     }
 }
@@ -214,6 +217,7 @@ impl SharedState {
 /// The task that executes one fault.
 struct FaultTask {
     shared: Arc<SharedState>,
+    /// Becomes true when the load has ended.
     over: watch::Receiver<bool>,
     fault: PlannedFault,
     rng: Stream,
@@ -225,10 +229,30 @@ struct FaultTask {
     client: Option<HeldClient>,
     /// The status of the nodes just before the injection.
     before: ClusterStatus,
+    turn: Turn,
+}
+
+/// The place of a fault in the order in which faults start. By default it waits for no other fault.
+#[derive(Default)]
+struct Turn {
     /// Becomes true, or is closed, when the previous fault of the plan allows this one to start.
-    after: Option<watch::Receiver<bool>>,
-    /// Set to true to allow the next fault of the plan to start.
-    turn: watch::Sender<bool>,
+    previous: Option<watch::Receiver<bool>>,
+    /// Whether the next fault of the plan may start.
+    passed: watch::Sender<bool>,
+}
+
+impl Turn {
+    /// Allows the next fault of the plan to start.
+    fn pass(&self) {
+        self.passed.send_replace(true);
+    }
+}
+
+/// The event on which a fault starts.
+struct StartEvent {
+    occurrence: Occurrence,
+    /// The fault, if its victims were reserved at the moment of the event.
+    reserved: Option<ResolvedFault>,
 }
 
 /// The time at which a fault became active, and the writes acknowledged until then.
@@ -250,6 +274,7 @@ enum EndReason {
 struct SkipReason(String);
 
 impl FaultTask {
+    /// Takes the fault from its wait to its heal. The result is an error only if the environment failed.
     async fn run(mut self) -> (FaultRecord, anyhow::Result<()>) {
         let mut record = self.initial_record();
         let fault = match self.wait_and_resolve(&mut record).await {
@@ -260,37 +285,58 @@ impl FaultTask {
                 return (record, Ok(()));
             }
         };
+
+        let executed = self.execute_with_timeout(fault, &mut record).await;
+        match record.healed {
+            Some(_) => self.shared.reservations.release(record.id),
+            None => self.shared.reservations.abandon(record.id),
+        }
+
+        let result = executed.or_else(|error| self.record_target_failure(error, &mut record));
+        (record, result)
+    }
+
+    /// Executes the fault, but gives up if it is not healed in time after the end of the load.
+    async fn execute_with_timeout(
+        &mut self,
+        fault: ResolvedFault,
+        record: &mut FaultRecord,
+    ) -> anyhow::Result<()> {
         let mut over = self.over.clone();
         let timeout = self.shared.injector.testbed.timeouts().heal();
         let too_late = async {
             over.wait_for(|over| *over).await.ok();
             tokio::time::sleep(timeout).await;
         };
-        let done = tokio::select! {
-            done = self.execute(fault, &mut record) => done,
+
+        tokio::select! {
+            result = self.execute(fault, record) => result,
             () = too_late => Err(anyhow::anyhow!(
                 "fault {} ({}) could not be healed within {} s",
                 record.id.0,
                 record.kind,
                 timeout.as_secs()
             )),
-        };
-        match record.healed {
-            Some(_) => self.shared.reservations.release(record.id),
-            None => self.shared.reservations.abandon(record.id),
         }
-        let done = done.or_else(|error| {
-            let name = || format!("fault {} ({})", record.id.0, record.kind);
-            let what: TargetFailure = error.downcast().with_context(name)?;
-            self.note(format!("met a failure: {what}"));
-            self.shared.failed.send_replace(true);
-            record.failure = Some(what);
-            record.failed = Some(self.shared.injector.clock.now());
-            Ok(())
-        });
-        (record, done)
     }
 
+    /// Records `error` if it is a failure of the target. Returns any other error, with the fault's name.
+    fn record_target_failure(
+        &self,
+        error: anyhow::Error,
+        record: &mut FaultRecord,
+    ) -> anyhow::Result<()> {
+        let name = || format!("fault {} ({})", record.id.0, record.kind);
+        let failure: TargetFailure = error.downcast().with_context(name)?;
+
+        self.note(format!("met a failure: {failure}"));
+        self.shared.failed.send_replace(true);
+        record.failure = Some(failure);
+        record.failed = Some(self.shared.injector.clock.now());
+        Ok(())
+    }
+
+    /// Returns the record of the fault with everything that the plan says about it.
     fn initial_record(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
         let Injector { testbed, status, .. } = &self.shared.injector;
@@ -315,6 +361,7 @@ impl FaultTask {
         }
     }
 
+    /// Waits for the start of the fault, and then chooses and reserves its victims.
     async fn wait_and_resolve(
         &mut self,
         record: &mut FaultRecord,
@@ -323,13 +370,13 @@ impl FaultTask {
             Start::At(at) => {
                 self.sleep_until(at.duration()).await?;
                 self.await_turn().await?;
+                self.resolve().await
             }
             Start::When { condition, from, at_most } => {
                 self.sleep_until(from.duration()).await?;
-                return self.resolve_when(&condition, at_most, record).await;
+                self.resolve_when(&condition, at_most, record).await
             }
         }
-        self.resolve().await
     }
 
     /// Waits for the condition of the start, records the result, and resolves the fault.
@@ -343,38 +390,53 @@ impl FaultTask {
         let shared = self.shared.clone();
         let scope = Scope { group: self.group, ..Scope::default() };
         let mut wait = Wait::new(&shared.injector, &shared.faults, condition, scope);
+        let event = self.await_start(&mut wait, at_most).await;
 
+        let wait_result = record.start_wait.insert(wait.into_result());
+        if let Some(why) = wait_result.why_unmet() {
+            // The event may already have reserved the victims.
+            shared.reservations.release(self.fault.id);
+            return Err(SkipReason(why.to_string()));
+        }
+
+        let Some(StartEvent { occurrence, reserved }) = event else {
+            return self.resolve().await;
+        };
+        let mut fault = match reserved {
+            Some(fault) => fault,
+            None => self.resolve().await?,
+        };
+        fault.action.triggered(occurrence.call);
+        self.client = occurrence.client;
+        record.trigger = Some(occurrence.record);
+        Ok(fault)
+    }
+
+    /// Runs `wait` until its condition is met or the time is up. Returns its event, if one happened.
+    async fn await_start(&mut self, wait: &mut Wait<'_>, at_most: Time) -> Option<StartEvent> {
         let deadline = Instant::now() + at_most.duration();
         let mut reserved = None;
         let fired = tokio::select! {
             () = self.time_up(deadline) => Err(NoEvent),
             fired = wait.event(|event| self.accept(event).map(|fault| reserved = fault)) => fired,
         };
+
         match fired {
-            // `at_most` limits the wait for an event, but not its delay.
-            Ok(Some(_)) => _ = self.unless_load_ends(wait.state()).await,
-            Ok(None) => tokio::select! {
-                () = wait.state() => {}
-                () = self.time_up(deadline) => {}
-            },
-            Err(NoEvent) => {}
+            Ok(Some(occurrence)) => {
+                // `at_most` limits the wait for an event, but not its delay.
+                _ = self.unless_load_ends(wait.state()).await;
+                Some(StartEvent { occurrence, reserved })
+            }
+            // The condition has no event, so only the state is awaited.
+            Ok(None) => {
+                tokio::select! {
+                    () = wait.state() => {}
+                    () = self.time_up(deadline) => {}
+                }
+                None
+            }
+            Err(NoEvent) => None,
         }
-
-        if let Some(why) = record.start_wait.insert(wait.into_result()).why_unmet() {
-            shared.reservations.release(self.fault.id);
-            return Err(SkipReason(why.to_string()));
-        }
-
-        let mut fault = match reserved {
-            Some(fault) => fault,
-            None => self.resolve().await?,
-        };
-        if let Ok(Some(fired)) = fired {
-            fault.action.triggered(fired.call);
-            self.client = fired.client;
-            record.trigger = Some(fired.record);
-        }
-        Ok(fault)
     }
 
     /// Takes an event as the start of the fault. For a held system call it reserves the victims at
@@ -389,9 +451,9 @@ impl FaultTask {
 
     /// Waits until the previous fault allows this one to start. That fault's own wait is bounded.
     async fn await_turn(&mut self) -> Result<(), SkipReason> {
-        let Some(mut after) = self.after.take() else { return Ok(()) };
+        let Some(mut previous) = self.turn.previous.take() else { return Ok(()) };
         // An error means that the previous fault's task has ended.
-        self.unless_load_ends(after.wait_for(|taken| *taken)).await.map(drop)
+        self.unless_load_ends(previous.wait_for(|passed| *passed)).await.map(drop)
     }
 
     /// Chooses the victims and reserves them. Waits up to [`MAX_WAIT`] if no node has the selected
@@ -399,19 +461,15 @@ impl FaultTask {
     async fn resolve(&mut self) -> Result<ResolvedFault, SkipReason> {
         let began = Instant::now();
         let deadline = began + MAX_WAIT;
-        let mut waited_for = None;
+        let mut first_reason = None;
 
         // Clone outside the loop: `changed` returns at once on each new clone, which would spin.
         let mut status = self.shared.injector.status.clone();
         loop {
-            if let Some((before, limit)) = self.fault.before.zip(self.limit())
-                && Instant::now() >= limit
-            {
-                return Err(SkipReason(format!("it could not begin before {before}")));
-            }
+            self.skip_if_too_late()?;
             let reason = match self.reserve() {
                 Ok(fault) => {
-                    if let Some(reason) = waited_for {
+                    if let Some(reason) = first_reason {
                         let waited = began.elapsed().as_millis();
                         self.note(format!("waited {waited} ms: {reason}"));
                     }
@@ -420,131 +478,146 @@ impl FaultTask {
                 Err(skip) if skip.wait => skip.reason,
                 Err(skip) => return Err(SkipReason(skip.reason)),
             };
+
             if Instant::now() >= deadline {
                 let bound = MAX_WAIT.as_secs();
                 return Err(SkipReason(format!("{reason}, waited {bound} s")));
             }
+            first_reason.get_or_insert(reason);
+
+            // Later faults may overtake this one while it waits.
             if !self.shared.in_order {
-                self.turn.send_replace(true);
+                self.turn.pass();
             }
-            waited_for.get_or_insert(reason);
-            self.unless_load_ends(tokio::time::timeout(POLL_INTERVAL, status.changed()))
-                .await
-                .map(drop)?;
+            let next_attempt = tokio::time::timeout(POLL_INTERVAL, status.changed());
+            self.unless_load_ends(next_attempt).await.map(drop)?;
         }
+    }
+
+    /// Skips the fault if its time `before` has come.
+    fn skip_if_too_late(&self) -> Result<(), SkipReason> {
+        if let Some(before) = self.fault.before
+            && Instant::now() >= self.shared.instant_at(before.duration())
+        {
+            return Err(SkipReason(format!("it could not begin before {before}")));
+        }
+        Ok(())
     }
 
     /// Chooses the group to which the roles of the fault refer: the current owner of its key, or else
     /// once a random group that owns a key. A fault without a role has none in a sharded store.
     fn choose_group(&mut self) {
         let owners = self.shared.injector.status.borrow().owners();
-        let role = self.fault.fault.role();
-        self.group = match (owners, role.as_ref().and_then(Selector::key)) {
-            (None, _) => Some(GroupId::DEFAULT),
-            (Some(owners), Some(key)) => owners.of(key),
-            (Some(owners), None)
-                if self.group.is_none() && role.as_ref().is_some_and(Selector::is_role) =>
-            {
-                let groups = owners.groups();
-                let index = self.rng.random_range(0..groups.len().max(1));
-                groups.into_iter().nth(index)
-            }
-            (Some(_), None) => self.group,
+        let Some(owners) = owners else {
+            // The store is not sharded.
+            self.group = Some(GroupId::DEFAULT);
+            return;
         };
+        let Some(selector) = self.fault.fault.role() else { return };
+
+        if let Some(key) = selector.key() {
+            self.group = owners.of(key);
+        } else if selector.is_role() && self.group.is_none() {
+            let groups = owners.groups();
+            let index = self.rng.random_range(0..groups.len().max(1));
+            self.group = groups.into_iter().nth(index);
+        }
     }
 
-    /// Tries once to choose and reserve the victims. Prefers nodes without any fault, and uses the
-    /// `otherwise` node, if there is one, instead of waiting.
+    /// Tries once to choose and reserve the victims.
     fn reserve(&mut self) -> Result<ResolvedFault, Skip> {
         self.choose_group();
-        let PlannedFault { fault, otherwise, keep, .. } = &self.fault;
         let view = ClusterView { source: self.source, ..self.shared.view(self.group) };
+        let planned = &self.fault;
         let rng = &mut self.rng;
-        self.shared.reservations.reserve(
-            Claim::of(&self.fault),
-            |Occupied { faulted, reserved }| {
-                let unfaulted = ClusterView { faulted: faulted.clone(), ..view.clone() };
-                let unreserved = ClusterView { faulted: reserved.clone(), ..view };
-                let shared = (faulted != reserved).then(|| unreserved.clone());
-                let fallback = otherwise.map(|node| unreserved.with_fallback(node));
-                let mut resolved = fault.resolve(&unfaulted, rng);
-                for view in shared.iter().chain(&fallback) {
-                    if resolved.as_ref().is_err_and(|skip| skip.wait) {
-                        resolved = fault.resolve(view, rng);
-                    }
-                }
-                match (keep, resolved?) {
-                    (Some(keep), resolved) if !keep.allows(&unfaulted, &resolved) => {
-                        Err(Skip::wait(format!(
-                            "with {} under faults no majority is left",
-                            faulted.len()
-                        )))
-                    }
-                    (_, resolved) => Ok(resolved),
-                }
-            },
-        )
+        self.shared.reservations.reserve(Claim::for_fault(planned), |occupied| {
+            choose_victims(planned, view, occupied, rng)
+        })
     }
 
+    /// Injects the fault, heals it, and records its evidence. A fault that follows the leader repeats
+    /// this for each new leader.
     async fn execute(
         &mut self,
         mut fault: ResolvedFault,
         record: &mut FaultRecord,
     ) -> anyhow::Result<()> {
         let shared = self.shared.clone();
-        let (testbed, clock) = (&*shared.injector.testbed, shared.injector.clock);
-        self.record_victims(&fault, record);
-        self.before = shared.injector.status.borrow().clone();
-        let baseline = WriteCounts::read(&shared.injector, &shared.owners(&fault.victims));
+        let testbed = &*shared.injector.testbed;
+        let mut activation = self.begin_injection(&fault, record);
 
-        record.requested = Some(clock.now());
+        let mut effects = Vec::new();
+        loop {
+            let ended = self.inject_and_hold(&mut fault, record, &mut activation).await;
+            let has_leader_changed = matches!(ended, Ok(EndReason::LeaderChanged));
+            if !has_leader_changed {
+                self.begin_heal(record);
+            }
+
+            // Heal after an error too: the fault may be partly active on nodes that outlive the
+            // run.
+            let (action, ctx) = fault.on(testbed);
+            let healed = action.heal(&ctx).await;
+
+            // After an error of the environment, that error takes the place of the evidence.
+            if let Err(error) = &ended
+                && !error.is::<TargetFailure>()
+            {
+                self.finish_record(record, vec![Err(first_line(error))], healed).ok();
+                return ended.map(drop);
+            }
+
+            effects.push(action.evidence(&ctx).await.map(|seen| with_kills(seen, &ctx)));
+            if !has_leader_changed || healed.is_err() {
+                self.finish_record(record, effects, healed)?;
+                ended?;
+                self.control(action, &ctx, record).await;
+                return Ok(());
+            }
+
+            let Some(next) = self.follow_leader(record).await else {
+                self.begin_heal(record);
+                return self.finish_record(record, effects, Ok(()));
+            };
+            fault = next;
+        }
+    }
+
+    /// Records that the injection begins, and allows the next fault of the plan to start.
+    fn begin_injection(&mut self, fault: &ResolvedFault, record: &mut FaultRecord) -> Activation {
+        self.record_victims(fault, record);
+        let injector = &self.shared.injector;
+        self.before = injector.status.borrow().clone();
+        let baseline = WriteCounts::read(injector, &self.shared.nodes_of(&fault.victims));
+
+        record.requested = Some(injector.clock.now());
+        // This stays in the record only if the task is given up before it has evidence.
         record.effect = Effect::None("the run ended before it was healed".to_string());
         self.report(FaultStep::Requested {
             victims: record.victims.clone(),
             links: record.links.clone(),
         });
-        self.turn.send_replace(true);
-        let mut activation = Activation { instant: Instant::now(), baseline };
 
-        let mut effects = Vec::new();
-        loop {
-            let ended = self.inject_and_hold(&mut fault, record, &mut activation).await;
-            let moved = matches!(ended, Ok(EndReason::LeaderChanged));
-            let failed = ended.map(drop);
-            if !moved {
-                self.heal_requested(record);
+        self.turn.pass();
+        Activation { instant: Instant::now(), baseline }
+    }
+
+    /// Frees the old victims, and resolves the fault again for the new leader. Returns `None` if no new
+    /// victims can be reserved.
+    async fn follow_leader(&mut self, record: &mut FaultRecord) -> Option<ResolvedFault> {
+        self.shared.reservations.release(record.id);
+        let fault = match self.resolve().await {
+            Ok(fault) => fault,
+            Err(SkipReason(reason)) => {
+                self.note(format!("follows no node any more: {reason}"));
+                return None;
             }
-            // Heal after an error too: the fault may be partly active on nodes that outlive the
-            // run.
-            let (action, ctx) = fault.on(testbed);
-            let undone = action.heal(&ctx).await;
-            if let Err(error) = &failed
-                && !error.is::<TargetFailure>()
-            {
-                let why = format!("{error:#}");
-                let why = why.lines().next().unwrap_or_default().to_string();
-                self.finish_record(record, vec![Err(why)], undone).ok();
-                return failed;
-            }
-            effects.push(action.evidence(&ctx).await.map(|seen| with_kills(seen, &ctx)));
-            if !moved || undone.is_err() {
-                self.finish_record(record, effects, undone).and(failed)?;
-                self.control(action, &ctx, record).await;
-                return Ok(());
-            }
-            self.shared.reservations.release(record.id);
-            fault = match self.resolve().await {
-                Ok(next) => next,
-                Err(SkipReason(reason)) => {
-                    self.note(format!("follows no node any more: {reason}"));
-                    self.heal_requested(record);
-                    return self.finish_record(record, effects, Ok(()));
-                }
-            };
-            self.record_victims(&fault, record);
-            let victims: Vec<String> = fault.victims.iter().map(NodeId::to_string).collect();
-            self.note(format!("follows the leader, now {}", victims.join(" ")));
-        }
+        };
+
+        self.record_victims(&fault, record);
+        let victims: Vec<String> = fault.victims.iter().map(NodeId::to_string).collect();
+        self.note(format!("follows the leader, now {}", victims.join(" ")));
+        Some(fault)
     }
 
     /// Frees the victims of a healed fault, and withdraws its evidence if the control contradicts it.
@@ -572,7 +645,8 @@ impl FaultTask {
         (!backoff.is_zero()).then(|| micros(backoff))
     }
 
-    fn heal_requested(&self, record: &mut FaultRecord) {
+    /// Records that the final heal of the fault begins.
+    fn begin_heal(&self, record: &mut FaultRecord) {
         record.heal_requested = Some(self.shared.injector.clock.now());
         self.shared.reservations.begin_heal(record.id);
         self.report(FaultStep::HealRequested);
@@ -587,19 +661,26 @@ impl FaultTask {
     ) -> anyhow::Result<EndReason> {
         let Injector { testbed, clock, .. } = &self.shared.injector;
         let (action, ctx) = fault.on(&**testbed);
+
+        // The client that triggered the fault continues as soon as the injection has returned.
         let client = self.client.take();
         action.inject(&ctx).await?;
         drop(client);
+
+        // A kill need not wait for a fault that only pauses its victims.
         if let Some(reservation) = ctx.reservation
             && self.fault.fault.needs().resource() == Resource::Scheduling
         {
             reservation.allow_kill(ctx.victims);
         }
+
+        // A fault that follows the leader counts its time from the first injection.
         if record.in_force.is_none() {
             record.in_force = Some(clock.now());
             self.report(FaultStep::InForce);
             activation.instant = Instant::now();
         }
+
         self.hold(action, &ctx, activation, record).await
     }
 
@@ -612,11 +693,14 @@ impl FaultTask {
                 record.links.push(link);
             }
         }
-        let status = self.shared.injector.status.borrow();
         record.group = self.group.filter(|group| !group.is_default());
+
+        let status = self.shared.injector.status.borrow();
         for &victim in &fault.victims {
             let led = status.led_by(victim);
-            record.leaders.extend((!led.is_empty()).then_some(victim));
+            if !led.is_empty() {
+                record.leaders.push(victim);
+            }
             if led.iter().any(|group| !group.is_default()) {
                 record.led.insert(victim, led);
             }
@@ -631,58 +715,63 @@ impl FaultTask {
         activation: &Activation,
         record: &mut FaultRecord,
     ) -> anyhow::Result<EndReason> {
-        let (end, is_over) = watch::channel(false);
+        let (end_period, is_over) = watch::channel(false);
         let mut period = ActivePeriod::until(is_over);
-        let mut work = action.sustain(ctx, &mut period);
+        let mut sustain = action.sustain(ctx, &mut period);
 
-        let (End::After(longest) | End::Until { at_most: longest, .. }) = self.fault.end;
+        // Whatever happens first ends the active period.
+        let deadline = activation.instant + self.fault.end.longest().duration();
         let mut wait = self.end_wait(ctx.victims, activation);
-        let (ended, done) = tokio::select! {
-            done = &mut work => (EndReason::Over, Some(done)),
+        let (reason, early_result) = tokio::select! {
+            result = &mut sustain => (EndReason::Over, Some(result)),
             () = until_met(wait.as_mut()) => (EndReason::Over, None),
-            () = self.time_up(activation.instant + longest.duration()) => (EndReason::Over, None),
+            () = self.time_up(deadline) => (EndReason::Over, None),
             () = ctx.await_kill_of_victims() => (EndReason::Over, None),
-            () = self.leader_moved(ctx.victims) => (EndReason::LeaderChanged, None),
+            () = self.await_other_leader(ctx.victims) => (EndReason::LeaderChanged, None),
         };
         record.end_wait = wait.map(Wait::into_result);
 
-        end.send_replace(true);
-        match done {
-            Some(done) => done?,
-            None => work.await?,
+        // The action is not cancelled: it may still have work to do at the end of the period.
+        end_period.send_replace(true);
+        match early_result {
+            Some(result) => result?,
+            None => sustain.await?,
         }
-        Ok(ended)
+        Ok(reason)
     }
 
     /// Waits until a node other than the victims leads. Never returns unless the fault has
     /// `follow`.
-    async fn leader_moved(&self, victims: &[NodeId]) {
-        let mut status = self.shared.injector.status.clone();
-        let moved = |status: &ClusterStatus| {
-            self.group
-                .and_then(|group| status.leader(group))
-                .is_some_and(|leader| !victims.contains(&leader))
+    async fn await_other_leader(&self, victims: &[NodeId]) {
+        let (Some(FollowRule::Leader), Some(group)) = (self.fault.follow, self.group) else {
+            return std::future::pending().await;
         };
-        match self.fault.follow {
-            Some(FollowRule::Leader) if status.wait_for(moved).await.is_ok() => {}
-            _ => std::future::pending().await,
+
+        let mut status = self.shared.injector.status.clone();
+        let has_other_leader =
+            |now: &ClusterStatus| now.leader(group).is_some_and(|node| !victims.contains(&node));
+        let is_cluster_gone = status.wait_for(has_other_leader).await.is_err();
+        if is_cluster_gone {
+            std::future::pending::<()>().await;
         }
     }
 
-    /// Completes the record of a fault with its evidence and, if it succeeded, its heal.
+    /// Completes the record of a fault with its evidence and, if it succeeded, its heal. Returns
+    /// `healed`.
     fn finish_record(
         &self,
         record: &mut FaultRecord,
         effects: Vec<Evidence>,
-        undone: anyhow::Result<()>,
+        healed: anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        if undone.is_ok() {
+        if healed.is_ok() {
             let Injector { clock, events, status, .. } = &self.shared.injector;
             record.healed = Some(clock.now());
             record.backoff = self.backoff(record);
             self.report(FaultStep::Healed);
             catch_up::report(record.id, self.before.clone(), events.clone(), status.clone());
         }
+
         // A fault that follows the leader is injected several times, and each must take effect.
         record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {
             Ok(seen) => Effect::Seen(seen.join("; then ")),
@@ -692,11 +781,13 @@ impl FaultTask {
             Effect::Seen(evidence) => format!("took effect: {evidence}"),
             Effect::None(why) | Effect::Skipped(why) => format!("had no effect: {why}"),
         });
-        undone
+        healed
     }
 
+    /// Writes a sentence about this fault to the event log.
     fn note(&self, what: String) {
-        let (id, kind) = (self.fault.id.0, self.fault.fault.kind());
+        let id = self.fault.id.0;
+        let kind = self.fault.fault.kind();
         self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
     }
 
@@ -710,7 +801,7 @@ impl FaultTask {
             _ => Blocked::None,
         };
 
-        let victims = self.shared.owners(victims);
+        let victims = self.shared.nodes_of(victims);
         let before = self.before.clone();
         let scope =
             Scope { group: self.group, victims, before, baseline: activation.baseline, blocked };
@@ -724,10 +815,10 @@ impl FaultTask {
         async move { _ = tokio::time::timeout_at(deadline, over.wait_for(|over| *over)).await }
     }
 
+    /// Sleeps until a time of the plan, unless the load ends first.
     async fn sleep_until(&mut self, at: Duration) -> Result<(), SkipReason> {
-        let at = Micros(self.shared.began.0 + micros(at).0);
-        let instant = self.shared.injector.clock.instant(at);
-        self.unless_load_ends(tokio::time::sleep_until(instant.into())).await
+        let instant = self.shared.instant_at(at);
+        self.unless_load_ends(tokio::time::sleep_until(instant)).await
     }
 
     /// Awaits `wait`, unless the load ends first.
@@ -741,8 +832,7 @@ impl FaultTask {
 
     /// Returns the latest time at which the heal may start (`before`).
     fn limit(&self) -> Option<Instant> {
-        let at = Micros(self.shared.began.0 + micros(self.fault.before?.duration()).0);
-        Some(self.shared.injector.clock.instant(at).into())
+        self.fault.before.map(|before| self.shared.instant_at(before.duration()))
     }
 
     fn report(&self, step: FaultStep) {
@@ -750,10 +840,51 @@ impl FaultTask {
     }
 }
 
+/// Chooses the victims of a fault, given the nodes that other faults hold.
+fn choose_victims(
+    planned: &PlannedFault,
+    view: ClusterView,
+    occupied: &Occupied,
+    rng: &mut Stream,
+) -> Result<ResolvedFault, Skip> {
+    let Occupied { faulted, reserved } = occupied;
+    let must_wait =
+        |attempt: &Result<ResolvedFault, Skip>| matches!(attempt, Err(skip) if skip.wait);
+
+    // Prefer nodes without any fault.
+    let avoiding_faulted = ClusterView { faulted: faulted.clone(), ..view.clone() };
+    let mut attempt = planned.fault.resolve(&avoiding_faulted, rng);
+
+    // Instead of waiting, share a node with a compatible fault, or else use the `otherwise` node.
+    let avoiding_reserved = ClusterView { faulted: reserved.clone(), ..view };
+    if must_wait(&attempt) && faulted != reserved {
+        attempt = planned.fault.resolve(&avoiding_reserved, rng);
+    }
+    if must_wait(&attempt)
+        && let Some(node) = planned.otherwise
+    {
+        attempt = planned.fault.resolve(&avoiding_reserved.with_fallback(node), rng);
+    }
+    let resolved = attempt?;
+
+    if planned.keep.is_some_and(|keep| !keep.allows(&avoiding_faulted, &resolved)) {
+        return Err(Skip::wait(format!("with {} under faults no majority is left", faulted.len())));
+    }
+    Ok(resolved)
+}
+
+/// Returns the first line of an error and its causes.
+fn first_line(error: &anyhow::Error) -> String {
+    format!("{error:#}").lines().next().unwrap_or_default().to_string()
+}
+
 /// Adds to the evidence of a fault which of its victims other faults have killed.
-fn with_kills(seen: String, ctx: &FaultContext<'_>) -> String {
-    let kills = ctx.reservation.into_iter().flat_map(|reservation| reservation.kills());
-    kills.fold(seen, |seen, (node, by)| format!("{seen}; then fault {} killed {node}", by.0))
+fn with_kills(mut seen: String, ctx: &FaultContext<'_>) -> String {
+    let Some(reservation) = ctx.reservation else { return seen };
+    for (node, by) in reservation.kills() {
+        seen.push_str(&format!("; then fault {} killed {node}", by.0));
+    }
+    seen
 }
 
 /// Waits until the whole condition is met or cannot be any more, or forever if there is none.

@@ -46,7 +46,7 @@ use crate::config::units::Time;
 pub use acknowledgements::Acknowledgements;
 pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
 pub use injector::{Injection, Injector};
-pub use needs::{Feature, Needs, Refusal, VictimKinds};
+pub use needs::{Feature, InRandomPlans, Needs, Prerequisite, Refusal, VictimKinds};
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
 pub use reservations::Resource;
@@ -77,6 +77,14 @@ pub trait Fault: HasSelector {
     fn examples() -> Vec<Self>
     where
         Self: Sized;
+
+    /// Returns what every fault of this kind needs, for a kind that has no examples to show it.
+    fn prerequisite() -> Option<Prerequisite>
+    where
+        Self: Sized,
+    {
+        None
+    }
 
     /// Returns what the fault needs from the target and the testbed.
     fn needs(&self) -> Needs;

@@ -4,7 +4,7 @@ use splitbrain_reports::record::{OnData, OnLinks};
 
 use super::schedule::Schedule;
 use super::trigger::Trigger;
-use super::{AnyFault, KINDS, Resource, Selector};
+use super::{AnyFault, KINDS, Kind, Resource, Selector};
 use crate::config::units::Time;
 use crate::store::description::Description;
 use crate::store::description::files::FileRole;
@@ -51,6 +51,40 @@ pub struct Needs {
     pub client_evidence: bool,
     /// The error that the fault gives the clocks.
     pub skew: Skew,
+    /// Whether `splitbrain explore` may draw the fault at random.
+    pub in_random_plans: InRandomPlans,
+}
+
+/// Whether a fault may be part of a random plan. No such plan may make a correct store lose writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum InRandomPlans {
+    /// It may be drawn together with other faults.
+    #[default]
+    Allowed,
+    /// It must be the only fault of its plan, because it destroys a copy of the data. A correct store
+    /// may lose writes if another fault is active too, or if it has no single leader and that was the
+    /// only copy.
+    Alone,
+    /// It is never drawn.
+    Never,
+}
+
+/// What a target must have for a kind of fault to be listed as supported, whatever its parameters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prerequisite {
+    /// This feature.
+    Feature(Feature),
+    /// At least one task in its description.
+    AnyTask,
+}
+
+impl Prerequisite {
+    fn is_met_by(self, target: &Description) -> bool {
+        match self {
+            Prerequisite::Feature(feature) => feature.missing_from(target).is_none(),
+            Prerequisite::AnyTask => !target.admin.tasks.is_empty(),
+        }
+    }
 }
 
 /// A feature of a target on which a fault depends.
@@ -118,12 +152,13 @@ impl Refusal {
 }
 
 impl Needs {
-    pub(super) fn of(features: &'static [Feature]) -> Needs {
+    /// Returns the needs of a fault that depends on `features`, with defaults for everything else.
+    pub(super) fn from_features(features: &'static [Feature]) -> Needs {
         Needs { features, ..Needs::default() }
     }
 
     /// Returns the needs of a network fault. `has_peers` is whether it touches links between nodes.
-    pub(super) fn of_links(effect: OnLinks, has_peers: bool) -> Needs {
+    pub(super) fn for_links(effect: OnLinks, has_peers: bool) -> Needs {
         Needs { links: Some(effect), has_peers, holds: Resource::Links, ..Needs::default() }
     }
 
@@ -167,19 +202,21 @@ impl Needs {
         if self.is_traced() {
             return tracer::unavailable().map(String::from);
         }
-        (self.has(Feature::FileLayer) && target.launch.disk.is_none())
-            .then(disk::cannot_mount)?
-            .map(String::from)
+        if self.has(Feature::FileLayer) && target.launch.disk.is_none() {
+            return disk::cannot_mount().map(String::from);
+        }
+        None
     }
 
     /// Returns why `target` does not meet the needs. A missing leader is reported separately,
     /// because another selector can avoid it.
     fn unmet_by(&self, target: &Description) -> Option<String> {
-        let mut features = self.features.iter().filter(|feature| **feature != Feature::Leader);
         if self.has_peers && target.is_external() {
             let reason = "the links between its nodes do not pass splitbrain; use `scope: clients` or `command`";
             return Some(reason.to_string());
         }
+
+        let mut features = self.features.iter().filter(|feature| **feature != Feature::Leader);
         features.find_map(|feature| feature.missing_from(target))
     }
 }
@@ -187,13 +224,6 @@ impl Needs {
 impl Feature {
     /// Returns why `target` lacks this feature, if it does.
     fn missing_from(self, target: &Description) -> Option<String> {
-        let requires = |is_present: bool, keys: &str| {
-            (!is_present).then(|| format!("its description has no {keys}"))
-        };
-        let is_external = target.is_external();
-        // Only then can the process that listens at a node's address be the node.
-        let is_here = target.external.urls.is_empty()
-            && target.external.addresses.iter().all(|address| address.ip().is_loopback());
         match self {
             Feature::OwnProcesses | Feature::FileLayer if target.containers.compose.is_some() => {
                 Some("its nodes are containers, and this needs local processes".to_string())
@@ -201,27 +231,16 @@ impl Feature {
             Feature::OwnProcesses
             | Feature::Supervision
             | Feature::FileLayer
-            | Feature::FailingWrites => {
-                requires(!is_external, "`run`: this fault needs nodes that splitbrain starts")
-            }
+            | Feature::FailingWrites => require_keys(
+                !target.is_external(),
+                "`run`: this fault needs nodes that splitbrain starts",
+            ),
             Feature::Packets if target.has_own_processes() => target
                 .needs_shared_network()
                 .map(|why| format!("this fault needs the packet switch, but {why}")),
             Feature::Packets => Feature::Supervision.missing_from(target),
-            Feature::Kill => {
-                requires(!is_external || target.external.kill.is_some(), "`kill` and `start`").or(
-                    requires(
-                        is_here || target.external.process.is_some(),
-                        "`process`, to prove the effect",
-                    ),
-                )
-            }
-            Feature::Pause => {
-                let is_provable = target.external.paused.is_some()
-                    || is_here && target.external.process.is_none();
-                requires(!is_external || target.external.pause.is_some(), "`pause` and `resume`")
-                    .or(requires(is_provable, "`process` and `paused`, to prove the effect"))
-            }
+            Feature::Kill => missing_for_kill(target),
+            Feature::Pause => missing_for_pause(target),
             Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
             Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
                 if !target.general.leaders.is_one() =>
@@ -236,72 +255,134 @@ impl Feature {
             }
             // Without a shared log, a node that lost its data need not wait for the others.
             Feature::Positions if !target.general.leaders.is_one() => None,
-            Feature::Leader => {
-                requires(target.reports_leader(), "`leader` or `role`, so the leader is unknown")
-            }
+            Feature::Leader => require_keys(
+                target.reports_leader(),
+                "`leader` or `role`, so the leader is unknown",
+            ),
             Feature::Positions => {
-                requires(target.reports_position(), "pair of `applied` and `committed`")
+                require_keys(target.reports_position(), "pair of `applied` and `committed`")
             }
-            Feature::Promote => requires(target.admin.promote.is_some(), "`promote`"),
+            Feature::Promote => require_keys(target.admin.promote.is_some(), "`promote`"),
             Feature::Membership | Feature::SpareNode => {
-                requires(target.launch.spare.is_some(), "`spare`, `add` and `remove`")
+                require_keys(target.launch.spare.is_some(), "`spare`, `add` and `remove`")
             }
         }
     }
+}
+
+/// Returns the reason for a refusal, unless the description has `keys`.
+fn require_keys(are_present: bool, keys: &str) -> Option<String> {
+    if are_present { None } else { Some(format!("its description has no {keys}")) }
+}
+
+/// Returns why the nodes of `target` cannot be killed with evidence, if they cannot.
+fn missing_for_kill(target: &Description) -> Option<String> {
+    let can_kill = !target.is_external() || target.external.kill.is_some();
+    let can_prove = is_on_this_machine(target) || target.external.process.is_some();
+    require_keys(can_kill, "`kill` and `start`")
+        .or(require_keys(can_prove, "`process`, to prove the effect"))
+}
+
+/// Returns why the nodes of `target` cannot be paused with evidence, if they cannot.
+fn missing_for_pause(target: &Description) -> Option<String> {
+    let can_pause = !target.is_external() || target.external.pause.is_some();
+    let can_ask_kernel = is_on_this_machine(target) && target.external.process.is_none();
+    let can_prove = can_ask_kernel || target.external.paused.is_some();
+    require_keys(can_pause, "`pause` and `resume`")
+        .or(require_keys(can_prove, "`process` and `paused`, to prove the effect"))
+}
+
+/// Returns whether `target` names only loopback addresses. Only then can the process that listens at
+/// a node's address be the node.
+fn is_on_this_machine(target: &Description) -> bool {
+    target.external.urls.is_empty()
+        && target.external.addresses.iter().all(|address| address.ip().is_loopback())
 }
 
 impl AnyFault {
     /// Returns why `target` does not support this fault with `schedule`, if it does not.
     pub fn refusal(&self, schedule: &Schedule, target: &Description) -> Option<Refusal> {
-        if let Some(name) = self.needs().task.filter(|name| !target.admin.tasks.contains_key(name))
-        {
-            let names: Vec<&str> = target.admin.tasks.keys().map(String::as_str).collect();
-            let help = match names.is_empty() {
-                true => "add it to `tasks` of the description; see docs/targets.md".to_string(),
-                false => format!("it has the tasks {}", names.join(", ")),
-            };
-            let reason = format!("its description has no task `{name}`");
-            return Some(Refusal { reason, advice: Some(help) });
-        }
-        let declared = target.general.refuses.get(self.kind()).cloned();
-        if let Some(reason) = declared.or_else(|| self.needs().unmet_by(target)) {
-            return Some(Refusal { reason, advice: None });
-        }
-        let mut observed = schedule.triggers().flat_map(Trigger::features);
-        if let Some(reason) = observed.find_map(|feature| feature.missing_from(target)) {
-            let help =
-                "this event cannot be observed; choose another, or begin the fault with `at`";
-            return Some(Refusal { reason, advice: Some(help.to_string()) });
-        }
-        let needs_leader = self.targets_leader()
-            || self.role().is_some_and(|role| role.is_role() || role == Selector::Leaders)
-            || schedule.needs_leader();
-        let reason = Feature::Leader.missing_from(target).filter(|_| needs_leader)?;
-        let help = match self.form() {
-            _ if schedule.needs_leader() => {
-                "remove `follow`, `leader_is` and `other_leader`; `for` and `acknowledged` need no leader"
-            }
-            Some("leader-side") => "write `isolate: random` or `halves: random` instead",
-            _ => "name a node, or `random`, `minority`, `majority` or `all`",
-        };
-        Some(Refusal { reason, advice: Some(help.to_string()) })
+        refuse_unknown_task(self, target)
+            .or_else(|| refuse_unsupported_fault(self, target))
+            .or_else(|| refuse_unobservable_event(schedule, target))
+            .or_else(|| refuse_unknown_leader(self, schedule, target))
     }
+}
+
+/// Refuses a fault that runs a task which the description does not have.
+fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal> {
+    let name = fault.needs().task?;
+    if target.admin.tasks.contains_key(&name) {
+        return None;
+    }
+
+    let names: Vec<&str> = target.admin.tasks.keys().map(String::as_str).collect();
+    let help = if names.is_empty() {
+        "add it to `tasks` of the description; see docs/targets.md".to_string()
+    } else {
+        format!("it has the tasks {}", names.join(", "))
+    };
+    Some(Refusal { reason: format!("its description has no task `{name}`"), advice: Some(help) })
+}
+
+/// Refuses a fault that the description lists in `refuses`, or whose needs the target does not meet.
+fn refuse_unsupported_fault(fault: &AnyFault, target: &Description) -> Option<Refusal> {
+    let declared = target.general.refuses.get(fault.kind()).cloned();
+    let reason = declared.or_else(|| fault.needs().unmet_by(target))?;
+    Some(Refusal { reason, advice: None })
+}
+
+/// Refuses a schedule that waits for an event which cannot be observed in the target.
+fn refuse_unobservable_event(schedule: &Schedule, target: &Description) -> Option<Refusal> {
+    let mut features = schedule.triggers().flat_map(Trigger::features);
+    let reason = features.find_map(|feature| feature.missing_from(target))?;
+    let help = "this event cannot be observed; choose another, or begin the fault with `at`";
+    Some(Refusal { reason, advice: Some(help.to_string()) })
+}
+
+/// Refuses a fault or a schedule that depends on the leader, if the target does not reveal it.
+fn refuse_unknown_leader(
+    fault: &AnyFault,
+    schedule: &Schedule,
+    target: &Description,
+) -> Option<Refusal> {
+    let needs_leader = fault.targets_leader()
+        || fault.role().is_some_and(|role| role.is_role() || role == Selector::Leaders)
+        || schedule.needs_leader();
+    if !needs_leader {
+        return None;
+    }
+
+    let reason = Feature::Leader.missing_from(target)?;
+    let help = if schedule.needs_leader() {
+        "remove `follow`, `leader_is` and `other_leader`; `for` and `acknowledged` need no leader"
+    } else if fault.form() == Some("leader-side") {
+        "write `isolate: random` or `halves: random` instead"
+    } else {
+        "name a node, or `random`, `minority`, `majority` or `all`"
+    };
+    Some(Refusal { reason, advice: Some(help.to_string()) })
 }
 
 /// Returns the kinds of fault that `target` supports in at least one form.
 fn supported_kinds(target: &Description) -> Vec<&'static str> {
-    let kinds = KINDS.iter().filter(|kind| {
-        let examples = (kind.examples)();
-        // Every fault with a `scope` can be limited to the links of clients.
-        let is_met = |fault: &AnyFault| {
-            Needs { has_peers: false, ..fault.needs() }.unmet_by(target).is_none()
-        };
-        !target.general.refuses.contains_key(kind.name)
-            && (kind.name != "task" || !target.admin.tasks.is_empty())
-            && (kind.name != "stall" || Feature::Stalls.missing_from(target).is_none())
-            && (examples.is_empty() || examples.iter().any(is_met))
-    });
-    kinds.map(|kind| kind.name).collect()
+    KINDS.iter().filter(|kind| supports_kind(target, kind)).map(|kind| kind.name).collect()
+}
+
+/// Returns whether `target` meets the prerequisite of `kind`, and the needs of one of its examples.
+fn supports_kind(target: &Description, kind: &Kind) -> bool {
+    if target.general.refuses.contains_key(kind.name) {
+        return false;
+    }
+    if (kind.prerequisite)().is_some_and(|prerequisite| !prerequisite.is_met_by(target)) {
+        return false;
+    }
+
+    // Every fault with a `scope` can be limited to the links of clients.
+    let is_met =
+        |fault: &AnyFault| Needs { has_peers: false, ..fault.needs() }.unmet_by(target).is_none();
+    let examples = (kind.examples)();
+    examples.is_empty() || examples.iter().any(is_met)
 }
 
 #[cfg(test)]

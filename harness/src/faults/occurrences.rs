@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use splitbrain_reports::record::{Event, FaultId, FaultStep, GroupId, Role, TriggerRecord};
+use splitbrain_reports::record::{
+    Event, EventRecord, FaultId, FaultStep, GroupId, Role, TriggerRecord,
+};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{mpsc, watch};
@@ -17,6 +19,7 @@ use super::acknowledgements::HeldClient;
 use super::schedule::PlannedFault;
 use super::trigger::{Awaited, EventKind, Trigger};
 use super::{Injector, Selector};
+use crate::testbed::clock::Clock;
 use crate::testbed::events::Subscription;
 use crate::testbed::status::ClusterStatus;
 use crate::testbed::{HeldCall, LogPosition};
@@ -37,6 +40,22 @@ pub(super) struct Occurrence {
     pub client: Option<HeldClient>,
 }
 
+impl Occurrence {
+    /// Creates an event that happens now, and for which nothing waits.
+    fn new(node: NodeId, what: String, clock: Clock) -> Occurrence {
+        let record = TriggerRecord { node, what, at: clock.now() };
+        Occurrence { record, call: None, client: None }
+    }
+}
+
+/// How far a trigger has got.
+pub(super) struct Progress {
+    /// The number of remaining steps, including the current one.
+    pub steps_left: usize,
+    /// The number of events that were counted in the current step.
+    pub count: u64,
+}
+
 /// The events of one trigger, from the time at which this was created.
 pub(super) struct Occurrences<'a> {
     injector: &'a Injector,
@@ -48,6 +67,7 @@ pub(super) struct Occurrences<'a> {
     /// The faults of the plan.
     faults: &'a BTreeMap<FaultId, PlannedFault>,
     observer: Observer,
+    /// The events that were observed, but not yet returned or passed over.
     seen: VecDeque<Occurrence>,
 }
 
@@ -88,46 +108,171 @@ impl Counter {
 
 /// What is needed to tell a new event from an old one.
 enum Observer {
-    Status { updates: watch::Receiver<ClusterStatus>, known: Known },
+    Status { updates: watch::Receiver<ClusterStatus>, known: KnownRoles },
     Logs(BTreeMap<NodeId, LogPosition>),
-    Faults { events: Subscription, since: Micros, victims: BTreeMap<FaultId, Vec<NodeId>> },
+    Faults(FaultObserver),
     Writes(mpsc::UnboundedReceiver<HeldClient>),
     Calls(mpsc::UnboundedReceiver<HeldCall>),
+}
+
+impl Observer {
+    /// Begins to observe `awaited`. Returns `None` if that needs breakpoints, and the testbed has none.
+    async fn begin(
+        injector: &Injector,
+        awaited: &Awaited,
+        counter: Arc<Counter>,
+    ) -> Option<Observer> {
+        if let Some(call) = awaited.event.call() {
+            let files = awaited.files().expect("the suite was validated");
+            let condition = move |node| counter.is_reached(node);
+            let calls = injector.testbed.breakpoints()?.set(call, files, condition);
+            return Some(Observer::Calls(calls));
+        }
+
+        Some(match awaited.event {
+            EventKind::LogLine => Observer::Logs(ends_of_logs(injector).await),
+            EventKind::FaultActive | EventKind::FaultHealed => Observer::Faults(FaultObserver {
+                since: injector.clock.now(),
+                events: injector.events.subscribe(),
+                victims: BTreeMap::new(),
+            }),
+            EventKind::AcknowledgedWrite => Observer::Writes(injector.acknowledgements.hold()),
+            // The remaining events are changes of a role or an epoch. The present ones do not count.
+            event => {
+                let mut updates = injector.status.clone();
+                let mut known = KnownRoles::default();
+                known.update(&updates.borrow_and_update(), event);
+                Observer::Status { updates, known }
+            }
+        })
+    }
+}
+
+/// Returns the position at which the log of each node ends now.
+async fn ends_of_logs(injector: &Injector) -> BTreeMap<NodeId, LogPosition> {
+    let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
+    let mut positions = BTreeMap::new();
+    for node in nodes {
+        injector.testbed.new_log_lines(node, positions.entry(node).or_default()).await;
+    }
+    positions
+}
+
+/// Reads the logs from `positions` on, and returns an event for each line that contains `pattern`.
+async fn matching_log_lines(
+    injector: &Injector,
+    positions: &mut BTreeMap<NodeId, LogPosition>,
+    pattern: Option<&str>,
+) -> Vec<Occurrence> {
+    let mut found = Vec::new();
+    for (node, position) in positions {
+        let text = injector.testbed.new_log_lines(*node, position).await;
+        for line in text.lines().filter(|line| pattern.is_some_and(|part| line.contains(part))) {
+            let quoted: String = line.trim().chars().take(QUOTED_MAX).collect();
+            found.push(Occurrence::new(*node, format!("printed {quoted:?}"), injector.clock));
+        }
+    }
+    found
+}
+
+/// Observes the steps of other faults in the event log.
+struct FaultObserver {
+    /// All events of the run, also those from before the wait.
+    events: Subscription,
+    /// The time at which the wait began.
+    since: Micros,
+    /// The victims of each fault whose injection has begun.
+    victims: BTreeMap<FaultId, Vec<NodeId>>,
+}
+
+impl FaultObserver {
+    /// Takes in an entry of the event log. If it is the awaited step of a fault, returns one event for
+    /// each victim. Returns `None` if the fault with the awaited label was skipped.
+    fn update(
+        &mut self,
+        record: EventRecord,
+        awaited: &Awaited,
+        faults: &BTreeMap<FaultId, PlannedFault>,
+        clock: Clock,
+    ) -> Option<Vec<Occurrence>> {
+        let Event::Fault { fault, step } = record.event else { return Some(Vec::new()) };
+        // The faults of the first start have another injector.
+        let Some(planned) = faults.get(&fault) else { return Some(Vec::new()) };
+        let awaits_label = awaited.label.is_some();
+        if awaits_label && awaited.label != planned.label {
+            return Some(Vec::new());
+        }
+
+        let verb = match (step, awaited.event) {
+            (FaultStep::Skipped { .. }, _) if awaits_label => return None,
+            // Only this step names the victims, so they are kept for the later ones.
+            (FaultStep::Requested { victims, .. }, _) => {
+                self.victims.insert(fault, victims);
+                return Some(Vec::new());
+            }
+            (FaultStep::InForce, EventKind::FaultActive) => "was hit by",
+            (FaultStep::Healed, EventKind::FaultHealed) => "was healed of",
+            _ => return Some(Vec::new()),
+        };
+
+        // A labelled fault happens once, so it also counts if that was before the wait began.
+        let is_in_time = awaits_label || record.us >= self.since;
+        let kind = planned.fault.kind();
+        let is_awaited_kind = awaited.pattern.as_deref().is_none_or(|wanted| wanted == kind);
+        if !is_in_time || !is_awaited_kind {
+            return Some(Vec::new());
+        }
+
+        let what = format!("{verb} fault {} ({kind})", fault.0);
+        let victims = self.victims.get(&fault).into_iter().flatten();
+        Some(victims.map(|node| Occurrence::new(*node, what.clone(), clock)).collect())
+    }
 }
 
 /// The last role that each replica reported, and the highest epoch of each group. A node that was silent
 /// for a while and then reports the same role has not changed it.
 #[derive(Default)]
-struct Known {
+struct KnownRoles {
     roles: BTreeMap<(NodeId, GroupId), Role>,
     epochs: BTreeMap<GroupId, u64>,
 }
 
-impl Known {
+impl KnownRoles {
     /// Takes in a status, and returns its changes of one kind.
     fn update(&mut self, status: &ClusterStatus, event: EventKind) -> Vec<(NodeId, String)> {
         let mut changes = Vec::new();
         for group in status.groups() {
             for (node, replica) in status.replicas(group) {
-                let is_new_role =
-                    self.roles.insert((node, group), replica.role) != Some(replica.role);
+                let old_role = self.roles.insert((node, group), replica.role);
+                let new_role =
+                    if old_role == Some(replica.role) { None } else { Some(replica.role) };
+
                 let new_epoch = replica.epoch.filter(|epoch| Some(epoch) > self.epochs.get(&group));
-                self.epochs.extend(new_epoch.map(|epoch| (group, epoch)));
-                let what = match (event, is_new_role.then_some(replica.role), new_epoch) {
-                    (EventKind::BecameLeader, Some(Role::Leader), _) => "became the leader".into(),
-                    (EventKind::BecameFollower, Some(Role::Follower), _) => {
-                        "became a follower".into()
-                    }
-                    (EventKind::BecameCandidate, Some(Role::Candidate), _) => {
-                        "became a candidate".into()
-                    }
-                    (EventKind::NewEpoch, _, Some(epoch)) => format!("reported epoch {epoch}"),
-                    _ => continue,
-                };
-                changes.push((node, what));
+                if let Some(epoch) = new_epoch {
+                    self.epochs.insert(group, epoch);
+                }
+
+                if let Some(what) = describe_change(event, new_role, new_epoch) {
+                    changes.push((node, what));
+                }
             }
         }
         changes
+    }
+}
+
+/// Describes the new role or the new epoch of a replica, if it is an event of the given kind.
+fn describe_change(
+    event: EventKind,
+    new_role: Option<Role>,
+    new_epoch: Option<u64>,
+) -> Option<String> {
+    match (event, new_role) {
+        (EventKind::BecameLeader, Some(Role::Leader)) => Some("became the leader".into()),
+        (EventKind::BecameFollower, Some(Role::Follower)) => Some("became a follower".into()),
+        (EventKind::BecameCandidate, Some(Role::Candidate)) => Some("became a candidate".into()),
+        (EventKind::NewEpoch, _) => new_epoch.map(|epoch| format!("reported epoch {epoch}")),
+        _ => None,
     }
 }
 
@@ -141,42 +286,9 @@ impl<'a> Occurrences<'a> {
         let mut later: VecDeque<Awaited> = trigger.sequence().collect();
         let awaited = later.pop_front().expect("a trigger has an event");
         let counter = Counter::new(injector, &awaited, None);
-        let observer = Occurrences::observer(injector, &awaited, counter.clone()).await?;
+        let observer = Observer::begin(injector, &awaited, counter.clone()).await?;
         let seen = VecDeque::new();
         Some(Occurrences { injector, awaited, later, counter, faults, observer, seen })
-    }
-
-    async fn observer(
-        injector: &Injector,
-        awaited: &Awaited,
-        counter: Arc<Counter>,
-    ) -> Option<Observer> {
-        let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
-        Some(match (awaited.event, awaited.event.call()) {
-            (_, Some(call)) => {
-                let files = awaited.files().expect("the suite was validated");
-                let condition = move |node| counter.is_reached(node);
-                Observer::Calls(injector.testbed.breakpoints()?.set(call, files, condition))
-            }
-            (EventKind::LogLine, _) => {
-                let mut positions = BTreeMap::new();
-                for node in nodes {
-                    injector.testbed.new_log_lines(node, positions.entry(node).or_default()).await;
-                }
-                Observer::Logs(positions)
-            }
-            (EventKind::FaultActive | EventKind::FaultHealed, _) => Observer::Faults {
-                since: injector.clock.now(),
-                events: injector.events.subscribe(),
-                victims: BTreeMap::new(),
-            },
-            (EventKind::AcknowledgedWrite, _) => Observer::Writes(injector.acknowledgements.hold()),
-            _ => {
-                let (mut updates, mut known) = (injector.status.clone(), Known::default());
-                known.update(&updates.borrow_and_update(), awaited.event);
-                Observer::Status { updates, known }
-            }
-        })
     }
 
     /// Waits for the events of `after` unless they have happened, and then for the `nth` event or a
@@ -191,96 +303,66 @@ impl<'a> Occurrences<'a> {
                 self.observer = Observer::Logs(BTreeMap::new());
                 tokio::time::sleep(delay.duration()).await;
             }
+
             self.counter = Counter::new(self.injector, &following, Some(held.record.node));
             self.observer =
-                Occurrences::observer(self.injector, &following, self.counter.clone()).await?;
+                Observer::begin(self.injector, &following, self.counter.clone()).await?;
             self.awaited = following;
             self.later.pop_front();
         }
         self.next_awaited().await
     }
 
-    /// Returns the number of remaining steps of the trigger, and the event count of the current step.
-    pub(super) fn progress(&self) -> (usize, u64) {
-        (self.later.len() + 1, self.counter.count.load(Ordering::Relaxed))
+    pub(super) fn progress(&self) -> Progress {
+        let count = self.counter.count.load(Ordering::Relaxed);
+        Progress { steps_left: self.later.len() + 1, count }
     }
 
+    /// Waits for the `nth` or a later event of the current step.
     async fn next_awaited(&mut self) -> Option<Occurrence> {
         loop {
-            match self.seen.pop_front() {
+            while let Some(occurrence) = self.seen.pop_front() {
                 // System calls are counted in the breakpoint's condition, so do not count them again.
-                Some(one) if one.call.is_some() || self.counter.is_reached(one.record.node) => {
-                    return Some(one);
+                if occurrence.call.is_some() || self.counter.is_reached(occurrence.record.node) {
+                    return Some(occurrence);
                 }
-                Some(_) => {}
-                None => self.observe().await?,
             }
+            self.observe().await?;
         }
     }
 
-    /// Waits for one update or one interval, and notes its events.
+    /// Waits for one update or one interval, and adds its events to `seen`. Returns `None` if no more
+    /// events can come.
     async fn observe(&mut self) -> Option<()> {
-        let Injector { testbed, clock, .. } = self.injector;
-        let (event, pattern) = (self.awaited.event, self.awaited.pattern.as_deref());
-        let mut note = |node, what: String, call, client| {
-            let record = TriggerRecord { node, what, at: clock.now() };
-            self.seen.push_back(Occurrence { record, call, client });
-        };
+        let clock = self.injector.clock;
         match &mut self.observer {
             Observer::Status { updates, known } => {
                 updates.changed().await.ok()?;
-                for (node, what) in known.update(&updates.borrow_and_update(), event) {
-                    note(node, what, None, None);
+                let changes = known.update(&updates.borrow_and_update(), self.awaited.event);
+                for (node, what) in changes {
+                    self.seen.push_back(Occurrence::new(node, what, clock));
                 }
             }
             Observer::Logs(positions) => {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                for (node, position) in positions {
-                    let lines = testbed.new_log_lines(*node, position).await;
-                    for line in
-                        lines.lines().filter(|line| pattern.is_some_and(|p| line.contains(p)))
-                    {
-                        let quoted: String = line.trim().chars().take(QUOTED_MAX).collect();
-                        note(*node, format!("printed {quoted:?}"), None, None);
-                    }
-                }
+                let pattern = self.awaited.pattern.as_deref();
+                let found = matching_log_lines(self.injector, positions, pattern).await;
+                self.seen.extend(found);
             }
-            Observer::Faults { events, since, victims } => {
-                let record = events.recv().await?;
-                let Event::Fault { fault, step } = record.event else { return Some(()) };
-                // The faults of the first start have another injector.
-                let Some(planned) = self.faults.get(&fault) else { return Some(()) };
-                let label = &self.awaited.label;
-                if label.is_some() && *label != planned.label {
-                    return Some(());
-                }
-
-                let verb = match (step, event) {
-                    (FaultStep::Skipped { .. }, _) if label.is_some() => return None,
-                    (FaultStep::Requested { victims: nodes, .. }, _) => {
-                        victims.insert(fault, nodes);
-                        return Some(());
-                    }
-                    (FaultStep::InForce, EventKind::FaultActive) => "was hit by",
-                    (FaultStep::Healed, EventKind::FaultHealed) => "was healed of",
-                    _ => return Some(()),
-                };
-                // A labelled fault happens once, so it also counts if that was before the wait began.
-                let is_in_time = label.is_some() || record.us >= *since;
-                let kind = planned.fault.kind();
-                if is_in_time && pattern.is_none_or(|wanted| wanted == kind) {
-                    for node in victims.get(&fault).into_iter().flatten() {
-                        note(*node, format!("{verb} fault {} ({kind})", fault.0), None, None);
-                    }
-                }
+            Observer::Faults(observer) => {
+                let record = observer.events.recv().await?;
+                let found = observer.update(record, &self.awaited, self.faults, clock)?;
+                self.seen.extend(found);
             }
             Observer::Writes(clients) => {
                 let client = clients.recv().await?;
-                note(client.node, "acknowledged a write".to_string(), None, Some(client));
+                let write = Occurrence::new(client.node, "acknowledged a write".to_string(), clock);
+                self.seen.push_back(Occurrence { client: Some(client), ..write });
             }
-            Observer::Calls(hits) => {
-                let call = hits.recv().await?;
-                note(call.node, format!("began the {call}"), Some(call), None);
+            Observer::Calls(calls) => {
+                let call = calls.recv().await?;
+                let began = Occurrence::new(call.node, format!("began the {call}"), clock);
+                self.seen.push_back(Occurrence { call: Some(call), ..began });
             }
         }
         Some(())

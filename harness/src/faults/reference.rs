@@ -40,9 +40,9 @@ fn render_block(block: &str) -> String {
 /// Removes line breaks, bold markers and the targets of links.
 fn strip_markup(markdown: &str) -> String {
     let mut text = markdown.replace('\n', " ").replace("**", "");
-    while let Some((before, rest)) = text.split_once("](")
-        && let Some(((before, label), (_, after))) =
-            before.rsplit_once('[').zip(rest.split_once(')'))
+    while let Some((up_to_label, from_target)) = text.split_once("](")
+        && let Some((before, label)) = up_to_label.rsplit_once('[')
+        && let Some((_target, after)) = from_target.split_once(')')
     {
         text = format!("{before}{label}{after}");
     }
@@ -52,7 +52,7 @@ fn strip_markup(markdown: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::KINDS;
+    use crate::faults::{KINDS, Prerequisite};
     use crate::suite;
 
     #[test]
@@ -61,8 +61,8 @@ mod tests {
         for kind in KINDS {
             let section = kind.markdown();
             let examples = section.split("```").nth(1).unwrap().strip_prefix("yaml").unwrap();
-            let target = match kind.name {
-                "task" => {
+            let target = match (kind.prerequisite)() {
+                Some(Prerequisite::AnyTask) => {
                     "{ like: store, check: 'true', tasks: { reshard: { steps: [a], observe: b } } }"
                 }
                 _ => "{ store: { spares: 1 } }",

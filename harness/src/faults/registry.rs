@@ -6,7 +6,10 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use splitbrain_workloads::seed::Stream;
 
-use super::{Fault, Feature, HasSelector, Problem, Selector, admin, clock, disk, network, process};
+use super::{
+    Fault, Feature, HasSelector, Prerequisite, Problem, Selector, admin, clock, disk, network,
+    process,
+};
 
 /// A registered kind of fault.
 #[derive(Clone, Copy, Debug)]
@@ -17,6 +20,8 @@ pub struct Kind {
     pub summary: &'static str,
     /// Returns the [`Fault::examples`] of this kind.
     pub examples: fn() -> Vec<AnyFault>,
+    /// Returns the [`Fault::prerequisite`] of this kind.
+    pub prerequisite: fn() -> Option<Prerequisite>,
     /// Returns the JSON Schema of its parameters.
     pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
@@ -48,6 +53,7 @@ macro_rules! registry {
             name: $name,
             summary: $summary,
             examples: || $group::$file::$fault::examples().into_iter().map(AnyFault::$fault).collect(),
+            prerequisite: $group::$file::$fault::prerequisite,
             schema: $group::$file::$fault::json_schema,
         },)+];
 

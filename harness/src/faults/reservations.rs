@@ -6,13 +6,14 @@
 //! the kill.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use splitbrain_reports::record::FaultId;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 
-use super::schedule::{End, PlannedFault, Start};
+use super::schedule::{PlannedFault, Start};
 use super::{ResolvedFault, Skip};
 use crate::config::units::Time;
 use crate::testbed::{NodeChange, ProcessInfo, Testbed};
@@ -74,29 +75,43 @@ pub(super) struct Claim {
     resource: Resource,
     kills: bool,
     is_drawn: bool,
-    /// The planned start and the latest planned end, if the fault begins at a fixed time.
-    planned: Option<(Time, Time)>,
+    /// `None` unless the fault begins at a fixed time.
+    planned: Option<PlannedPeriod>,
+}
+
+/// The planned start of a fault, and its latest planned end.
+#[derive(Clone, Copy, Debug)]
+struct PlannedPeriod {
+    start: Time,
+    end: Time,
 }
 
 impl Claim {
-    pub(super) fn of(fault: &PlannedFault) -> Claim {
+    pub(super) fn for_fault(fault: &PlannedFault) -> Claim {
         let needs = fault.fault.needs();
-        let (End::After(lasts) | End::Until { at_most: lasts, .. }) = fault.end;
         let planned = match fault.start {
-            Start::At(at) => Some((at, at.plus(lasts))),
+            Start::At(start) => Some(PlannedPeriod { start, end: start.plus(fault.end.longest()) }),
             Start::When { .. } => None,
         };
-        let (resource, kills) = (needs.resource(), needs.kills);
-        Claim { id: fault.id, resource, kills, is_drawn: fault.drawn, planned }
+        Claim {
+            id: fault.id,
+            resource: needs.resource(),
+            kills: needs.kills,
+            is_drawn: fault.drawn,
+            planned,
+        }
     }
 
     /// Returns whether this fault has to wait for `holder` before it can hit `node`.
     fn waits_for(&self, holder: &Holder, node: NodeId) -> bool {
         // A mix promises one fault after the other, even if a heal takes long.
-        let times = self.planned.zip(holder.claim.planned);
-        let is_next_of_mix = self.is_drawn && times.is_some_and(|(own, other)| own.0 >= other.1);
+        let periods = self.planned.zip(holder.claim.planned);
+        if self.is_drawn && periods.is_some_and(|(own, other)| own.start >= other.end) {
+            return true;
+        }
+
         let may_kill = self.kills && holder.killable.contains(&node);
-        is_next_of_mix || self.resource.is_excluded_by(holder.claim.resource) && !may_kill
+        self.resource.is_excluded_by(holder.claim.resource) && !may_kill
     }
 }
 
@@ -114,6 +129,7 @@ struct Holder {
 }
 
 impl Holder {
+    /// Returns whether `other` is another fault that affects one of the same nodes.
     fn overlaps(&self, other: &Holder) -> bool {
         self.claim.id != other.claim.id
             && self.claim.resource.affected_by(other.claim.resource)
@@ -139,6 +155,26 @@ pub(super) struct Occupied {
     pub(super) reserved: BTreeSet<NodeId>,
 }
 
+impl Occupied {
+    /// Finds the nodes that `holders` occupy for the fault that makes `claim`.
+    fn for_claim(claim: Claim, holders: &Holders) -> Occupied {
+        let mut faulted = BTreeSet::new();
+        let mut reserved = BTreeSet::new();
+        for holder in holders.values() {
+            if !claim.resource.affected_by(holder.claim.resource) {
+                continue;
+            }
+            for &node in &holder.nodes {
+                faulted.insert(node);
+                if claim.waits_for(holder, node) {
+                    reserved.insert(node);
+                }
+            }
+        }
+        Occupied { faulted, reserved }
+    }
+}
+
 /// The active faults of a run, and their nodes.
 #[derive(Default)]
 pub(super) struct Reservations {
@@ -156,9 +192,12 @@ impl Reservations {
         choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
     ) -> Result<ResolvedFault, Skip> {
         let mut chosen = None;
-        self.holders.send_if_modified(|holders| chosen.insert(add(holders, claim, choose)).is_ok());
+        self.holders
+            .send_if_modified(|holders| chosen.insert(add_holder(holders, claim, choose)).is_ok());
+        let fault = chosen.expect("the closure has run")?;
+
         let reservation = Some(Reservation { all: self.clone(), claim });
-        Ok(ResolvedFault { reservation, ..chosen.expect("the closure has run")? })
+        Ok(ResolvedFault { reservation, ..fault })
     }
 
     /// Frees the nodes of a fault.
@@ -191,23 +230,18 @@ impl Reservations {
     }
 }
 
-fn add(
+/// Lets `choose` resolve a fault, and adds it to `holders` unless one of its nodes is reserved.
+fn add_holder(
     holders: &mut Holders,
     claim: Claim,
     choose: impl FnOnce(&Occupied) -> Result<ResolvedFault, Skip>,
 ) -> Result<ResolvedFault, Skip> {
-    let mut occupied = Occupied { faulted: BTreeSet::new(), reserved: BTreeSet::new() };
-    for holder in holders.values().filter(|other| claim.resource.affected_by(other.claim.resource))
-    {
-        occupied.faulted.extend(&holder.nodes);
-        occupied
-            .reserved
-            .extend(holder.nodes.iter().filter(|node| claim.waits_for(holder, **node)));
-    }
+    let occupied = Occupied::for_claim(claim, holders);
     let fault = choose(&occupied)?;
     if let Some(node) = fault.reserves.iter().find(|node| occupied.reserved.contains(node)) {
         return Err(Skip::wait(format!("{node} is under another fault")));
     }
+
     let mut added = Holder {
         claim,
         nodes: fault.reserves.iter().copied().collect(),
@@ -218,7 +252,8 @@ fn add(
     };
     for holder in holders.values_mut() {
         if holder.overlaps(&added) {
-            (holder.has_overlapped, added.has_overlapped) = (true, true);
+            holder.has_overlapped = true;
+            added.has_overlapped = true;
         }
     }
     holders.insert(claim.id, added);
@@ -262,6 +297,7 @@ impl Reservation {
         if self.is_killed(node) {
             return Ok(());
         }
+
         let Claim { resource, kills, .. } = self.claim;
         match change {
             NodeChange::Kill => self.take_over(testbed, node).await,
@@ -281,7 +317,9 @@ impl Reservation {
         if !self.all.holders.borrow().values().any(gives_way) {
             return;
         }
-        let (process, processes) = (testbed.process(node).await, testbed.processes(node).await);
+
+        let process = testbed.process(node).await;
+        let processes = testbed.processes(node).await;
         let killed = Killed { by, process, processes };
         self.all.holders.send_modify(|holders| {
             for holder in holders.values_mut().filter(|holder| gives_way(holder)) {
@@ -299,22 +337,31 @@ impl Reservation {
         node: NodeId,
         change: NodeChange,
     ) -> anyhow::Result<()> {
-        let ready = async {
-            let first = testbed.change(node, change.clone()).await;
-            let has_overlapped = self.read(|own| own.has_overlapped);
-            if first.is_ok() || !has_overlapped || testbed.process(node).await.is_none() {
-                return first;
-            }
-            // Many stores do not answer until they reach a majority, which is not their fault.
-            self.await_other_faults().await;
-            testbed.change(node, change.clone()).await
-        };
         let result = tokio::select! {
             biased;
             () = self.await_kills(std::slice::from_ref(&node)) => Ok(()),
-            result = ready => result,
+            result = self.change_with_retry(testbed, node, change) => result,
         };
         if self.is_killed(node) { Ok(()) } else { result }
+    }
+
+    /// Applies a change that waits until `node` is ready. If the node runs but does not become ready, and
+    /// another fault may be the cause, tries once more after the heal of that fault has begun.
+    async fn change_with_retry(
+        &self,
+        testbed: &dyn Testbed,
+        node: NodeId,
+        change: NodeChange,
+    ) -> anyhow::Result<()> {
+        let first = testbed.change(node, change.clone()).await;
+        let has_overlapped = self.read(|own| own.has_overlapped);
+        if first.is_ok() || !has_overlapped || testbed.process(node).await.is_none() {
+            return first;
+        }
+
+        // Many stores do not answer until they reach a majority, which is not their fault.
+        self.await_other_faults().await;
+        testbed.change(node, change).await
     }
 
     /// Returns the main process of `node`, or the one that another fault has killed.
@@ -364,6 +411,7 @@ impl Reservation {
         .await;
     }
 
+    /// Waits until `holds` is true of this fault and of all active faults.
     async fn wait_for(&self, holds: impl Fn(&Holder, &Holders) -> bool) {
         let mut holders = self.all.holders.subscribe();
         // This handle keeps the sender alive, so the wait cannot fail.
@@ -376,7 +424,7 @@ impl Reservation {
 
     async fn lock(&self, node: NodeId) -> OwnedMutexGuard<()> {
         let lock = {
-            let mut locks = self.all.locks.lock().expect("no holder of this lock panics");
+            let mut locks = self.all.locks.lock();
             Arc::clone(locks.entry(node).or_default())
         };
         lock.lock_owned().await

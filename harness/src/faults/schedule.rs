@@ -130,15 +130,23 @@ impl Condition {
 impl fmt::Display for Condition {
     /// Writes, for example, "50 writes acknowledged by the victim and another node leads".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [
-            self.leader_is.map(|node| format!("{node} leads")),
-            self.acknowledged.map(|count| format!("{count} writes acknowledged")),
-            self.acknowledged_by_victim
-                .map(|count| format!("{count} writes acknowledged by the victim")),
-            self.other_leader.then(|| "another node leads".to_string()),
-            self.trigger.as_ref().map(|event| event.to_string().trim_start_matches("on ").into()),
-        ];
-        f.pad(&parts.into_iter().flatten().collect::<Vec<_>>().join(" and "))
+        let mut parts = Vec::new();
+        if let Some(node) = self.leader_is {
+            parts.push(format!("{node} leads"));
+        }
+        if let Some(count) = self.acknowledged {
+            parts.push(format!("{count} writes acknowledged"));
+        }
+        if let Some(count) = self.acknowledged_by_victim {
+            parts.push(format!("{count} writes acknowledged by the victim"));
+        }
+        if self.other_leader {
+            parts.push("another node leads".to_string());
+        }
+        if let Some(trigger) = &self.trigger {
+            parts.push(trigger.to_string().trim_start_matches("on ").to_string());
+        }
+        f.pad(&parts.join(" and "))
     }
 }
 
@@ -292,6 +300,16 @@ impl Start {
     /// Returns whether the fault comes before the load, while the nodes start for the first time.
     pub fn is_in_first_start(&self) -> bool {
         self.trigger().is_some_and(|trigger| trigger.during == During::FirstStart)
+    }
+}
+
+impl End {
+    /// Returns the longest time for which the fault is active.
+    pub(super) fn longest(&self) -> Time {
+        match self {
+            End::After(time) => *time,
+            End::Until { at_most, .. } => *at_most,
+        }
     }
 }
 

@@ -82,7 +82,10 @@ impl Selector {
         let all: Vec<NodeId> = NodeId::first(nodes).collect();
         // Always consume a random number, so that changing one selector does not change the rest of
         // the plan.
-        if let (Selector::Random, Some(node)) = (&*self, all.choose(rng)) {
+        let drawn = all.choose(rng);
+        if *self == Selector::Random
+            && let Some(node) = drawn
+        {
             *self = Selector::Node(*node);
         }
     }
@@ -96,14 +99,16 @@ impl Selector {
     pub fn pick(&self, view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
         match self {
             Selector::Leader | Selector::LeaderOf(_) => Ok(vec![view.free_leader()?]),
-            Selector::Follower | Selector::FollowerOf(_) => match view.followers.is_empty() {
-                true => Err(Skip::wait("no node follows")),
-                false => one_of(&view.followers, view, rng),
-            },
+            Selector::Follower | Selector::FollowerOf(_) => {
+                if view.followers.is_empty() {
+                    return Err(Skip::wait("no node follows"));
+                }
+                one_free(&view.followers, view, rng)
+            }
             Selector::OtherFollower => {
-                let others =
-                    view.followers.iter().copied().filter(|node| Some(*node) != view.source);
-                one_of(&others.collect::<Vec<_>>(), view, rng)
+                let mut others = view.followers.clone();
+                others.retain(|node| Some(*node) != view.source);
+                one_free(&others, view, rng)
             }
             Selector::GroupOf(key) => match view.group.and_then(|group| view.groups.get(&group)) {
                 Some(group) => view.all_free(group.members.iter().copied()),
@@ -112,17 +117,18 @@ impl Selector {
             Selector::Leaders => {
                 let leaders: BTreeSet<NodeId> =
                     view.groups.values().filter_map(|group| group.leader).collect();
-                match leaders.is_empty() {
-                    true => Err(Skip::wait("no node leads")),
-                    false => view.all_free(leaders),
+                if leaders.is_empty() {
+                    return Err(Skip::wait("no node leads"));
                 }
+                view.all_free(leaders)
             }
-            Selector::Random => one_of(&view.nodes, view, rng),
+            Selector::Random => one_free(&view.nodes, view, rng),
             Selector::Minority => some_free(&view.nodes, minority(view.nodes.len()), view, rng),
             Selector::Majority => some_free(&view.nodes, view.nodes.len() / 2 + 1, view, rng),
             Selector::All => view.all_free(view.nodes.iter().copied()),
             Selector::Source => {
-                view.all_free([view.source.ok_or(Skip::now("it has no trigger"))?])
+                let source = view.source.ok_or(Skip::now("it has no trigger"))?;
+                view.all_free([source])
             }
             Selector::Node(node) => Ok(vec![view.free(*node)?]),
             Selector::Region(region) => match view.regions.get(region) {
@@ -155,6 +161,7 @@ impl Selector {
         if let Selector::Node(node) = self {
             return unknown_node(*node, nodes, keys, &format!("or name a role: {KEYWORDS}"));
         }
+
         let no_follower = self.is_role() && !self.is_leader() && nodes == 1;
         let no_minority = *self == Selector::Minority && nodes < 3;
         let lost = format!("a cluster of {nodes} cannot lose a node and keep a majority");
@@ -187,12 +194,18 @@ pub(super) fn unknown_node(
     Problem::found(&[(node.0 > nodes, keys, &unknown, help)])
 }
 
-fn one_of(nodes: &[NodeId], view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
-    let free: Vec<NodeId> = nodes.iter().filter_map(|node| view.free(*node).ok()).collect();
+/// Returns a random one of `nodes` that no other fault has reserved.
+fn one_free(nodes: &[NodeId], view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
+    let free = free_among(nodes, view);
     match free.choose(rng) {
         Some(node) => Ok(vec![*node]),
         None => Err(Skip::wait("another fault is active on every candidate")),
     }
+}
+
+/// Returns those of `nodes` that no other fault has reserved.
+fn free_among(nodes: &[NodeId], view: &ClusterView) -> Vec<NodeId> {
+    nodes.iter().filter_map(|node| view.free(*node).ok()).collect()
 }
 
 /// Returns the size of the largest minority of `nodes` nodes.
@@ -207,11 +220,11 @@ pub(super) fn some_free(
     view: &ClusterView,
     rng: &mut Stream,
 ) -> Result<Vec<NodeId>, Skip> {
-    let free = nodes.iter().copied().filter(|node| view.free(*node).is_ok());
-    let mut free: Vec<NodeId> = free.collect();
+    let mut free = free_among(nodes, view);
     if free.len() < count {
         return Err(Skip::wait(format!("fewer than {count} candidates are free of other faults")));
     }
+
     free.shuffle(rng);
     free.truncate(count);
     free.sort();
@@ -254,6 +267,10 @@ impl FromStr for Selector {
                 )),
             };
         }
+        if let Some(region) = text.strip_prefix("region ") {
+            return Ok(Selector::Region(region.trim().to_string()));
+        }
+
         match text {
             "leaders" => Ok(Selector::Leaders),
             "leader" => Ok(Selector::Leader),
@@ -264,12 +281,10 @@ impl FromStr for Selector {
             "majority" => Ok(Selector::Majority),
             "all" => Ok(Selector::All),
             "source" => Ok(Selector::Source),
-            _ => match text.strip_prefix("region ") {
-                Some(region) => Ok(Selector::Region(region.trim().to_string())),
-                None => text.parse().map(Selector::Node).map_err(|_| {
-                    format!("expected {KEYWORDS} or a node such as `n2`, got `{text}`")
-                }),
-            },
+            _ => text
+                .parse()
+                .map(Selector::Node)
+                .map_err(|_| format!("expected {KEYWORDS} or a node such as `n2`, got `{text}`")),
         }
     }
 }

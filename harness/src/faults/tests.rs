@@ -391,7 +391,7 @@ fn a_fault_on_the_leader_waits_while_there_is_none() {
     let mut rng = Seed(1).stream("test");
     let leaderless = view(3, None);
     for fault in [
-        AnyFault::Kill(Kill::of(Selector::Leader)),
+        AnyFault::Kill(Kill::new(Selector::Leader)),
         AnyFault::Pause(Pause { node: Selector::Leader }),
         partition(json!({ "isolate": "leader" })),
         partition(json!({ "leader-side": "majority" })),
@@ -409,7 +409,7 @@ fn a_fault_on_a_faulted_node_waits_for_its_heal() {
     let mut view = view(3, Some(2));
     view.faulted.insert(NodeId(2));
     for node in [Selector::Leader, Selector::All, Selector::Node(NodeId(2))] {
-        let skip = Kill::of(node).resolve(&view, &mut rng).unwrap_err();
+        let skip = Kill::new(node).resolve(&view, &mut rng).unwrap_err();
         assert_eq!(skip, Skip::wait("another fault is active on n2"));
     }
 }
@@ -418,7 +418,7 @@ fn a_fault_on_a_faulted_node_waits_for_its_heal() {
 fn the_fallback_node_takes_a_role_that_is_vacant_or_reserved() {
     let mut rng = Seed(1).stream("test");
     let mut hit = |view: ClusterView, node| {
-        Kill::of(node).resolve(&view, &mut rng).map(|action| action.victims)
+        Kill::new(node).resolve(&view, &mut rng).map(|action| action.victims)
     };
     let n2 = NodeId(2);
     assert_eq!(hit(view(3, None).with_fallback(n2), Selector::Leader).unwrap(), [n2]);
@@ -443,7 +443,7 @@ fn no_fault_ever_hits_a_faulted_node() {
         view.faulted = NodeId::first(nodes).filter(|_| rng.random_bool(0.3)).collect();
         let selector = selectors[rng.random_range(0..selectors.len())];
         let fault = match rng.random_range(0..18) {
-            0 => AnyFault::Kill(Kill::of(selector.parse().unwrap())),
+            0 => AnyFault::Kill(Kill::new(selector.parse().unwrap())),
             1 => AnyFault::Pause(Pause { node: selector.parse().unwrap() }),
             2 => partition(json!({ "isolate": selector })),
             3 => partition(json!({ "halves": "random" })),
@@ -572,7 +572,7 @@ fn selectors_of_groups_choose_within_the_group_of_the_view() {
     assert!("leaders of r0".parse::<Selector>().is_err());
 
     let keeps_majority = |selector: &str| {
-        let kill = AnyFault::Kill(Kill::of(selector.parse().unwrap()));
+        let kill = AnyFault::Kill(Kill::new(selector.parse().unwrap()));
         let resolved = kill.resolve(&view, &mut Seed(1).stream("test")).unwrap();
         schedule::KeepRule::Majority.allows(&view, &resolved)
     };

@@ -175,10 +175,12 @@ impl Trigger {
         let mut problems = self.last().problems(nodes, !self.after.is_empty());
         for (index, awaited) in self.after.iter().enumerate() {
             for mut problem in awaited.problems(nodes, index > 0) {
+                // Make the path relative to the trigger.
                 problem.path.0.splice(..0, [Step::Key("after".into()), Step::Index(index)]);
                 problems.push(problem);
             }
         }
+
         let is_on_calls = self.sequence().all(|awaited| awaited.event.call().is_some());
         problems.extend(Problem::found(&[(
             self.during == During::FirstStart && !is_on_calls,
@@ -196,14 +198,21 @@ impl Awaited {
         Awaited { event, pattern: None, label: None, node: None, nth: None, delay: None }
     }
 
-    fn features(&self) -> impl Iterator<Item = Feature> + use<> {
+    /// Returns the features that the target needs for this event to be observed.
+    fn features(&self) -> Vec<Feature> {
         let names_role = self.node.as_ref().is_some_and(|node| Selector::ROLES.contains(node));
-        let needs = [
-            (self.event.is_about_roles() || names_role, Feature::Leader),
-            (self.event == EventKind::LogLine, Feature::Supervision),
-            (self.event.call().is_some(), Feature::OwnProcesses),
-        ];
-        needs.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, feature)| feature)
+
+        let mut features = Vec::new();
+        if self.event.is_about_roles() || names_role {
+            features.push(Feature::Leader);
+        }
+        if self.event == EventKind::LogLine {
+            features.push(Feature::Supervision);
+        }
+        if self.event.call().is_some() {
+            features.push(Feature::OwnProcesses);
+        }
+        features
     }
 
     /// Returns `match` as a pattern of files.
@@ -211,40 +220,49 @@ impl Awaited {
         self.pattern.clone().map(FilePattern::try_from).transpose()
     }
 
-    fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
-        let (event, pattern) = (self.event, self.pattern.as_deref());
-        let wrong_match = match (event, pattern) {
+    /// Returns why `match` does not fit the kind of event, if it does not.
+    fn match_error(&self) -> Option<String> {
+        match (self.event, self.pattern.as_deref()) {
             (EventKind::LogLine, None | Some("")) => {
                 Some("`log-line` needs a text in `match`".into())
             }
             (EventKind::LogLine, _) | (_, None) => None,
             (EventKind::FaultActive | EventKind::FaultHealed, Some(name)) => {
                 let is_known = KINDS.iter().any(|kind| kind.name == name);
-                (!is_known).then(|| format!("`{name}` is no kind of fault"))
+                if is_known { None } else { Some(format!("`{name}` is no kind of fault")) }
             }
-            _ if event.call().is_some() => self.files().err(),
-            _ => Some(format!("`match` has no meaning for `{event}`")),
+            (event, _) if event.call().is_some() => self.files().err(),
+            (event, _) => Some(format!("`match` has no meaning for `{event}`")),
+        }
+    }
+
+    /// Validates the event for a cluster of `nodes` nodes. `has_previous` is whether another event is
+    /// awaited before it, to whose node `source` can refer.
+    fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
+        let event = self.event;
+        let match_error = self.match_error();
+        let is_about_faults = matches!(event, EventKind::FaultActive | EventKind::FaultHealed);
+        let is_node_valid = match &self.node {
+            None | Some(Selector::Node(_) | Selector::Leader | Selector::Follower) => true,
+            Some(Selector::Source) => has_previous,
+            Some(_) => false,
         };
-        let is_one_node = |node: &Selector| {
-            matches!(node, Selector::Node(_) | Selector::Leader | Selector::Follower)
-                || (has_previous && *node == Selector::Source)
-        };
+
         let mut problems = Problem::found(&[
             (
-                wrong_match.is_some(),
-                if pattern.is_some() { &["match"] } else { &["event"] },
-                wrong_match.as_deref().unwrap_or_default(),
+                match_error.is_some(),
+                if self.pattern.is_some() { &["match"] } else { &["event"] },
+                match_error.as_deref().unwrap_or_default(),
                 "`match` is a part of a log line, a kind of fault, or a pattern such as `wal/*`",
             ),
             (
-                !self.node.iter().all(is_one_node),
+                !is_node_valid,
                 &["node"],
                 "the `node` of an event must be `leader`, `follower` or a name such as `n2`",
                 "remove it to count the events of all nodes",
             ),
             (
-                self.label.is_some()
-                    && !matches!(event, EventKind::FaultActive | EventKind::FaultHealed),
+                self.label.is_some() && !is_about_faults,
                 &["label"],
                 &format!("`label` has no meaning for `{event}`"),
                 "it selects the fault of `fault-active` or `fault-healed`",
@@ -257,7 +275,10 @@ impl Awaited {
                 "make it shorter",
             ),
         ]);
-        problems.extend(self.node.iter().flat_map(|node| node.problems(nodes, &["node"])));
+
+        if let Some(node) = &self.node {
+            problems.extend(node.problems(nodes, &["node"]));
+        }
         problems
     }
 }
@@ -267,7 +288,9 @@ impl fmt::Display for Trigger {
         if self.during == During::FirstStart {
             f.write_str("during the first start, ")?;
         }
-        self.after.iter().try_for_each(|awaited| write!(f, "{awaited}, then "))?;
+        for awaited in &self.after {
+            write!(f, "{awaited}, then ")?;
+        }
         self.last().fmt(f)
     }
 }
@@ -279,8 +302,15 @@ impl fmt::Display for Awaited {
             Some(delay) => write!(f, "{delay} after {}", self.event)?,
             None => write!(f, "on {}", self.event)?,
         }
-        self.pattern.iter().chain(&self.label).try_for_each(|pattern| write!(f, " `{pattern}`"))?;
-        self.node.iter().try_for_each(|node| write!(f, " at {node}"))?;
-        self.nth.iter().try_for_each(|nth| write!(f, ", number {nth}"))
+        for text in self.pattern.iter().chain(&self.label) {
+            write!(f, " `{text}`")?;
+        }
+        if let Some(node) = &self.node {
+            write!(f, " at {node}")?;
+        }
+        if let Some(nth) = self.nth {
+            write!(f, ", number {nth}")?;
+        }
+        Ok(())
     }
 }

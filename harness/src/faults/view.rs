@@ -52,11 +52,11 @@ impl KeepRule {
             KeepRule::Majority => {
                 let hit: BTreeSet<&NodeId> = view.faulted.iter().chain(&fault.victims).collect();
                 // A group of one or two nodes cannot keep its majority, and would never be hit.
-                let keeps = |GroupView { members, .. }: &GroupView| {
+                let keeps_majority = |GroupView { members, .. }: &GroupView| {
                     let lost = members.iter().filter(|node| hit.contains(node)).count();
                     lost <= minority(members.len()).max(1)
                 };
-                hit.len() <= minority(view.nodes.len()) && view.groups.values().all(keeps)
+                hit.len() <= minority(view.nodes.len()) && view.groups.values().all(keeps_majority)
             }
         }
     }

@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 use tokio::time::Instant;
 
 use super::Injector;
-use super::occurrences::{Occurrence, Occurrences};
+use super::occurrences::{Occurrence, Occurrences, Progress};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 use crate::testbed::status::ClusterStatus;
@@ -139,14 +139,15 @@ impl<'a> Wait<'a> {
 
         loop {
             let WriteCounts { all, by_victims } = self.missing_writes();
-            let now = all.saturating_add(by_victims);
-            if now == 0 && self.roles_hold() {
+            let missing_now = all.saturating_add(by_victims);
+            if missing_now == 0 && self.roles_hold() {
                 self.stage = Stage::Met;
                 return;
             }
 
-            if !matches!(self.stage, Stage::State { missing, .. } if missing == now) {
-                self.stage = Stage::State { missing: now, since: Instant::now() };
+            // Remember when the last write was acknowledged, for `are_writes_refused`.
+            if !matches!(self.stage, Stage::State { missing, .. } if missing == missing_now) {
+                self.stage = Stage::State { missing: missing_now, since: Instant::now() };
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -171,8 +172,9 @@ impl<'a> Wait<'a> {
         }
     }
 
+    /// Explains why the wait for `trigger` has not ended.
     fn describe_progress(&self, trigger: &Trigger) -> String {
-        let (steps_left, count) = match &self.stage {
+        let Progress { steps_left, count } = match &self.stage {
             Stage::Event(occurrences) => occurrences.progress(),
             Stage::NotObserving => return "could not observe that event".to_string(),
             _ => return "the delay was not over".to_string(),
@@ -196,9 +198,11 @@ impl<'a> Wait<'a> {
             Blocked::Victims => self.missing_writes().all == 0,
             Blocked::All => true,
         };
+        // No write may have been acknowledged in the second half of the wait.
         are_blocked && self.roles_hold() && 2 * last_acknowledged.elapsed() >= self.began.elapsed()
     }
 
+    /// Returns how many more acknowledged writes the condition asks for.
     fn missing_writes(&self) -> WriteCounts {
         let now = WriteCounts::read(self.injector, &self.scope.victims);
         let all = now.all.saturating_sub(self.scope.baseline.all);
@@ -222,6 +226,8 @@ impl<'a> Wait<'a> {
         groups.into_iter().any(|group| status.leader(group) == Some(node))
     }
 
+    /// Returns whether a node other than the victims leads the fault's group, or without one, each
+    /// group that a victim led before.
     fn has_other_leader(&self) -> bool {
         let Scope { group, victims, before, .. } = &self.scope;
         let groups = match group {

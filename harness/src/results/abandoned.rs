@@ -17,7 +17,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
 
 use super::directory::{has_nodes, remove_data};
-use crate::results::nofollow::{self, Access, Dir};
+use super::nofollow::{self, Access, Dir};
 
 /// The locked file. It holds the process id of the harness.
 const RUNNING: &str = "running";
@@ -50,10 +50,10 @@ pub(crate) fn is_owned(file: &File) -> bool {
 /// Whether Splitbrain created this very directory, as the current user.
 pub(crate) fn is_ours(dir: &Dir) -> bool {
     let Ok(claim) = dir.file(CLAIM, Access::Read) else { return false };
-    let is_same = |(found, wanted): (String, String)| found == wanted;
-    is_owned(dir.as_file())
-        && is_owned(&claim)
-        && read_prefix(&claim).zip(claim_text(dir).ok()).is_some_and(is_same)
+    if !is_owned(dir.as_file()) || !is_owned(&claim) {
+        return false;
+    }
+    claim_text(dir).is_ok_and(|wanted| read_prefix(&claim) == Some(wanted))
 }
 
 /// Reads the first 256 bytes only, because a foreign file with the same name may be of any size.
@@ -80,6 +80,7 @@ impl InUseGuard {
             lock = Some(locked.map_err(|_| io::ErrorKind::Unsupported)?);
             Ok(())
         });
+
         match marked {
             Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(error),
             _ => Ok(lock.map(|lock| InUseGuard { dir, _lock: lock })),
@@ -126,10 +127,12 @@ pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
         if lock.metadata()?.nlink() == 0 {
             continue;
         }
+
         remove_data_of_runs(&dir, DEPTH_MAX)?;
         dir.remove(RUNNING)?;
         swept.push(out.join(name));
     }
+
     swept.sort();
     Ok(swept)
 }

@@ -8,18 +8,18 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
-use crate::results::nofollow::{self, Access};
+use super::nofollow::{self, Access};
 
 /// The first bytes of a gzip file.
 const MAGIC: &[u8] = b"\x1f\x8b";
 
 /// Returns `path`, or `path.gz` if only that exists.
 pub fn find(path: &Path) -> PathBuf {
-    let compressed = name(path);
+    let compressed = compressed_path(path);
     if !path.exists() && compressed.exists() { compressed } else { path.to_path_buf() }
 }
 
-fn name(path: &Path) -> PathBuf {
+fn compressed_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".gz");
     name.into()
@@ -27,8 +27,8 @@ fn name(path: &Path) -> PathBuf {
 
 /// Replaces `path` with `path.gz`. While both exist, readers use the uncompressed file.
 pub fn compress(path: &Path) -> io::Result<()> {
-    nofollow::remove(&name(path))?;
-    let file = nofollow::open(&name(path), Access::Create)?;
+    nofollow::remove(&compressed_path(path))?;
+    let file = nofollow::open(&compressed_path(path), Access::Create)?;
     let mut compressed = GzEncoder::new(file, Compression::default());
     io::copy(&mut File::open(path)?, &mut compressed)?;
     compressed.finish()?.flush()?;
@@ -57,7 +57,7 @@ mod tests {
         assert_eq!(io::read_to_string(open(&path).unwrap()).unwrap(), text);
         compress(&path).unwrap();
         assert!(!path.exists());
-        assert!(fs::metadata(name(&path)).unwrap().len() < 10_000);
+        assert!(fs::metadata(compressed_path(&path)).unwrap().len() < 10_000);
         assert_eq!(io::read_to_string(open(&path).unwrap()).unwrap(), text);
         assert_eq!(io::read_to_string(open(&find(&path)).unwrap()).unwrap(), text);
     }

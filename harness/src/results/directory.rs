@@ -30,9 +30,9 @@ use splitbrain_reports::record::RunRecord;
 use splitbrain_workloads::operation::NodeId;
 
 use super::abandoned::{self, InUseGuard};
-use super::compressed;
+use super::nofollow::{self, Dir};
 use super::sparse::shrink;
-use crate::results::nofollow::{self, Dir};
+use super::{compressed, secret};
 
 const NODES: &str = "nodes";
 const DATA: &str = "data";
@@ -53,8 +53,10 @@ pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
 /// The local time at which a suite directory was created, from its name.
 pub fn created_at(name: &str) -> Option<NaiveDateTime> {
     let (stamp, rest) = name.split_at_checked("20261121-095148".len())?;
-    let time = NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok();
-    time.filter(|_| rest.starts_with('-'))
+    if !rest.starts_with('-') {
+        return None;
+    }
+    NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok()
 }
 
 /// A path that begins with a part that the user named. Links are followed only in that part.
@@ -97,6 +99,7 @@ impl SuiteDirectory {
     /// Creates a new directory in `out`, named after the time and the suite.
     pub fn create(out: &Path, stamp: &str, suite: &str) -> io::Result<SuiteDirectory> {
         fs::create_dir_all(out)?;
+
         // Two harnesses may start within the same second.
         let mut name = format!("{stamp}-{suite}");
         let mut attempt = 2;
@@ -107,6 +110,7 @@ impl SuiteDirectory {
             name = format!("{stamp}-{suite}-{attempt}");
             attempt += 1;
         }
+
         let directory = SuiteDirectory::at(out).inner(&name);
         let dir = directory.location.open()?;
         abandoned::claim(&dir)?;
@@ -130,6 +134,7 @@ impl SuiteDirectory {
         if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
             return Err(io::Error::other("it exists, and Splitbrain did not create it"));
         }
+
         // Replaced by a rename, so that there is always one; the loser of a race is as recent.
         let name = self.path.file_name().unwrap_or_default();
         let link = |path: &Path| symlink(name, path);
@@ -162,8 +167,8 @@ impl SuiteDirectory {
 
     /// A directory of runs inside this one, which need not exist.
     pub fn inner(&self, name: &str) -> SuiteDirectory {
-        let (path, location) = (self.path.join(name), self.location.join(name));
-        SuiteDirectory { path, location, _in_use: None }
+        let location = self.location.join(name);
+        SuiteDirectory { path: self.path.join(name), location, _in_use: None }
     }
 
     /// Removes a directory that [`SuiteDirectory::inner`] returned, without following a link.
@@ -256,9 +261,14 @@ impl RunDirectory {
 
     /// Removes everything that a run has written, except its plan.
     pub fn remove_all_but_plan(&self) -> io::Result<()> {
-        let (run, plan) = (self.location.open()?, self.plan());
-        let mut names = run.list()?.into_iter().map(|(name, _)| name);
-        names.try_for_each(|name| if plan.ends_with(&name) { Ok(()) } else { run.remove(name) })
+        let run = self.location.open()?;
+        let plan = self.plan();
+        for (name, _) in run.list()? {
+            if !plan.ends_with(&name) {
+                run.remove(name)?;
+            }
+        }
+        Ok(())
     }
 
     /// Opens the directory of a node, without following a link.
@@ -275,7 +285,7 @@ impl RunDirectory {
 
     /// Overwrites secrets in all files that the store, its commands or its driver wrote.
     pub(crate) fn erase_secrets(&self) -> io::Result<()> {
-        crate::results::secret::erase(self.path(), &[NODES, "after.log", "tasks.log", "driver.log"])
+        secret::erase(self.path(), &[NODES, "after.log", "tasks.log", "driver.log"])
     }
 
     /// The resolved plan, a suite of one run.

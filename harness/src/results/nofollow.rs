@@ -81,9 +81,11 @@ impl Dir {
             Access::Append => OFlags::WRONLY | OFlags::APPEND | OFlags::CREATE,
             Access::Create => OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL,
         };
+
         // Without NONBLOCK a FIFO in the file's place would block forever.
         let file = self.dir(parent)?.open_entry(name, flags | OFlags::NONBLOCK)?;
         rustix::fs::fcntl_setfl(&file, flags & OFlags::APPEND)?;
+
         let metadata = file.metadata()?;
         if !metadata.is_file() {
             return Err(io::Error::other(format!("{} is not a regular file", below.display())));
@@ -123,12 +125,7 @@ impl Dir {
 
     /// Removes a file, a link or a whole tree below this directory. A missing one is no error.
     pub(crate) fn remove(&self, below: impl AsRef<Path>) -> io::Result<()> {
-        let removed = self.entry(below).and_then(|entry| match entry.metadata()?.is_dir() {
-            // Safe against links that appear meanwhile since Rust 1.58.1 (CVE-2022-21658).
-            true => fs::remove_dir_all(entry.path()),
-            false => fs::remove_file(entry.path()),
-        });
-        match removed {
+        match self.entry(below).and_then(|entry| entry.remove()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         }
@@ -136,10 +133,12 @@ impl Dir {
 
     /// The names in this directory, each with its type. A link has the type of a link.
     pub(crate) fn list(&self) -> io::Result<Vec<(OsString, fs::FileType)>> {
-        let entries = fs::read_dir(self.path())?;
-        let entries =
-            entries.map(|entry| entry.and_then(|at| Ok((at.file_name(), at.file_type()?))));
-        entries.collect()
+        let mut entries = Vec::new();
+        for entry in fs::read_dir(self.path())? {
+            let entry = entry?;
+            entries.push((entry.file_name(), entry.file_type()?));
+        }
+        Ok(entries)
     }
 
     /// The names of the subdirectories, without links to directories.
@@ -192,6 +191,15 @@ impl Entry {
     /// Its metadata; for a link, that of the link itself.
     pub(crate) fn metadata(&self) -> io::Result<Metadata> {
         fs::symlink_metadata(self.path())
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        if self.metadata()?.is_dir() {
+            // Safe against links that appear meanwhile since Rust 1.58.1 (CVE-2022-21658).
+            fs::remove_dir_all(self.path())
+        } else {
+            fs::remove_file(self.path())
+        }
     }
 }
 

@@ -5,17 +5,17 @@
 //! text passes through [`masked`], and the files of a run through [`erase`].
 
 use std::collections::BTreeMap;
-use std::fs::Permissions;
+use std::fs::{File, Permissions};
 use std::io;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::sync::RwLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use parking_lot::RwLock;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::results::nofollow::{Access, Dir};
+use super::nofollow::{Access, Dir};
 
 /// Shorter values are not masked: they occur in ordinary text, and are too short for a password.
 const LENGTH_MIN: usize = 4;
@@ -31,13 +31,13 @@ static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
 /// Gives `{env.NAME}` a value from the command line, and returns that name in braces.
 pub(crate) fn define(name: &str, value: &str) -> String {
-    DEFINED.write().expect("no writer panics").insert(name.to_string(), value.to_string());
+    DEFINED.write().insert(name.to_string(), value.to_string());
     format!("{{env.{name}}}")
 }
 
 /// Returns whether the value comes from [`define`], so that a child process does not inherit it.
 pub(crate) fn is_defined(name: &str) -> bool {
-    DEFINED.read().expect("no writer panics").contains_key(name)
+    DEFINED.read().contains_key(name)
 }
 
 /// Reads an environment variable, and masks its value from now on.
@@ -46,7 +46,7 @@ pub(crate) fn is_defined(name: &str) -> bool {
 ///
 /// When the variable is not set, or is not UTF-8.
 pub(crate) fn read(name: &str) -> Result<String, String> {
-    let defined = DEFINED.read().expect("no writer panics").get(name).cloned();
+    let defined = DEFINED.read().get(name).cloned();
     let value = defined.map_or_else(|| std::env::var(name), Ok).map_err(|error| {
         let what = match error {
             std::env::VarError::NotPresent => "is not set",
@@ -60,10 +60,11 @@ pub(crate) fn read(name: &str) -> Result<String, String> {
 
 /// Masks a value from now on, as if it were that of the variable `name`.
 pub(crate) fn remember(name: &str, value: &str) {
-    let is_known = || SPELLINGS.read().expect("no writer panics").contains_key(value);
+    let is_known = || SPELLINGS.read().contains_key(value);
     if value.len() < LENGTH_MIN || is_known() {
         return;
     }
+
     // The encodings that templates apply.
     let json = serde_json::Value::from(value).to_string();
     let spellings = [
@@ -74,12 +75,13 @@ pub(crate) fn remember(name: &str, value: &str) {
         value.replace('\'', r"'\''"),
     ];
     let named = spellings.map(|spelling| (spelling, name.to_string()));
-    SPELLINGS.write().expect("no writer panics").extend(named);
+    SPELLINGS.write().extend(named);
 }
 
-/// Returns the encodings, longest first, because one value can be a part of another.
+/// Returns the encodings, each with the name of its variable. The longest is first, because one value
+/// can be a part of another.
 fn spellings() -> Vec<(String, String)> {
-    let mut all: Vec<_> = SPELLINGS.read().expect("no writer panics").clone().into_iter().collect();
+    let mut all: Vec<_> = SPELLINGS.read().clone().into_iter().collect();
     all.sort_by_key(|(spelling, _)| std::cmp::Reverse(spelling.len()));
     all
 }
@@ -106,6 +108,7 @@ pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
     erase_in_directory(&Dir::open(directory)?, Some(names), &spellings)
 }
 
+/// Erases in all entries of a directory, or `only` in the named ones. Continues after an error.
 fn erase_in_directory(
     directory: &Dir,
     only: Option<&[&str]>,
@@ -113,42 +116,53 @@ fn erase_in_directory(
 ) -> io::Result<()> {
     let mut result = Ok(());
     for (name, kind) in directory.list()? {
-        let erased = if only.is_some_and(|names| !names.iter().any(|wanted| name == *wanted)) {
+        if only.is_some_and(|names| !names.iter().any(|wanted| name == *wanted)) {
             continue;
-        } else if kind.is_dir() {
+        }
+
+        let erased = if kind.is_dir() {
             directory.dir(&name).and_then(|below| erase_in_directory(&below, None, spellings))
         } else if kind.is_file() {
             erase_in_file(directory, Path::new(&name), spellings)
         } else {
             continue;
         };
-        result = result
-            .and(erased.map_err(|error| io::Error::other(format!("{}: {error}", name.display()))));
+        if result.is_ok()
+            && let Err(error) = erased
+        {
+            result = Err(io::Error::other(format!("{}: {error}", name.display())));
+        }
     }
     result
 }
 
 fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Result<()> {
     let file = directory.file(name, Access::Read)?;
-    let writable = || match directory.file(name, Access::Update) {
-        // Programs make files with credentials read-only.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            file.set_permissions(Permissions::from_mode(0o600))?;
-            directory.file(name, Access::Update)
-        }
-        opened => opened,
-    };
+
     // Chunks overlap, so that a value on a border is found.
     let mut chunk = vec![0; CHUNK + spellings[0].len()];
     for offset in (0..file.metadata()?.len()).step_by(CHUNK) {
         let length = file.read_at(&mut chunk, offset)?;
         for spelling in spellings {
             for at in memchr::memmem::find_iter(&chunk[..length], spelling) {
-                writable()?.write_all_at(&vec![b'*'; spelling.len()], offset + at as u64)?;
+                let writable = reopen_for_update(directory, name, &file)?;
+                writable.write_all_at(&vec![b'*'; spelling.len()], offset + at as u64)?;
             }
         }
     }
     Ok(())
+}
+
+/// Opens `file`, which has this name, for writing. Changes its permissions if they forbid that.
+fn reopen_for_update(directory: &Dir, name: &Path, file: &File) -> io::Result<File> {
+    match directory.file(name, Access::Update) {
+        // Programs make files with credentials read-only.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            file.set_permissions(Permissions::from_mode(0o600))?;
+            directory.file(name, Access::Update)
+        }
+        opened => opened,
+    }
 }
 
 #[cfg(test)]

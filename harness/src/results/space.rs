@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nix::sys::statvfs::statvfs;
-use splitbrain_reports::units;
+use splitbrain_reports::{Diagnostic, units};
 
 /// Bytes required at the start, once for the run and once for each node: stores preallocate their
 /// logs.
@@ -40,13 +40,16 @@ fn require(folder: &Path, needed: u64) -> anyhow::Result<()> {
     if free >= needed {
         return Ok(());
     }
-    anyhow::bail!(
-        "the disk of {} is full: {} are free, and a run needs {}\n  = help: remove old results with \
-         `splitbrain prune`, or give --out a directory on another disk",
+
+    let message = format!(
+        "the disk of {} is full: {} are free, and a run needs {}",
         folder.display(),
         units::bytes(free),
         units::bytes(needed)
-    )
+    );
+    let help =
+        "remove old results with `splitbrain prune`, or give --out a directory on another disk";
+    anyhow::bail!(Diagnostic::new(message, help))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
 
-use crate::results::nofollow::{Access, Dir};
+use super::nofollow::{Access, Dir};
 
 /// Bytes that are read at a time: several blocks of any file system.
 const BLOCK: usize = 64 << 10;
@@ -56,9 +56,12 @@ fn copy_tree(from: &Dir, to: &Dir, links: Links) -> io::Result<()> {
 /// Copies one file of a directory to the same place in another one, with the directories that it needs.
 pub(crate) fn copy_into(from: &Dir, to: &Dir, file: &Path) -> io::Result<()> {
     let folders: Vec<&Path> = file.ancestors().skip(1).collect();
-    for folder in folders.into_iter().rev().filter(|folder| to.dir(folder).is_err()) {
-        copy_attributes(from.dir(folder)?.as_file(), to.create_dir_all(folder)?.as_file())?;
+    for folder in folders.into_iter().rev() {
+        if to.dir(folder).is_err() {
+            copy_attributes(from.dir(folder)?.as_file(), to.create_dir_all(folder)?.as_file())?;
+        }
     }
+
     let source = from.file(file, Access::Read)?;
     to.replace(file, |copy| copy_file(&source, copy))
 }
@@ -101,31 +104,37 @@ pub(crate) fn shrink(dir: &Dir) -> io::Result<()> {
 
 /// Returns the bytes that a directory takes on disk. Unreadable entries are not counted.
 pub fn on_disk(folder: &Path) -> u64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let space = entries.filter_map(|entry| {
+    let Ok(entries) = fs::read_dir(folder) else { return 0 };
+
+    let mut bytes = 0;
+    for entry in entries.flatten() {
         // This does not follow links.
-        let metadata = entry.metadata().ok()?;
-        let inner = if metadata.is_dir() { on_disk(&entry.path()) } else { 0 };
-        Some(metadata.blocks() * BLOCK_UNIT + inner)
-    });
-    space.sum()
+        let Ok(metadata) = entry.metadata() else { continue };
+        bytes += metadata.blocks() * BLOCK_UNIT;
+        if metadata.is_dir() {
+            bytes += on_disk(&entry.path());
+        }
+    }
+    bytes
 }
 
+/// Punches a hole into every gap between the blocks that have data.
 fn shrink_file(file: &File) -> io::Result<()> {
-    let punch_hole = |from: u64, to: u64| match from < to {
-        true => {
-            let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-            Ok(fallocate(file, flags, from, to - from)?)
-        }
-        false => Ok(()),
-    };
-    let mut end = 0;
+    let mut data_end = 0;
     for_each_data_block(file, |offset, bytes| {
-        punch_hole(end, offset)?;
-        end = offset + bytes.len() as u64;
+        punch_hole(file, data_end, offset)?;
+        data_end = offset + bytes.len() as u64;
         Ok(())
     })?;
-    punch_hole(end, file.metadata()?.len())
+    punch_hole(file, data_end, file.metadata()?.len())
+}
+
+fn punch_hole(file: &File, from: u64, to: u64) -> io::Result<()> {
+    if from < to {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        fallocate(file, flags, from, to - from)?;
+    }
+    Ok(())
 }
 
 /// Calls `take` with the offset and bytes of every block that is not all zeros.
@@ -133,7 +142,8 @@ pub(crate) fn for_each_data_block(
     file: &File,
     mut take: impl FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (mut block, zeros) = (vec![0; BLOCK], vec![0; BLOCK]);
+    let mut block = vec![0; BLOCK];
+    let zeros = vec![0; BLOCK];
     let mut offset = 0;
     loop {
         // Skip holes: some stores preallocate a terabyte.
@@ -141,6 +151,7 @@ pub(crate) fn for_each_data_block(
             Err(Errno::NXIO) => return Ok(()),
             offset => offset?,
         };
+
         let length = file.read_at(&mut block, offset)?;
         if length == 0 {
             return Ok(());

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use chrono::{Local, NaiveDateTime, TimeDelta};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::RunResult;
 use splitbrain_reports::text::StoredRun;
 
@@ -17,22 +18,24 @@ use crate::config::usage::usage;
 /// Lists the results in `out`, oldest first. Ignores directories that hold no results.
 pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
     if !out.is_dir() {
-        return Err(usage(format!(
-            "{} is not a directory\n  = help: give the --out of earlier commands; `splitbrain run` \
-             creates runs",
-            out.display()
+        return Err(usage(Diagnostic::new(
+            format!("{} is not a directory", out.display()),
+            "give the --out of earlier commands; `splitbrain run` creates runs",
         )));
     }
+
     let unreadable = || format!("cannot read {}", out.display());
     let mut runs = Vec::new();
     for entry in fs::read_dir(out).with_context(unreadable)? {
         let entry = entry.with_context(unreadable)?;
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         // False for a link such as `latest`.
         let is_directory = entry.file_type().with_context(unreadable)?.is_dir();
         if !is_directory || created_at(&name).is_none() || !SuiteDirectory::has_results(&path) {
             continue;
         }
+
         runs.push(StoredRun {
             name,
             summary: SuiteDirectory::at(&path).read_summary().ok(),
@@ -40,7 +43,8 @@ pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
             bytes: on_disk(&path),
         });
     }
-    runs.sort_by(|one, other| one.name.cmp(&other.name));
+
+    runs.sort_by(|left, right| left.name.cmp(&right.name));
     Ok(runs)
 }
 
@@ -61,26 +65,28 @@ impl Retention {
         let latest = fs::read_link(out.join("latest")).unwrap_or_default();
         let mut expired = self.expired(runs, Local::now().naive_local());
         expired.retain(|run| latest.file_name() != Some(run.name.as_ref()));
-        // Copied results and those of older versions lack our marker, but have a readable summary.
-        expired.retain(|run| {
-            Dir::open(&out.join(&run.name)).is_ok_and(|dir| {
-                abandoned::is_ours(&dir)
-                    || run.summary.is_some() && abandoned::is_owned(dir.as_file())
-            })
-        });
+        expired.retain(|run| is_own_result(out, run));
         expired
     }
 
     fn expired(self, runs: &[StoredRun], now: NaiveDateTime) -> Vec<&StoredRun> {
-        let is_expired = |run: &&StoredRun| {
-            // A directory without a summary, such as that of `shrink`, may hold a failure.
-            let passed = run.summary.as_ref().is_some_and(|suite| suite.result == RunResult::Pass);
-            let days = if passed { self.days } else { self.days.max(self.failed_days) };
-            let created = created_at(&run.name);
-            !run.running && created.is_some_and(|time| now - time > TimeDelta::days(days.into()))
-        };
-        runs[..runs.len().saturating_sub(self.last)].iter().filter(is_expired).collect()
+        let older = &runs[..runs.len().saturating_sub(self.last)];
+        older.iter().filter(|run| !run.running && self.is_too_old(run, now)).collect()
     }
+
+    fn is_too_old(self, run: &StoredRun, now: NaiveDateTime) -> bool {
+        // A directory without a summary, such as that of `shrink`, may hold a failure.
+        let passed = run.summary.as_ref().is_some_and(|suite| suite.result == RunResult::Pass);
+        let days = if passed { self.days } else { self.days.max(self.failed_days) };
+        created_at(&run.name).is_some_and(|time| now - time > TimeDelta::days(days.into()))
+    }
+}
+
+/// Returns whether a directory in `out` certainly holds results, and belongs to the current user.
+fn is_own_result(out: &Path, run: &StoredRun) -> bool {
+    let Ok(dir) = Dir::open(&out.join(&run.name)) else { return false };
+    // Copied results and those of older versions lack our marker, but have a readable summary.
+    abandoned::is_ours(&dir) || (run.summary.is_some() && abandoned::is_owned(dir.as_file()))
 }
 
 #[cfg(test)]

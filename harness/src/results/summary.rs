@@ -5,6 +5,7 @@ use std::io::BufReader;
 use std::path::Path;
 
 use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{SuiteRecord, json};
 
 use super::directory::{self, RunDirectory, SuiteDirectory};
@@ -36,23 +37,26 @@ pub fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
 
 /// Explains why `path` is not the directory of a suite.
 pub fn not_a_suite(path: &Path) -> anyhow::Error {
-    let parent = path.parent().filter(|parent| SuiteDirectory::open(parent).is_some());
-    let (problem, help) = match parent {
-        _ if !path.exists() => (
-            "does not exist",
-            "`splitbrain run` creates runs/latest; give the directory of a suite that was run"
-                .to_string(),
-        ),
-        Some(suite) if RunDirectory::open(path).is_some() => (
-            "is the directory of a single run",
-            format!("the directory of its suite is {}", suite.display()),
-        ),
-        _ => (
-            "is not the directory of a suite: it has no summary.json",
-            "give the directory of a suite, such as runs/latest".to_string(),
-        ),
+    let error = |problem: &str, help: &str| {
+        usage(Diagnostic::new(format!("{} {problem}", path.display()), help))
     };
-    usage(format!("{} {problem}\n  = help: {help}", path.display()))
+
+    if !path.exists() {
+        let help =
+            "`splitbrain run` creates runs/latest; give the directory of a suite that was run";
+        return error("does not exist", help);
+    }
+
+    if let Some(suite) = path.parent()
+        && SuiteDirectory::open(suite).is_some()
+        && RunDirectory::open(path).is_some()
+    {
+        let help = format!("the directory of its suite is {}", suite.display());
+        return error("is the directory of a single run", &help);
+    }
+
+    let help = "give the directory of a suite, such as runs/latest";
+    error("is not the directory of a suite: it has no summary.json", help)
 }
 
 /// Returns a summary without runs, for tests.

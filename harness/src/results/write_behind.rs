@@ -7,9 +7,11 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread::{self, Thread};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// Time between two writes to disk. It bounds what a killed harness loses, and the delay of the
 /// live check.
@@ -55,10 +57,11 @@ impl WriteBehind {
         options.write(true).create(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
         let disk = Disk { file: options.open(path)?, bytes: Vec::new() };
         let file = Arc::new(Shared { waiting: Mutex::default(), disk: Mutex::new(disk) });
-        let written = Arc::downgrade(&file);
+
+        let weak = Arc::downgrade(&file);
         let writer = thread::Builder::new().name("write-behind".to_string()).spawn(move || {
             // The thread ends when the last writer is dropped.
-            while let Some(file) = written.upgrade() {
+            while let Some(file) = weak.upgrade() {
                 file.write_waiting();
                 drop(file);
                 thread::park_timeout(INTERVAL);
@@ -75,7 +78,7 @@ impl WriteBehind {
 
 impl Write for WriteBehind {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut waiting = self.file.waiting.lock().expect("no holder of this lock panics");
+        let mut waiting = self.file.waiting.lock();
         if waiting.failure.is_none() && waiting.bytes.len() + bytes.len() > WAITING_MAX {
             let what = format!("the disk stalls: {} MiB wait to be written", WAITING_MAX >> 20);
             waiting.failure = Some(io::Error::new(io::ErrorKind::TimedOut, what));
@@ -83,6 +86,7 @@ impl Write for WriteBehind {
         if let Some(failure) = &waiting.failure {
             return Err(clone_error(failure));
         }
+
         waiting.bytes.extend_from_slice(bytes);
         Ok(bytes.len())
     }
@@ -90,7 +94,7 @@ impl Write for WriteBehind {
     /// Waits until everything is handed to the operating system.
     fn flush(&mut self) -> io::Result<()> {
         self.file.write_waiting();
-        let waiting = self.file.waiting.lock().expect("no holder of this lock panics");
+        let waiting = self.file.waiting.lock();
         waiting.failure.as_ref().map_or(Ok(()), |failure| Err(clone_error(failure)))
     }
 }
@@ -102,21 +106,22 @@ impl Drop for Shared {
 }
 
 impl Shared {
+    /// Writes the buffer to disk. Writers can fill it again meanwhile.
     fn write_waiting(&self) {
-        let mut disk = self.disk.lock().expect("no holder of this lock panics");
+        let mut disk = self.disk.lock();
         let Disk { file, bytes } = &mut *disk;
         {
-            let mut waiting = self.waiting.lock().expect("no holder of this lock panics");
+            let mut waiting = self.waiting.lock();
             if waiting.failure.is_some() {
                 return;
             }
             std::mem::swap(&mut waiting.bytes, bytes);
         }
+
         let written = file.write_all(bytes);
         bytes.clear();
         if let Err(error) = written {
-            let mut waiting = self.waiting.lock().expect("no holder of this lock panics");
-            waiting.failure.get_or_insert(error);
+            self.waiting.lock().failure.get_or_insert(error);
         }
     }
 }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use splitbrain_workloads::history::{Micros, Origin};
 use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
 
-use super::Run;
+use super::ActiveRun;
 use super::load::recorder::Route;
 use crate::store::client::backup;
 
@@ -21,21 +21,21 @@ const BOUND: Duration = Duration::from_secs(60);
 /// The node on which the backup command runs.
 const OPERATOR: NodeId = NodeId(1);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Backs up the store and records the reads of the restored copy. Returns its number of keys.
     pub(super) async fn back_up_and_restore(&self) -> anyhow::Result<u64> {
         let recorder = &self.clients.recorder;
+        let all_data = self.plan.workload.final_reads(&recorder.written_keys(), Default::default());
+
         // Each read needs its own client id, because all are open at the same time.
-        let reads = self
-            .plan
-            .workload
-            .final_reads(&recorder.written_keys(), Default::default())
-            .into_iter();
-        let reads: Vec<(ClientId, Op)> = reads.map(|read| (self.clients.next_id(), read)).collect();
+        let reads: Vec<(ClientId, Op)> =
+            all_data.into_iter().map(|read| (self.clients.next_id(), read)).collect();
         for (client, read) in &reads {
             recorder.invoke(*client, OPERATOR, Origin::Load(Micros(0)), read);
         }
+
         let copy = self.restore().await?;
+
         for (client, read) in &reads {
             let reply = backup::answer(&copy, read)
                 .with_context(|| format!("a backup does not answer {read}"))?;
@@ -52,19 +52,28 @@ impl Run<'_> {
         if status != 0 {
             bail!("the backup failed with exit code {status}: {output}");
         }
-        let pair = |line: &str| {
-            let (key, value) = line.split_once(' ')?;
-            Some((Key::new(key), Value(value.trim().parse().ok()?)))
-        };
-        let pairs = output.lines().map(|line| {
-            pair(line).with_context(|| {
-                format!("`backup` printed `{line}`, expected a key and a number, such as `r0 7`")
-            })
-        });
-        let copy = pairs.collect::<anyhow::Result<BTreeMap<Key, Value>>>()?;
+
+        let copy = parse_copy(&output)?;
         let Some(prefix) = self.target.key_prefix(&self.cluster.topology()) else {
             return Ok(copy);
         };
         Ok(copy.iter().filter_map(|(key, value)| Some((prefix.remove(key)?, *value))).collect())
     }
+}
+
+/// Parses the output of the backup command, which has a key and its value in each line.
+fn parse_copy(output: &str) -> anyhow::Result<BTreeMap<Key, Value>> {
+    let mut copy = BTreeMap::new();
+    for line in output.lines() {
+        let (key, value) = parse_entry(line).with_context(|| {
+            format!("`backup` printed `{line}`, expected a key and a number, such as `r0 7`")
+        })?;
+        copy.insert(key, value);
+    }
+    Ok(copy)
+}
+
+fn parse_entry(line: &str) -> Option<(Key, Value)> {
+    let (key, value) = line.split_once(' ')?;
+    Some((Key::new(key), Value(value.trim().parse().ok()?)))
 }

@@ -36,27 +36,17 @@ fn evaluate_workload(
     run: &RunDirectory,
     error: Option<String>,
 ) -> RunRecord {
-    let judge_files = || {
-        let history = read_history(&directory.history())?;
-        let mut events = read_events(&directory.events()).unwrap_or_else(|unreadable| {
-            // The history alone can prove a violation.
-            let aborted = Event::Aborted(error.clone().unwrap_or(format!("{unreadable:#}")));
-            let events = [Event::Setup(setup.clone().into()), Event::Phase(Phase::Load), aborted];
-            events.map(|event| EventRecord { us: Default::default(), event }).into()
-        });
-        let us = events.last().map(|last| last.us).unwrap_or_default();
-        events.extend(error.clone().map(|error| EventRecord { us, event: Event::Aborted(error) }));
-        anyhow::Ok(judge::evaluate(&events, &history)?)
-    };
-    let Evaluation { mut record, minimal } = match judge_files() {
+    let Evaluation { mut record, minimal } = match judge_files(setup, directory, error.as_deref()) {
         Ok(evaluation) => evaluation,
         Err(unreadable) => {
             let why = error.unwrap_or_else(|| format!("{unreadable:#}"));
             return RunRecord::new(setup, RunResult::Environment, why);
         }
     };
+
     let path = directory.minimal();
-    if let (Some(recheck), Some(minimal)) = (&mut record.recheck, minimal)
+    if let Some(recheck) = &mut record.recheck
+        && let Some(minimal) = minimal
         && write(&path, minimal).is_ok()
     {
         recheck.file = path.strip_prefix(run.path()).ok().map(|file| file.display().to_string());
@@ -64,10 +54,40 @@ fn evaluate_workload(
     record
 }
 
+/// Reads the history and the events of one workload, and judges them. An `error` of the execution
+/// becomes the last event.
+fn judge_files(
+    setup: &RunSetup,
+    directory: &RunDirectory,
+    error: Option<&str>,
+) -> anyhow::Result<Evaluation> {
+    let history = read_history(&directory.history())?;
+    let mut events = match read_events(&directory.events()) {
+        Ok(events) => events,
+        // The history alone can prove a violation.
+        Err(unreadable) => {
+            let why = error.map_or_else(|| format!("{unreadable:#}"), str::to_string);
+            events_of_aborted_run(setup, why)
+        }
+    };
+
+    if let Some(error) = error {
+        let us = events.last().map(|last| last.us).unwrap_or_default();
+        events.push(EventRecord { us, event: Event::Aborted(error.to_string()) });
+    }
+    Ok(judge::evaluate(&events, &history)?)
+}
+
+/// Returns the events of a run that was aborted under load, to stand in for those that cannot be read.
+fn events_of_aborted_run(setup: &RunSetup, why: String) -> Vec<EventRecord> {
+    let events =
+        [Event::Setup(setup.clone().into()), Event::Phase(Phase::Load), Event::Aborted(why)];
+    events.map(|event| EventRecord { us: Default::default(), event }).into()
+}
+
 /// Reads a `history.jsonl`, which may be compressed.
 pub fn read_history(path: &Path) -> anyhow::Result<History> {
-    let file = compressed::open(path);
-    let file = file.with_context(|| format!("cannot read {}", path.display()))?;
+    let file = compressed::open(path).with_context(|| format!("cannot read {}", path.display()))?;
     jsonl::read(file).with_context(|| format!("in {}", path.display()))
 }
 

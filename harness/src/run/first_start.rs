@@ -6,10 +6,11 @@
 use std::time::Duration;
 
 use splitbrain_reports::record::{Event, FaultRecord, TargetFailure};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
-use super::Run;
+use super::ActiveRun;
 use crate::config::units::Time;
+use crate::faults::Injection;
 use crate::faults::schedule::{FaultPlan, Start};
 use crate::results::secret;
 use crate::suite::plan::PlannedRun;
@@ -18,42 +19,52 @@ use crate::testbed::Testbed as _;
 /// How long a ready cluster may take to reach the call that a trigger still waits for.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// Returns whether the nodes must not start before [`Run::start_observed`].
+/// Returns whether the nodes must not start before [`ActiveRun::start_observed`].
 pub(super) fn is_observed(plan: &PlannedRun) -> bool {
     !plan.traced_calls.is_empty() || plan.faults.iter().any(|fault| fault.start.is_in_first_start())
 }
 
-impl Run<'_> {
+/// What the launch of the cluster knows about the faults that run beside it.
+#[derive(Default)]
+struct FaultProgress {
+    /// Becomes true when all faults are over.
+    have_ended: watch::Sender<bool>,
+    /// Becomes true at the same time, if the store has failed in one of them or the heal has failed.
+    have_failed: watch::Sender<bool>,
+}
+
+impl ActiveRun<'_> {
     /// Starts the nodes and waits until they serve. Returns `false` if there can be no load, because of an
     /// interrupt or a failure of the store; both are recorded.
     pub(super) async fn start_observed(&self) -> anyhow::Result<bool> {
         self.trace_files();
         self.cluster.start_polling().await;
-        let (mut faults, ready) = self.launch_under_faults().await?;
-        let has_failed = faults.iter().any(|fault| fault.failure.is_some());
+        let (mut faults, was_ready) = self.launch_under_faults().await?;
+
         let serve = async {
-            if !ready? {
+            if !was_ready? {
                 self.await_ready().await?;
             }
             self.preflight().await
         };
-        let mut result = if has_failed { Ok(None) } else { self.unless_interrupted(serve).await };
-        if let Err(error) = &result
+        let mut is_serving =
+            if has_failure(&faults) { Ok(false) } else { self.unless_interrupted(serve).await };
+
+        // After a fault, the error is a failure of the store, and is attributed to the last fault.
+        if let Err(error) = &is_serving
             && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
         {
-            let error = secret::masked(&format!("{error:#}"));
-            let (first, details) = error.split_at(error.find('\n').unwrap_or(error.len()));
-            let summary = format!("the cluster never served: {first}");
-            let details = details.to_string();
-            fault.failure = Some(TargetFailure { summary, log_line: None, details });
-            result = Ok(None);
+            fault.failure = Some(never_served(error));
+            is_serving = Ok(false);
         }
-        let is_serving = result.as_ref().is_ok_and(Option::is_some);
-        let never_due =
-            self.plan.faults.iter().filter(|fault| !is_serving && !fault.start.is_in_first_start());
-        faults.extend(never_due.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())));
-        faults.into_iter().for_each(|fault| self.events.emit(Event::FaultEnded(Box::new(fault))));
-        result.map(|_| is_serving)
+
+        // Without a load, the faults of the load never become due.
+        if !matches!(is_serving, Ok(true)) {
+            let of_load = self.plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
+            faults.extend(of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())));
+        }
+        self.record_ended_faults(faults);
+        is_serving
     }
 
     /// Launches the cluster while the faults of the first start run. Returns their records, and the error
@@ -61,59 +72,84 @@ impl Run<'_> {
     async fn launch_under_faults(
         &self,
     ) -> anyhow::Result<(Vec<FaultRecord>, anyhow::Result<bool>)> {
+        let injection = self.arm_faults().await;
+        let progress = FaultProgress::default();
+        let (launch_guard, launch_ended) = oneshot::channel::<()>();
+
+        let launch = async {
+            // Dropping the guard completes `launch_ended`, however the launch ends.
+            let _guard = launch_guard;
+            self.launch_until_ready(&progress).await
+        };
+        let end_faults = async {
+            tokio::select! {
+                () = injection.ended() => {}
+                _ = launch_ended => {}
+            }
+            let (faults, healed) = injection.finish().await;
+            progress.have_ended.send_replace(true);
+            progress.have_failed.send_replace(healed.is_err() || has_failure(&faults));
+            healed.map(|()| faults)
+        };
+
+        let (was_ready, faults) = tokio::join!(launch, end_faults);
+        Ok((faults?, was_ready))
+    }
+
+    /// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that
+    /// it misses no system call of a node.
+    async fn arm_faults(&self) -> Injection {
         let plan = self.first_start_plan();
         let breakpoints = self.cluster.breakpoints();
         let expected = breakpoints.map_or(0, |set| set.count() + plan.faults.len());
+
         let injection = self.inject_plan(&plan);
         while breakpoints.is_some_and(|set| set.count() < expected) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
+        injection
+    }
 
-        let (has_ended, has_failed) = (watch::Sender::new(false), watch::Sender::new(false));
-        let given_up = || async {
-            let mut has_failed = has_failed.subscribe();
-            tokio::select! {
-                () = self.interrupted() => {}
-                _ = has_failed.wait_for(|has_failed| *has_failed) => {}
-            }
+    /// Launches the nodes, and waits until they are ready. Returns whether that was after the end of all
+    /// faults, so that it still holds.
+    async fn launch_until_ready(&self, progress: &FaultProgress) -> anyhow::Result<bool> {
+        self.cluster.launch(self.given_up(progress)).await?;
+        tokio::select! {
+            ready = self.await_ready() => ready?,
+            () = self.given_up(progress) => return Ok(false),
+        }
+
+        let have_faults_ended = *progress.have_ended.borrow();
+        if !have_faults_ended {
+            self.provoke_remaining_faults(progress).await;
+        }
+        Ok(have_faults_ended)
+    }
+
+    /// Gives the faults that still wait for their system call a last chance, by writing to the store.
+    /// Some stores create their files at the first write.
+    async fn provoke_remaining_faults(&self, progress: &FaultProgress) {
+        let mut have_ended = progress.have_ended.subscribe();
+        let last_chance = async {
+            // A fault may make this preflight fail.
+            self.preflight().await.ok();
+            tokio::time::sleep(GRACE).await;
         };
-        let (is_over, over) = tokio::sync::oneshot::channel::<()>();
-        let start = async {
-            let _is_over = is_over;
-            self.cluster.launch(given_up()).await?;
-            tokio::select! {
-                ready = self.await_ready() => ready?,
-                () = given_up() => return Ok(false),
-            }
-            let is_undisturbed = *has_ended.borrow();
-            if !is_undisturbed {
-                // Some stores create their files at the first write. A fault may make this one fail.
-                let mut has_ended = has_ended.subscribe();
-                let last_chance = async {
-                    self.preflight().await.ok();
-                    tokio::time::sleep(GRACE).await;
-                };
-                tokio::select! {
-                    _ = has_ended.wait_for(|has_ended| *has_ended) => {}
-                    () = last_chance => {}
-                    () = given_up() => {}
-                }
-            }
-            anyhow::Ok(is_undisturbed)
-        };
-        let faults = async {
-            tokio::select! {
-                () = injection.ended() => {}
-                _ = over => {}
-            }
-            let (faults, healed) = injection.finish().await;
-            has_ended.send_replace(true);
-            has_failed
-                .send_replace(healed.is_err() || faults.iter().any(|one| one.failure.is_some()));
-            healed.map(|()| faults)
-        };
-        let (ready, faults) = tokio::join!(start, faults);
-        Ok((faults?, ready))
+
+        tokio::select! {
+            _ = have_ended.wait_for(|have_ended| *have_ended) => {}
+            () = last_chance => {}
+            () = self.given_up(progress) => {}
+        }
+    }
+
+    /// Waits until the launch is pointless, because of an interrupt or a failure in a fault.
+    async fn given_up(&self, progress: &FaultProgress) {
+        let mut have_failed = progress.have_failed.subscribe();
+        tokio::select! {
+            () = self.interrupted() => {}
+            _ = have_failed.wait_for(|have_failed| *have_failed) => {}
+        }
     }
 
     fn first_start_plan(&self) -> FaultPlan {
@@ -133,8 +169,8 @@ impl Run<'_> {
     fn trace_files(&self) {
         let Some(breakpoints) = self.cluster.breakpoints() else { return };
         for &family in &self.plan.traced_calls {
-            let (mut calls, events) =
-                (breakpoints.set(family, None, |_| true), self.events.clone());
+            let mut calls = breakpoints.set(family, None, |_| true);
+            let events = self.events.clone();
             tokio::spawn(async move {
                 while let Some(held) = calls.recv().await {
                     let files = held.files.iter().map(|file| file.display().to_string()).collect();
@@ -143,5 +179,21 @@ impl Run<'_> {
                 }
             });
         }
+    }
+}
+
+/// Returns whether the store has failed in one of these faults.
+fn has_failure(faults: &[FaultRecord]) -> bool {
+    faults.iter().any(|fault| fault.failure.is_some())
+}
+
+/// Turns the error of a start into a failure of the store. Its first line becomes the summary.
+fn never_served(error: &anyhow::Error) -> TargetFailure {
+    let text = secret::masked(&format!("{error:#}"));
+    let (first, details) = text.split_at(text.find('\n').unwrap_or(text.len()));
+    TargetFailure {
+        summary: format!("the cluster never served: {first}"),
+        log_line: None,
+        details: details.to_string(),
     }
 }

@@ -26,15 +26,17 @@ pub mod probe;
 pub mod recording;
 mod setup;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use splitbrain_reports::record::{Event, Phase, RunSetup};
 use splitbrain_workloads::history::Header;
-use splitbrain_workloads::workload::Generator;
 use tokio::sync::watch;
 
 use self::by_hand::{ByHand, Prompt};
+use self::fixed_ports::PortLock;
+use self::load::SharedGenerator;
 use self::load::clients::ClientPool;
 use self::pool::panics;
 use self::recording::{Listener, Recording};
@@ -79,6 +81,7 @@ pub async fn execute(
     let interrupt = context.interrupt.clone();
     let earlier_panics = panics::count();
     let plans = plan.by_workload();
+
     let (recording, started) = begin(&plans, Some(setup), context).await?;
     let result = match started {
         Ok(run) => run.run_and_stop().await,
@@ -104,84 +107,105 @@ async fn begin<'a>(
     plans: &'a [PlannedRun],
     setup: Option<RunSetup>,
     context: RunContext,
-) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
+) -> anyhow::Result<(Recording, anyhow::Result<ActiveRun<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
-    let (plan, further) = plans.split_first().expect("a run has a workload");
+    let (plan, further_plans) = plans.split_first().expect("a run has a workload");
+    let is_observed = setup.is_some() && first_start::is_observed(plan);
     let clock = Clock::start();
+
+    prepare_directory(&directory, plan, &target)?;
+    let mut recording = Recording::start(&directory, &header(plan, &target), clock, listener)?;
+    if let Some(setup) = setup {
+        record_setups(&mut recording, setup, further_plans, &target, clock)?;
+    }
+
+    recording.events.emit(Event::Phase(Phase::Start));
+    let starting = start_cluster(plan, &target, processes, &recording, &interrupt, is_observed);
+    let (cluster, ports) = match starting.await {
+        Ok(started) => started,
+        Err(error) => return Ok((recording, Err(error))),
+    };
+
+    let mut alongside = Vec::new();
+    for (plan, recording) in further_plans.iter().zip(&recording.alongside) {
+        alongside.push(ActiveRun::new(plan, recording, &target, &cluster, clock, &interrupt));
+    }
+    let first = ActiveRun::new(plan, &recording, &target, &cluster, clock, &interrupt);
+    let run = ActiveRun { alongside, by_hand: prompt.map(ByHand::new), _ports: ports, ..first };
+    Ok((recording, Ok(run)))
+}
+
+/// Creates the directory of a run, with a copy of the target's program if a fault needs one.
+fn prepare_directory(
+    directory: &RunDirectory,
+    plan: &PlannedRun,
+    target: &Target,
+) -> anyhow::Result<()> {
     space::enough(directory.path(), target.nodes())?;
-    directory
-        .create(target.processes())
-        .and_then(|()| {
-            let mut sidecars = target.sidecars().into_iter();
-            sidecars.try_for_each(|(process, name)| directory.call(process, &name.to_string()))
-        })
-        .with_context(|| format!("cannot create {}", directory.path().display()))?;
-    if plan.faults.iter().any(|fault| fault.fault.needs().program == Some(Replacement::Copy)) {
+
+    let cannot_create = || format!("cannot create {}", directory.path().display());
+    directory.create(target.processes()).with_context(cannot_create)?;
+    for (process, sidecar) in target.sidecars() {
+        directory.call(process, &sidecar.to_string()).with_context(cannot_create)?;
+    }
+
+    if plan.faults.iter().any(|planned| planned.fault.needs().program == Some(Replacement::Copy)) {
         let program = target.program();
         directory
             .copy_program(program)
             .with_context(|| format!("cannot copy {}", program.display()))?;
     }
+    Ok(())
+}
 
-    let mut recording = Recording::start(&directory, &header(plan, &target), clock, listener)?;
-    let events = recording.events.clone();
-    let is_observed = setup.is_some() && first_start::is_observed(plan);
-    if let Some(setup) = setup {
-        for plan in further {
-            let directory = directory.inner(&setup::subdirectory(&plan.workload));
-            let setup = self::setup(plan, &target, setup.target.clone());
-            recording.add_workload(&directory, &header(plan, &target), setup, clock)?;
-        }
-        events.emit_own(Event::Setup(Box::new(setup)));
+/// Adds the files of the further workloads to `recording`, and emits the setup of each workload.
+/// `first_setup` is that of the first one.
+fn record_setups(
+    recording: &mut Recording,
+    first_setup: RunSetup,
+    further_plans: &[PlannedRun],
+    target: &Target,
+    clock: Clock,
+) -> anyhow::Result<()> {
+    for plan in further_plans {
+        let directory = recording.directory.inner(&setup::subdirectory(&plan.workload));
+        let further_setup = setup(plan, target, first_setup.target.clone());
+        recording.add_workload(&directory, &header(plan, target), further_setup, clock)?;
     }
 
-    events.emit(Event::Phase(Phase::Start));
+    recording.events.emit_own(Event::Setup(Box::new(first_setup)));
+    Ok(())
+}
+
+/// Locks the fixed ports, and starts the cluster. If its first start `is_observed`, the cluster is only
+/// created, and [`ActiveRun::start_observed`] launches the nodes.
+async fn start_cluster(
+    plan: &PlannedRun,
+    target: &Arc<Target>,
+    processes: Arc<Processes>,
+    recording: &Recording,
+    interrupt: &watch::Receiver<bool>,
+    is_observed: bool,
+) -> anyhow::Result<(Arc<Cluster>, Vec<PortLock>)> {
     let spec = plan.cluster_spec();
     // The time makes the token unique, because process ids are reused.
     let now = chrono::Utc::now().timestamp_micros();
     let token = format!("splitbrain-{}-{now}", std::process::id());
-    let ports = match fixed_ports::lock(target.description(), &spec.hosts, &interrupt).await {
-        Ok(ports) => ports,
-        Err(error) => return Ok((recording, Err(error))),
-    };
-    let started = {
-        let (target, directory, events) = (target.clone(), directory.clone(), events.clone());
-        if is_observed {
-            Cluster::create(target, spec, processes, directory, events, token).await
-        } else {
-            Cluster::start(target, spec, processes, directory, events, token, interrupt.clone())
-                .await
-        }
-    };
-    let run = started.map(Arc::new).map(|cluster| {
-        let run_of = |(plan, recording): (&'a PlannedRun, &Recording)| {
-            let recorder = recording.recorder.clone();
-            let timeout = plan.timeout.duration();
-            let clients = ClientPool::new(target.clone(), cluster.clone(), recorder, timeout);
-            Run {
-                plan,
-                target: target.clone(),
-                clock,
-                events: recording.events.clone(),
-                directory: recording.directory.clone(),
-                interrupt: interrupt.clone(),
-                cluster: cluster.clone(),
-                clients: Arc::new(clients),
-                generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
-                readable_levels: Default::default(),
-                alongside: Vec::new(),
-                by_hand: None,
-                _ports: Vec::new(),
-            }
-        };
 
-        let alongside = further.iter().zip(&recording.alongside).map(run_of).collect();
-        let by_hand = prompt.map(ByHand::new);
-        Run { alongside, by_hand, _ports: ports, ..run_of((plan, &recording)) }
-    });
-    Ok((recording, run))
+    let ports = fixed_ports::lock(target.description(), &spec.hosts, interrupt).await?;
+
+    let target = target.clone();
+    let directory = recording.directory.clone();
+    let events = recording.events.clone();
+    let cluster = if is_observed {
+        Cluster::create(target, spec, processes, directory, events, token).await?
+    } else {
+        Cluster::start(target, spec, processes, directory, events, token, interrupt.clone()).await?
+    };
+    Ok((Arc::new(cluster), ports))
 }
 
+/// Returns the first line of a workload's history.
 fn header(plan: &PlannedRun, target: &Target) -> Header {
     let without_clients = target.kinds().filter(|(_, kind)| !kind.clients);
     Header {
@@ -192,7 +216,7 @@ fn header(plan: &PlannedRun, target: &Target) -> Header {
 }
 
 /// A run whose cluster has been started, with the state of one workload.
-struct Run<'a> {
+struct ActiveRun<'a> {
     plan: &'a PlannedRun,
     target: Arc<Target>,
     clock: Clock,
@@ -201,25 +225,59 @@ struct Run<'a> {
     interrupt: watch::Receiver<bool>,
     cluster: Arc<Cluster>,
     clients: Arc<ClientPool>,
-    generator: Arc<Mutex<Box<dyn Generator + Send>>>,
+    generator: SharedGenerator,
     /// How the preflight could read an element of a set by its key; `None` if it has not tried.
-    readable_levels: parking_lot::Mutex<Option<audit::ReadableLevels>>,
+    readable_levels: Mutex<Option<audit::ReadableLevels>>,
     /// The other workloads on the same cluster. Empty except in the run that drives the phases.
-    alongside: Vec<Run<'a>>,
+    alongside: Vec<ActiveRun<'a>>,
     /// `Some` if the user's commands take the place of the load.
     by_hand: Option<ByHand>,
-    _ports: Vec<fixed_ports::PortLock>,
+    /// Keeps other runs from using the fixed ports of the cluster.
+    _ports: Vec<PortLock>,
 }
 
 /// The state that must be wound up if an error cancels the phases.
 #[derive(Default)]
 struct CleanupState {
+    /// The faults of the load, until they are healed.
     injection: Option<Injection>,
-    load: bool,
+    /// Whether the load has begun, and its end is not yet recorded.
+    is_under_load: bool,
 }
 
-impl<'a> Run<'a> {
-    fn workloads(&self) -> impl Iterator<Item = &Run<'a>> {
+impl<'a> ActiveRun<'a> {
+    /// Creates the state of the workload of `plan`, which writes to `recording`.
+    fn new(
+        plan: &'a PlannedRun,
+        recording: &Recording,
+        target: &Arc<Target>,
+        cluster: &Arc<Cluster>,
+        clock: Clock,
+        interrupt: &watch::Receiver<bool>,
+    ) -> Self {
+        let recorder = recording.recorder.clone();
+        let timeout = plan.timeout.duration();
+        let clients = ClientPool::new(target.clone(), cluster.clone(), recorder, timeout);
+
+        ActiveRun {
+            plan,
+            target: target.clone(),
+            clock,
+            events: recording.events.clone(),
+            directory: recording.directory.clone(),
+            interrupt: interrupt.clone(),
+            cluster: cluster.clone(),
+            clients: Arc::new(clients),
+            generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
+            readable_levels: Mutex::default(),
+            alongside: Vec::new(),
+            by_hand: None,
+            _ports: Vec::new(),
+        }
+    }
+
+    /// Returns this workload, and then those that run alongside it.
+    fn workloads(&self) -> impl Iterator<Item = &ActiveRun<'a>> {
         std::iter::once(self).chain(&self.alongside)
     }
 }

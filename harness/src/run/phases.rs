@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FusedFuture as _, FutureExt as _, try_join_all};
-use splitbrain_reports::record::{Backup, Event, FaultStep, Phase, StopRecord};
+use splitbrain_reports::Diagnostic;
+use splitbrain_reports::record::{Backup, Event, FaultRecord, FaultStep, Phase, StopRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::verdict::AnomalyKind;
@@ -17,7 +18,7 @@ use super::load::Load;
 use super::load::live_check::LiveCheck;
 use super::load::routing::Router;
 use super::observers::starvation;
-use super::{CleanupState, Run, first_start};
+use super::{ActiveRun, CleanupState, first_start};
 use crate::faults::schedule::FaultPlan;
 use crate::faults::{Feature, Injection, Injector};
 use crate::results::{secret, space};
@@ -35,52 +36,39 @@ const STABLE_FOR: Duration = Duration::from_millis(300);
 /// The characters of a log line that an event keeps. The reader of events rejects very long lines.
 const LOG_LINE_MAX: usize = 2_000;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Runs the phases, records the facts that are known only at the end, and stops the cluster.
     pub(super) async fn run_and_stop(self) -> anyhow::Result<()> {
         let mut unfinished = CleanupState::default();
         let result = tokio::select! {
-            result = self.phases(&mut unfinished) => result,
+            result = self.run_phases(&mut unfinished) => result,
             never = starvation::watch(&self.events) => match never {},
             never = self.watch_data() => match never {},
             full = space::runs_out(self.directory.path()) => Err(full),
             lost = self.cluster.loses_host() => Err(lost),
         };
-        // After an error, a violation that is already proven still needs its faults in the report.
-        if unfinished.load {
-            self.events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
-        }
-        if let Some(injection) = unfinished.injection {
-            self.heal(injection).await.ok();
-        }
+        self.wind_up(unfinished).await;
+
         let monitored = self.record_network().await;
         let fetched = self.cluster.fetch_logs().await;
-        if let Some(regions) = &self.plan.regions {
-            let delay = |links: &[_]| self.cluster.measured_delay(links);
-            self.events.emit(Event::Regions(regions.record(&delay)));
-        }
+        self.record_regions();
+
         let stopped = self.cluster.stop().await;
         self.locate_keys().await;
-        for (node, line) in self.cluster.crashes_in_logs().await {
-            let line = secret::masked(&line).chars().take(LOG_LINE_MAX).collect();
-            self.events.emit(Event::CrashLogged { node, line });
-        }
+        self.record_logged_crashes().await;
+
         // An error of the testbed comes first, because it explains errors of the phases.
         stopped.and(fetched).and(result).and(monitored)
     }
 
-    async fn phases(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
-        let prepare = async {
-            self.await_ready().await?;
-            self.preflight().await
-        };
-        let is_serving = match first_start::is_observed(self.plan) {
-            true => self.start_observed().await?,
-            false => self.unless_interrupted(prepare).await?.is_some(),
-        };
+    /// Goes from the started cluster to the end of the user's checks. `unfinished` always says what is
+    /// left to wind up, because this future may be dropped at any `await`.
+    async fn run_phases(&self, unfinished: &mut CleanupState) -> anyhow::Result<()> {
+        let is_serving = self.await_serving().await?;
         if !is_serving {
             return Ok(());
         }
+
         if self.plan.sync_before_load {
             self.sync_disks().await?;
         }
@@ -90,9 +78,9 @@ impl Run<'_> {
 
         let wanted = self.plan.stop.trigger(&self.plan.expect);
         let live_check = LiveCheck::start(self.directory.history(), wanted, self.events.clone());
-        let before = self.cluster.status().borrow().clone();
+        let before_load = self.cluster.status().borrow().clone();
         match &self.by_hand {
-            None => self.load(&live_check, unfinished).await?,
+            None => self.run_load(&live_check, unfinished).await?,
             Some(by_hand) => {
                 if self.execute_commands(by_hand, unfinished).await? == End::Quit {
                     return Ok(());
@@ -104,17 +92,48 @@ impl Run<'_> {
         for workload in self.workloads() {
             workload.clients.close_connections().await?;
         }
+
         self.events.emit(Event::Phase(Phase::Heal));
         self.heal(unfinished.injection.take().expect("the load started it")).await?;
-        let observe = async {
-            // The time limits of the audit are for the store, which cannot make TCP send earlier.
-            if self.uses_links() {
-                tokio::time::sleep(self.cluster.links().backoff()?).await;
-            }
-            try_join_all(self.workloads().map(|workload| workload.audit(&before))).await?;
-            self.run_checks().await
+
+        self.unless_interrupted(self.examine_healed_cluster(&before_load)).await?;
+        Ok(())
+    }
+
+    /// Ends the load and heals the faults, if the phases did not get that far. After an error, a
+    /// violation that is already proven still needs its faults in the report.
+    async fn wind_up(&self, unfinished: CleanupState) {
+        if unfinished.is_under_load {
+            self.events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
+        }
+        if let Some(injection) = unfinished.injection {
+            self.heal(injection).await.ok();
+        }
+    }
+
+    /// Waits until the cluster is ready and has passed the preflight. Returns `false` if there can be no
+    /// load, for a reason that has been recorded.
+    async fn await_serving(&self) -> anyhow::Result<bool> {
+        if first_start::is_observed(self.plan) {
+            return self.start_observed().await;
+        }
+
+        let prepare = async {
+            self.await_ready().await?;
+            self.preflight().await
         };
-        self.unless_interrupted(observe).await.map(drop)
+        self.unless_interrupted(prepare).await
+    }
+
+    /// Runs the final audit of every workload, and then the user's checks.
+    async fn examine_healed_cluster(&self, before_load: &ClusterStatus) -> anyhow::Result<()> {
+        // The time limits of the audit are for the store, which cannot make TCP send earlier.
+        if self.uses_links() {
+            tokio::time::sleep(self.cluster.links().backoff()?).await;
+        }
+
+        try_join_all(self.workloads().map(|workload| workload.audit(before_load))).await?;
+        self.run_checks().await
     }
 
     /// Makes the files of all nodes durable. Only a run with a power cut keeps track of unsynced data.
@@ -128,21 +147,22 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Awaits `work`, or records an interrupt and returns `None`.
+    /// Awaits `work` and returns `true`, or records an interrupt and returns `false`.
     pub(super) async fn unless_interrupted(
         &self,
         work: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<Option<()>> {
+    ) -> anyhow::Result<bool> {
         tokio::select! {
             biased;
             () = self.interrupted() => {
                 self.events.emit(Event::Interrupted);
-                Ok(None)
+                Ok(false)
             }
-            result = work => result.map(Some),
+            result = work => result.map(|()| true),
         }
     }
 
+    /// Waits until the run must end early.
     pub(super) async fn interrupted(&self) {
         self.interrupt.clone().wait_for(|stop| *stop).await.ok();
     }
@@ -156,94 +176,134 @@ impl Run<'_> {
             ended = self.cluster.exit_before_ready() => anyhow::bail!(ended),
         };
         if stable.is_none() {
-            let silent = self.cluster.status().borrow().silent_nodes();
-            let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
-            let (what, cause) = match silent.first() {
-                Some(node) => (
-                    format!("{} did not answer", names.join(", ")),
-                    self.cluster.why_not_ready(*node).await,
-                ),
-                None => {
-                    let status = self.cluster.status().borrow().clone();
-                    ("the nodes do not all follow one leader".to_string(), leaders_seen(&status))
-                }
-            };
-            let diagnosis =
-                self.target.diagnose_status(&self.cluster.topology(), true, bound).await;
-            let diagnosis =
-                diagnosis.map_or_else(String::new, |diagnosis| format!("; {diagnosis}"));
-            anyhow::bail!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs());
+            return Err(self.explain_not_ready(bound).await);
         }
+
         self.events.emit(Event::Phase(Phase::Ready));
         Ok(())
     }
 
+    /// Returns the error for a cluster that did not become ready within `bound`.
+    async fn explain_not_ready(&self, bound: Duration) -> anyhow::Error {
+        let silent = self.cluster.status().borrow().silent_nodes();
+        let (what, cause) = match silent.first() {
+            Some(node) => {
+                let names: Vec<String> = silent.iter().map(NodeId::to_string).collect();
+                let what = format!("{} did not answer", names.join(", "));
+                (what, self.cluster.why_not_ready(*node).await)
+            }
+            None => {
+                let status = self.cluster.status().borrow().clone();
+                let what = "the nodes do not all follow one leader".to_string();
+                (what, describe_leaders(&status).to_string())
+            }
+        };
+
+        let topology = self.cluster.topology();
+        let diagnosis = match self.target.diagnose_status(&topology, true, bound).await {
+            Some(diagnosis) => format!("; {diagnosis}"),
+            None => String::new(),
+        };
+        anyhow::anyhow!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs())
+    }
+
     /// Runs the clients, the faults and the backup until the duration is over or the run must stop.
-    async fn load(
+    async fn run_load(
         &self,
         live_check: &LiveCheck,
         unfinished: &mut CleanupState,
     ) -> anyhow::Result<()> {
-        let plan = self.plan;
-        let loads = try_join_all(self.workloads().map(Run::new_load)).await?;
+        let loads = try_join_all(self.workloads().map(ActiveRun::new_load)).await?;
         // Nodes may connect directly before this, while the cluster is set up.
         if self.uses_links() {
             self.cluster.links().watch_bypasses()?;
         }
+
         self.events.emit(Event::Phase(Phase::Load));
         let cpu_before = CpuTime::now();
         let injection = self.inject();
-        let mut certain = pin!(self.outcome_is_certain(injection.ended(), injection.failed()));
-        *unfinished = CleanupState { injection: Some(injection), load: true };
-        let (stop, is_stopped) = watch::channel(false);
+        let outcome_is_certain = self.outcome_is_certain(injection.ended(), injection.failed());
+        *unfinished = CleanupState { injection: Some(injection), is_under_load: true };
+
+        let shed_by_workload = self.drive_clients(loads, live_check, outcome_is_certain).await?;
+
+        let background_cpu = cpu_before.and_then(background_cpu_since);
+        for (workload, shed) in self.workloads().zip(shed_by_workload) {
+            workload.events.emit_own(Event::LoadEnded { shed, background_cpu });
+        }
+        unfinished.is_under_load = false;
+        Ok(())
+    }
+
+    /// Runs the clients of all workloads, and the tasks that accompany them. Returns the number of shed
+    /// arrivals of each workload.
+    async fn drive_clients(
+        &self,
+        loads: Vec<Load>,
+        live_check: &LiveCheck,
+        outcome_is_certain: impl Future<Output = ()>,
+    ) -> anyhow::Result<Vec<u64>> {
+        let plan = self.plan;
+        let stops_after_faults = plan.stop == Stop::AfterFaults && plan.backup.is_none();
         let routers: Vec<Arc<Router>> = loads.iter().map(|load| load.router.clone()).collect();
+
+        let (stop, is_stopped) = watch::channel(false);
         let drive = |load: Load| load.drive(plan.duration.duration(), is_stopped.clone());
         let mut clients = pin!(try_join_all(loads.into_iter().map(drive)));
-        // The run continues after a failed backup, because it may still prove a violation.
-        let backup = async {
-            let Some(at) = plan.backup else { return };
-            tokio::time::sleep(at.duration()).await;
-            // Without a write there is no backup under load, and the evidence says so.
-            let rest_of_load = plan.duration.duration().saturating_sub(at.duration());
-            let Ok(()) = tokio::time::timeout(rest_of_load, self.await_writes(1)).await else {
-                return;
-            };
-            self.events.emit_own(Event::Backup(match self.back_up_and_restore().await {
-                Ok(keys) => Backup::Restored { keys },
-                Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
-            }));
-        };
-        let mut backup = pin!(backup.fuse());
+
+        let mut backup = pin!(self.back_up_under_load().fuse());
         let mut sampling = pin!(self.sample_replicas());
         let mut adjusting = pin!(self.adjust_load_to_faults(&routers));
-        let mut recording = pin!(self.record_functions());
-        let shed = loop {
+        let mut recording_functions = pin!(self.record_functions());
+        let mut outcome_is_certain = pin!(outcome_is_certain);
+
+        // Each `break` is a reason to stop the clients before the duration is over.
+        loop {
             // While a branch below runs, `clients` is not polled and starts no operation.
             tokio::select! {
                 shed = &mut clients => {
                     if !backup.is_terminated() {
                         backup.await;
                     }
-                    break shed?;
+                    return shed;
                 }
-                () = &mut backup => continue,
+                () = &mut backup => {}
                 never = &mut sampling => match never {},
                 never = &mut adjusting => match never {},
-                recorded = &mut recording, if plan.records_functions => recorded?,
-                kind = live_check.proven() => self.stop_early(kind).await?,
-                () = &mut certain, if plan.stop == Stop::AfterFaults && plan.backup.is_none() => {}
-                () = self.interrupted() => {}
+                recorded = &mut recording_functions, if plan.records_functions => {
+                    recorded?;
+                    break;
+                }
+                kind = live_check.proven() => {
+                    self.stop_early(kind).await?;
+                    break;
+                }
+                () = &mut outcome_is_certain, if stops_after_faults => break,
+                () = self.interrupted() => break,
             }
-            stop.send_replace(true);
-            break clients.await?;
-        };
-        let background_cpu =
-            cpu_before.and_then(|before| Some(CpuTime::now()?.background_share_since(before)));
-        for (workload, shed) in self.workloads().zip(shed) {
-            workload.events.emit_own(Event::LoadEnded { shed, background_cpu });
         }
-        unfinished.load = false;
-        Ok(())
+
+        stop.send_replace(true);
+        clients.await
+    }
+
+    /// Makes the planned backup at its time, if there is one, and records the result. The run continues
+    /// after a failed backup, because it may still prove a violation.
+    async fn back_up_under_load(&self) {
+        let Some(at) = self.plan.backup else { return };
+        tokio::time::sleep(at.duration()).await;
+
+        // Without a write there is no backup under load, and the evidence says so.
+        let rest_of_load = self.plan.duration.duration().saturating_sub(at.duration());
+        if tokio::time::timeout(rest_of_load, self.await_writes(1)).await.is_err() {
+            return;
+        }
+
+        let backup = match self.back_up_and_restore().await {
+            Ok(keys) => Backup::Restored { keys },
+            Err(error) => Backup::Failed(secret::masked(&format!("{error:#}"))),
+        };
+        self.events.emit_own(Event::Backup(backup));
     }
 
     /// Connects new clients for the workload.
@@ -276,7 +336,7 @@ impl Run<'_> {
                 record.event
             {
                 for (workload, router) in self.workloads().zip(routers) {
-                    workload.generator.lock().expect("a generator does not panic").retire_keys();
+                    workload.generator.lock().retire_keys();
                     router.wake_clients();
                 }
             }
@@ -305,10 +365,17 @@ impl Run<'_> {
     /// Heals all faults and records each.
     async fn heal(&self, injection: Injection) -> anyhow::Result<()> {
         let (faults, healed) = injection.finish().await;
-        faults.into_iter().for_each(|fault| self.events.emit(Event::FaultEnded(Box::new(fault))));
+        self.record_ended_faults(faults);
         healed
     }
 
+    pub(super) fn record_ended_faults(&self, faults: Vec<FaultRecord>) {
+        for fault in faults {
+            self.events.emit(Event::FaultEnded(Box::new(fault)));
+        }
+    }
+
+    /// Returns whether regions or faults change the links, so that all traffic must use the proxies.
     fn uses_links(&self) -> bool {
         let mut needs = self.plan.faults.iter().map(|planned| planned.fault.needs());
         self.plan.regions.is_some()
@@ -329,6 +396,22 @@ impl Run<'_> {
         self.cluster.record_network_findings()
     }
 
+    /// Records the delays that were measured between the regions, if the run has any.
+    fn record_regions(&self) {
+        if let Some(regions) = &self.plan.regions {
+            let delay = |links: &[_]| self.cluster.measured_delay(links);
+            self.events.emit(Event::Regions(regions.record(&delay)));
+        }
+    }
+
+    /// Records the lines in the logs of the nodes that show a crash.
+    async fn record_logged_crashes(&self) {
+        for (node, line) in self.cluster.crashes_in_logs().await {
+            let line = secret::masked(&line).chars().take(LOG_LINE_MAX).collect();
+            self.events.emit(Event::CrashLogged { node, line });
+        }
+    }
+
     /// Starts to inject the faults of the load.
     pub(super) fn inject(&self) -> Injection {
         let mut plan = self.plan.fault_plan();
@@ -336,6 +419,7 @@ impl Run<'_> {
         self.inject_plan(&plan)
     }
 
+    /// Starts to inject the faults of `plan`, whose times count from now.
     pub(super) fn inject_plan(&self, plan: &FaultPlan) -> Injection {
         let recorder = self.clients.recorder.clone();
         let injector = Injector {
@@ -357,13 +441,20 @@ impl Run<'_> {
     ) -> Option<Micros> {
         let mut status = self.cluster.status();
         let deadline = tokio::time::Instant::now() + bound;
-        let mut since: Option<Micros> = None;
+        let mut holds_since: Option<Micros> = None;
+
         loop {
             let now = self.clock.now();
-            since = wanted(&status.borrow_and_update()).then(|| since.unwrap_or(now));
-            if since.is_some_and(|since| u128::from(now.0 - since.0) >= STABLE_FOR.as_micros()) {
-                return since;
+            let holds = wanted(&status.borrow_and_update());
+            if holds {
+                let since = *holds_since.get_or_insert(now);
+                if u128::from(now.0 - since.0) >= STABLE_FOR.as_micros() {
+                    return Some(since);
+                }
+            } else {
+                holds_since = None;
             }
+
             tokio::select! {
                 () = tokio::time::sleep_until(deadline) => return None,
                 changed = status.changed() => changed.ok()?,
@@ -372,22 +463,20 @@ impl Run<'_> {
     }
 }
 
+/// Returns the share of the machine's processor time that other programs have used since `before`.
+fn background_cpu_since(before: CpuTime) -> Option<f64> {
+    Some(CpuTime::now()?.background_share_since(before))
+}
+
 /// Returns a note on the leaders of a cluster that did not become ready, and the next step.
-fn leaders_seen(status: &ClusterStatus) -> String {
-    let group = status.groups().into_iter().find(|group| !status.is_group_ready(*group));
-    let group = group.unwrap_or(GroupId::DEFAULT);
-    let leaders: Vec<String> = status.leaders(group).map(|(node, _)| node.to_string()).collect();
+fn describe_leaders(status: &ClusterStatus) -> Diagnostic {
+    let unready = status.groups().into_iter().find(|group| !status.is_group_ready(*group));
+    let group = unready.unwrap_or(GroupId::DEFAULT);
     if !group.is_default() {
-        let says = status.replicas(group).map(|(node, replica)| {
-            let leader = replica.leader.map_or("no node".to_string(), |leader| leader.to_string());
-            let epoch = replica.epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
-            format!("{node} names {leader} as the leader{epoch}")
-        });
-        let says = says.collect::<Vec<_>>().join(", ");
-        return format!(
-            "= note: in group {group}, {says}\n  = help: see the logs in nodes/ of the run"
-        );
+        return describe_leaders_of_shard(status, group);
     }
+
+    let leaders: Vec<String> = status.leaders(group).map(|(node, _)| node.to_string()).collect();
     let (seen, help) = match &leaders[..] {
         [] => (
             "no node says that it leads".to_string(),
@@ -399,5 +488,18 @@ fn leaders_seen(status: &ClusterStatus) -> String {
             "if every node accepts writes, add `leaders: many` to the description; if the store is sharded, `group` and `owner`; otherwise see",
         ),
     };
-    format!("= note: {seen}\n  = help: {help} the logs in nodes/ of the run")
+    Diagnostic::new(format!("= note: {seen}"), format!("{help} the logs in nodes/ of the run"))
+}
+
+/// Like [`describe_leaders`], for one group of a sharded store: says whom each replica follows.
+fn describe_leaders_of_shard(status: &ClusterStatus, group: GroupId) -> Diagnostic {
+    let mut views = Vec::new();
+    for (node, replica) in status.replicas(group) {
+        let leader = replica.leader.map_or("no node".to_string(), |leader| leader.to_string());
+        let epoch = replica.epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
+        views.push(format!("{node} names {leader} as the leader{epoch}"));
+    }
+
+    let note = format!("= note: in group {group}, {}", views.join(", "));
+    Diagnostic::new(note, "see the logs in nodes/ of the run")
 }

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use super::load::recorder::Recorder;
 use crate::results::directory::RunDirectory;
 use crate::testbed::clock::Clock;
-use crate::testbed::events::EventLog;
+use crate::testbed::events::{EventLog, Subscription};
 
 /// A progress callback. It gets the time, the event (`None` for a periodic tick) and the number of
 /// operations that have succeeded.
@@ -39,26 +39,17 @@ impl Recording {
         clock: Clock,
         listener: Listener,
     ) -> anyhow::Result<Recording> {
-        let (history, events) = (directory.history(), directory.events());
-        let recorder = Recorder::create(&history, header, clock)
-            .with_context(|| format!("cannot write {}", history.display()))?;
-        let events = EventLog::create(&events, clock)
-            .with_context(|| format!("cannot write {}", events.display()))?;
-        let (recorder, mut subscription) = (Arc::new(recorder), events.subscribe());
-        let counter = recorder.clone();
-        let progress = tokio::spawn(async move {
-            loop {
-                let tick = tokio::time::Instant::now() + TICK;
-                while let Ok(record) = tokio::time::timeout_at(tick, subscription.recv()).await {
-                    let Some(EventRecord { us, event }) = record else { return };
-                    listener(us, Some(&event), counter.succeeded());
-                    if event == Event::Phase(Phase::Stopped) {
-                        return;
-                    }
-                }
-                listener(clock.now(), None, counter.succeeded());
-            }
-        });
+        let history_path = directory.history();
+        let recorder = Recorder::create(&history_path, header, clock)
+            .map(Arc::new)
+            .with_context(|| format!("cannot write {}", history_path.display()))?;
+
+        let events_path = directory.events();
+        let events = EventLog::create(&events_path, clock)
+            .with_context(|| format!("cannot write {}", events_path.display()))?;
+
+        let progress =
+            tokio::spawn(report_progress(listener, events.subscribe(), recorder.clone(), clock));
         Ok(Recording {
             recorder,
             events: Arc::new(events),
@@ -93,14 +84,36 @@ impl Recording {
         join_all(all.map(Recording::finish_own)).await.into_iter().collect()
     }
 
+    /// Like [`Recording::finish`], but only for this workload.
     async fn finish_own(self) -> anyhow::Result<()> {
         let Recording { recorder, events, progress, .. } = self;
         events.emit_own(Event::Phase(Phase::Stopped));
+
         let written = tokio::task::spawn_blocking(move || {
             events.flush().context("cannot write the events")?;
             recorder.finish().context("cannot write the history")
         });
         progress.await.context("the progress display crashed")?;
         written.await.context("writing the files of the run crashed")?
+    }
+}
+
+/// Calls `listener` for each event and after each [`TICK`], until the run has stopped.
+async fn report_progress(
+    listener: Listener,
+    mut events: Subscription,
+    recorder: Arc<Recorder>,
+    clock: Clock,
+) {
+    loop {
+        let tick = tokio::time::Instant::now() + TICK;
+        while let Ok(record) = tokio::time::timeout_at(tick, events.recv()).await {
+            let Some(EventRecord { us, event }) = record else { return };
+            listener(us, Some(&event), recorder.succeeded());
+            if event == Event::Phase(Phase::Stopped) {
+                return;
+            }
+        }
+        listener(clock.now(), None, recorder.succeeded());
     }
 }

@@ -18,8 +18,9 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
 /// Returns the setup of a run that begins now, for its first workload.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
-    let first = plan.by_workload().remove(0);
+    let first_workload = plan.by_workload().remove(0);
     let placement = Placement::of(target.description(), &plan.hosts);
+
     RunSetup {
         name: plan.name.clone(),
         purpose: plan.purpose.clone(),
@@ -38,8 +39,8 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
         invariants: target.invariants(),
         workload: plan.workload.clone(),
         alongside: plan.alongside.iter().map(subdirectory).collect(),
-        clients: first.clients,
-        rate: first.rate.per_second(),
+        clients: first_workload.clients,
+        rate: first_workload.rate.per_second(),
         by_hand: false,
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(target.description().timeouts().settle),

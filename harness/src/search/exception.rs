@@ -1,6 +1,7 @@
 //! The faults under which a promise does not hold, and which a search therefore leaves out.
 
 use glob::Pattern;
+use splitbrain_reports::Diagnostic;
 
 use crate::faults::{AnyFault, KINDS, Selector};
 
@@ -35,11 +36,23 @@ impl Exception {
 
         let pattern = Pattern::new(kinds).unwrap_or_default();
         if !KINDS.iter().any(|kind| pattern.matches(kind.name)) {
-            return Err(format!(
-                "`{kinds}` matches no fault\n  = help: `splitbrain list faults` prints them"
-            ));
+            let message = format!("`{kinds}` matches no fault");
+            return Err(
+                Diagnostic::new(message, "`splitbrain list faults` prints them").to_string()
+            );
         }
         Ok(Exception { kinds: pattern, victims, why: why.to_string() })
+    }
+
+    /// Returns whether a fault of a matching kind may hit the victims that this exception names.
+    fn applies_to(&self, fault: &AnyFault, has_hit_minority: bool) -> bool {
+        match self.victims {
+            Victims::Any => true,
+            Victims::Leader => {
+                !matches!(fault.role(), Some(Selector::Follower | Selector::OtherFollower))
+            }
+            Victims::Majority => has_hit_minority || fault.role().is_none_or(|role| role.is_many()),
+        }
     }
 }
 
@@ -54,17 +67,9 @@ pub(super) fn check(
 
     for fault in faults {
         let mut hits_minority = false;
-        for exception in exceptions.iter().filter(|one| one.kinds.matches(fault.kind())) {
-            let applies = match exception.victims {
-                Victims::Any => true,
-                Victims::Leader => {
-                    !matches!(fault.role(), Some(Selector::Follower | Selector::OtherFollower))
-                }
-                Victims::Majority => {
-                    has_hit_minority || fault.role().is_none_or(|role| role.is_many())
-                }
-            };
-            if applies {
+        for exception in exceptions.iter().filter(|exception| exception.kinds.matches(fault.kind()))
+        {
+            if exception.applies_to(fault, has_hit_minority) {
                 return Err(format!("not promised: {}", exception.why));
             }
             hits_minority |= exception.victims == Victims::Majority;

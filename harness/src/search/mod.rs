@@ -38,7 +38,7 @@ fn to_yaml(plan: &PlannedRun) -> String {
 fn from_yaml(file: &str, yaml: &str, kinds: &KnownTargets) -> anyhow::Result<PlannedRun> {
     let suite = suite::parse(file, yaml, kinds)?;
     // A serialized plan has its own seed and no random choices left.
-    let runs = plan::expand(&suite, kinds, Seed(0), None);
-    let runs = runs.map_err(|error| usage(format!("{file}: {error}")))?;
+    let runs = plan::expand(&suite, kinds, Seed(0), None)
+        .map_err(|error| usage(format!("{file}: {error}")))?;
     runs.into_iter().next().ok_or_else(|| usage(format!("{file}: a plan without a run")))
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Expectation, Purpose};
 use splitbrain_workloads::history::level::Conflicts;
 use splitbrain_workloads::workload::WorkloadSpec;
@@ -63,13 +64,13 @@ impl Subject {
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
         let exploration = describe(&plan.target, kinds)?.general.explore;
         check(&exploration).map_err(|problem| {
-            usage(format!(
-                "`explore` of the description: {problem}\n  = help: see docs/exploring.md"
-            ))
+            let message = format!("`explore` of the description: {problem}");
+            usage(Diagnostic::new(message, "see docs/exploring.md"))
         })?;
 
         let known = KnownBugs::new(exploration.known, &plan.known);
         let mut subject = Subject { variants: Vec::new(), known, given, kinds: kinds.clone() };
+
         let mut base = without_schedule(plan);
         let mut promises = Vec::new();
         if !subject.given.is_suite {
@@ -84,6 +85,7 @@ impl Subject {
         if promises.is_empty() {
             promises.push(Promise::default());
         }
+
         for (number, promise) in (1..).zip(promises) {
             subject.variants.push(subject.variant(base.clone(), promise, number)?);
         }
@@ -99,19 +101,18 @@ impl Subject {
     /// Returns a hash of the descriptions, their input files, the settings, the levels, the known bugs and
     /// the user's workloads and checks.
     pub(super) fn fingerprint(&self, options: &str) -> String {
-        let parts = self.variants.iter().map(|Variant { base, description, sizes, .. }| {
+        let mut variants = Vec::new();
+        for Variant { base, description, sizes, .. } in &self.variants {
+            // An unreadable file is ignored here, because starting a node reports that error.
+            let files = description.launch.copies.values();
+            let inputs: Vec<_> = files.map(|path| hash::hash(path.as_ref()).ok()).collect();
+
+            let settings = base.target.all_settings();
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
-            // An unreadable file is ignored here, because starting a node reports that error.
-            let inputs: Vec<_> = description
-                .launch
-                .copies
-                .values()
-                .map(|path| hash::hash(path.as_ref()).ok())
-                .collect();
-            (description, inputs, base.target.all_settings(), base.consistency, sizes, load)
-        });
-        super::fingerprint(&(parts.collect::<Vec<_>>(), &self.known, options))
+            variants.push((description, inputs, settings, base.consistency, sizes, load));
+        }
+        super::fingerprint(&(variants, &self.known, options))
     }
 
     /// Returns the target of a variant with the settings that make snapshots frequent.
@@ -128,20 +129,22 @@ impl Subject {
         target: &TargetSpec,
         set: &BTreeMap<String, String>,
     ) -> TargetSpec {
-        let current = target.all_settings();
-        let is_chosen = |name: &String| {
-            let declared = target.kind_in(&self.kinds).and_then(|kind| kind.general.set.get(name));
-            let default = declared.map(|setting| &setting.default);
-            let is_changed = current.get(name).is_some_and(|value| Some(value) != default);
-            self.given.settings.contains(name) || (self.given.is_suite && is_changed)
-        };
-
         let mut change =
             TargetSpec { nodes: target.nodes, set: set.clone(), ..TargetSpec::of_kind("") };
-        change.set.retain(|name, _| !is_chosen(name));
+        change.set.retain(|name, _| !self.is_chosen_by_user(name, target));
         change.over(target, &self.kinds)
     }
 
+    fn is_chosen_by_user(&self, name: &str, target: &TargetSpec) -> bool {
+        let declared = target.kind_in(&self.kinds).and_then(|kind| kind.general.set.get(name));
+        let default = declared.map(|setting| &setting.default);
+        let is_changed =
+            target.all_settings().get(name).is_some_and(|value| Some(value) != default);
+        self.given.settings.contains(name) || (self.given.is_suite && is_changed)
+    }
+
+    /// Applies the settings, the size and the level of a promise to `base`. `number` names a promise that has
+    /// no name.
     fn variant(
         &self,
         mut base: PlannedRun,
@@ -155,17 +158,22 @@ impl Subject {
         let sizes = self.sizes(base.target.nodes, &promise, &description);
         base.target.nodes = sizes[0];
 
+        base.consistency = base.consistency.or(promise.consistency);
         let is_eventual = !self.given.is_suite && !description.general.leaders.is_one();
-        let usual = is_eventual.then(|| "eventual".parse().expect("this is a level"));
-        base.consistency = base.consistency.or(promise.consistency).or(usual);
+        if is_eventual && base.consistency.is_none() {
+            base.consistency = Some("eventual".parse().expect("this is a level"));
+        }
 
-        let exceptions = promise.except.iter().map(|(faults, why)| Exception::new(faults, why));
-        let exceptions = exceptions.collect::<Result<_, _>>();
-        let exceptions =
-            exceptions.map_err(|error| usage(format!("`except` of {name}: {error}")))?;
+        let mut exceptions = Vec::new();
+        for (faults, why) in &promise.except {
+            let exception = Exception::new(faults, why);
+            exceptions
+                .push(exception.map_err(|error| usage(format!("`except` of {name}: {error}")))?);
+        }
         Ok(Variant { name, base, description, sizes, exceptions, promise })
     }
 
+    /// Returns the sizes of the cluster to try, first the usual one. `own` is the size that the target has.
     fn sizes(&self, own: u16, promise: &Promise, description: &Description) -> Vec<u16> {
         let is_fixed = self.given.is_suite
             || self.given.settings.contains("nodes")
@@ -208,6 +216,12 @@ impl Variant {
         } else {
             Err("the promise does not cover this workload".to_string())
         }
+    }
+
+    /// Returns the first workload that passes [`Self::check_workload`]. `choices` is a list as in a suite.
+    pub(super) fn first_supported(&self, choices: &serde_json::Value) -> Option<WorkloadSpec> {
+        let choices: Vec<WorkloadSpec> = from_json(choices).expect("these are workloads");
+        choices.into_iter().find(|workload| self.check_workload(workload).is_ok())
     }
 
     /// Describes the target with its settings, and its level.

@@ -21,19 +21,25 @@ use crate::results::nofollow::{Access, Dir};
 /// cached.
 pub fn cannot_mount() -> Option<&'static str> {
     static WHY: OnceLock<Option<String>> = OnceLock::new();
-    WHY.get_or_init(|| {
-        let device = "/dev/fuse";
-        if let Err(error) = fs::File::options().read(true).write(true).open(device) {
-            return Some(format!("it needs {device}, which cannot be opened here: {error}"));
-        }
-        // Containers and some distributions forbid it.
-        let user = if geteuid().is_root() { None } else { Some("--user") };
-        let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
-        let stderr = String::from_utf8_lossy(&tried.stderr);
-        let why = || format!("it needs a mount namespace, which cannot be made here: {stderr}");
-        (!tried.status.success()).then(|| why().trim_end().to_string())
-    })
-    .as_deref()
+    WHY.get_or_init(find_mount_obstacle).as_deref()
+}
+
+fn find_mount_obstacle() -> Option<String> {
+    let device = "/dev/fuse";
+    if let Err(error) = fs::File::options().read(true).write(true).open(device) {
+        return Some(format!("it needs {device}, which cannot be opened here: {error}"));
+    }
+
+    // Containers and some distributions forbid mount namespaces.
+    let user = if geteuid().is_root() { None } else { Some("--user") };
+    let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
+    if tried.status.success() {
+        return None;
+    }
+
+    let stderr = String::from_utf8_lossy(&tried.stderr);
+    let why = format!("it needs a mount namespace, which cannot be made here: {stderr}");
+    Some(why.trim_end().to_string())
 }
 
 /// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
@@ -48,12 +54,21 @@ pub fn under(
     if cannot_mount().is_some() {
         return Ok(words);
     }
-    let absent = (forwards_calls && !data.exists()).then(|| "--absent".to_string());
-    let own = std::env::current_exe()?;
-    let paths = [own.as_path(), data, orders].map(|path| path.display().to_string());
-    let [own, data, orders] = paths;
-    let line = [own, "disk".into(), "--data".into(), data, "--orders".into(), orders];
-    Ok(line.into_iter().chain(absent).chain(["--".into()]).chain(words).collect())
+
+    let mut line = vec![
+        std::env::current_exe()?.display().to_string(),
+        "disk".to_string(),
+        "--data".to_string(),
+        data.display().to_string(),
+        "--orders".to_string(),
+        orders.display().to_string(),
+    ];
+    if forwards_calls && !data.exists() {
+        line.push("--absent".to_string());
+    }
+    line.push("--".to_string());
+    line.extend(words);
+    Ok(line)
 }
 
 /// The layer's own files in the data directory: the undo log of unsynced changes, and the files
@@ -69,16 +84,17 @@ pub fn is_of_the_layer(file: &Path) -> bool {
 /// Waits until the layer of a killed node has exited, and marks all its data as synced. The undo
 /// log becomes invalid once another process changes the files.
 pub fn settle(data: &Path) -> io::Result<()> {
-    let [unsynced, kept] = UNSYNCED;
-    let opened = Dir::open(data).and_then(|data| Ok((data.file(unsynced, Access::Update)?, data)));
-    let (unsynced, data) = match opened {
+    let [log_name, kept_name] = UNSYNCED;
+    let opened = Dir::open(data).and_then(|dir| Ok((dir.file(log_name, Access::Update)?, dir)));
+    let (undo_log, dir) = match opened {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        file => file?,
+        opened => opened?,
     };
+
     // The layer holds this lock while it runs.
-    let unsynced = Flock::lock(unsynced, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
-    unsynced.set_len(0)?;
-    data.remove(kept)
+    let locked = Flock::lock(undo_log, FlockArg::LockExclusive).map_err(|(_, error)| error)?;
+    locked.set_len(0)?;
+    dir.remove(kept_name)
 }
 
 /// The faults that the layer injects, from the next file system call on. The default is none.

@@ -29,21 +29,29 @@ impl Members {
         description: &Description,
         topology: &Topology,
     ) -> Result<Members, String> {
-        let node = |member: &Json| {
-            let name = template::plain(member);
-            topology.node_of(&name).ok_or_else(|| format!("the member `{name}` is not a node"))
-        };
-        let list = |pointer: &Option<String>| -> Result<BTreeSet<NodeId>, String> {
-            let listed = pointer.as_ref().map(|pointer| answer.find(pointer)).unwrap_or_default();
-            listed.as_array().into_iter().flatten().map(node).collect()
-        };
-        let (voters, learners) =
-            (list(&description.status.voters)?, list(&description.status.learners)?);
+        let voters = listed_nodes(answer, description.status.voters.as_deref(), topology)?;
+        let learners = listed_nodes(answer, description.status.learners.as_deref(), topology)?;
         if voters.is_empty() {
             return Err(format!("`voters` finds no member in {}", answer.excerpt()));
         }
         Ok(Members { voters, learners })
     }
+}
+
+/// Returns the nodes in the list at `pointer`; none if there is no pointer or no such list.
+fn listed_nodes(
+    answer: &Response,
+    pointer: Option<&str>,
+    topology: &Topology,
+) -> Result<BTreeSet<NodeId>, String> {
+    let Some(Json::Array(members)) = pointer.map(|pointer| answer.find(pointer)) else {
+        return Ok(BTreeSet::new());
+    };
+
+    let node_named = |name: String| {
+        topology.node_of(&name).ok_or_else(|| format!("the member `{name}` is not a node"))
+    };
+    members.iter().map(template::plain).map(node_named).collect()
 }
 
 /// A change of cluster membership.

@@ -1,12 +1,20 @@
 //! The system under test: how to start it, probe it and send it operations.
 //!
 //! A [`Description`](description::Description) is a store as data. A
-//! [`TargetSpec`](spec::TargetSpec) is a suite's choice of a description and its settings. [`open`]
-//! turns that into a [`Target`], which expands command lines, probes nodes and creates [`Client`]s.
-//! Nodes are started by the testbed.
+//! [`TargetSpec`](loading::spec::TargetSpec) is a suite's choice of a description and its settings.
+//! [`open`] turns that into a [`Target`], which expands command lines, probes nodes and creates
+//! [`Client`]s. Nodes are started by the testbed, which gives the target their [`Topology`].
+//!
+//! - [`description`] has the keys of a description.
+//! - [`loading`] finds, resolves and validates descriptions.
+//! - `template` has the syntax of their placeholders, and `names` the values for one node.
+//! - [`client`] sends the operations of a workload, over HTTP or through a driver.
+//! - `direct` sends the harness's own requests, and `status_probe` interprets a node's status.
+//! - [`disk`] and `layer_call` are the protocols of a node's disk fault layer.
 
 pub mod client;
 pub mod description;
+mod direct;
 pub mod disk;
 mod launcher;
 pub(crate) mod layer_call;
@@ -17,12 +25,14 @@ pub(crate) mod program;
 mod remote;
 pub(crate) mod role;
 mod status;
+mod status_probe;
 pub mod target;
 pub(crate) mod template;
 mod topology;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+pub use splitbrain_reports::record::GroupId;
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 
 pub use client::prefix::KeyPrefix;
@@ -35,7 +45,6 @@ pub use loading::catalog::{kinds, kinds_of, open};
 pub use loading::known_targets::KnownTargets;
 pub use members::{MemberChange, Members};
 pub use remote::{Question, RemoteNodes};
-pub use splitbrain_reports::record::GroupId;
 pub use status::{NodeStatus, Position, Replica};
 pub use target::Target;
 pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Sidecar, Topology, ipv6_of};

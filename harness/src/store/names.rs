@@ -13,7 +13,7 @@
 //! [`shell`] guarantees the same for scripts, and `problems` rejects unknown names.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use nix::unistd::{User, geteuid};
 use serde_json::Value as Json;
@@ -22,7 +22,7 @@ use splitbrain_workloads::operation::NodeId;
 use super::loading::spec::TargetSpec;
 use super::template::shell::{self, Part};
 use super::template::{self, Placeholder};
-use super::{PASSWORD_VARIABLE, Topology};
+use super::{PASSWORD_VARIABLE, Port, Topology, ipv6_of};
 use crate::results::secret;
 
 /// The values of placeholders, from the point of view of one node.
@@ -47,82 +47,90 @@ impl Names<'_> {
             let values: Vec<String> = items.iter().filter_map(|item| self.value(item)).collect();
             return Some(values.join(","));
         }
-        if let Some((switch, _)) =
-            name.strip_prefix("set.").and_then(|name| self.spec.set.get_key_value(name))
+        if let Some(switch) = name.strip_prefix("set.")
+            && self.spec.set.contains_key(switch)
         {
             return Some(format!("{switch}={}", self.setting(switch)?));
         }
+
         match name {
-            "cluster" => return Some(self.topology.token.clone()),
-            "cluster.password" => return self.topology.password.clone(),
-            "nodes" => return Some(self.spec.nodes.to_string()),
-            "member" => return self.member.map(|node| node.to_string()),
-            "user" => return Some(user()),
-            "installed" => return Some(installed()?.display().to_string()),
-            "splitbrain" => return Some(std::env::current_exe().ok()?.display().to_string()),
-            _ => {}
+            "cluster" => Some(self.topology.token.clone()),
+            "cluster.password" => self.topology.password.clone(),
+            "nodes" => Some(self.spec.nodes.to_string()),
+            "member" => self.member.map(|node| node.to_string()),
+            "user" => Some(user()),
+            "installed" => Some(installed()?.display().to_string()),
+            "splitbrain" => Some(std::env::current_exe().ok()?.display().to_string()),
+            _ => self.process_value(name),
         }
-        let own = self.topology.nodes.get(&self.node);
-        let is_port = |word: &str| own.is_some_and(|own| own.ports.contains_key(word));
-        let (whose, name) = match name.split_once('.') {
-            Some((whose, name)) if !["port", "host", "ipv6"].contains(&name) && !is_port(whose) => {
-                (whose, name)
-            }
-            _ => ("", name),
-        };
-        let node = match whose {
-            "" => self.node,
-            "member" => self.member?,
-            // The node that the others join. It is empty for the first node itself.
-            "seed" => Some(NodeId(1)).filter(|seed| *seed != self.node)?,
-            // The neighbours in the ring n1, n2, ..., n1.
-            "previous" => NodeId((self.node.0 + self.spec.nodes - 2) % self.spec.nodes + 1),
-            "next" => NodeId(self.node.0 % self.spec.nodes + 1),
-            name => self.topology.sidecar(name, self.node).or(name.parse().ok())?,
-        };
-        self.of_node(node, name)
     }
 
-    fn of_node(&self, node: NodeId, name: &str) -> Option<String> {
-        let endpoints = self.topology.nodes.get(&node)?;
-        let (name, mut part) = name.split_once('.').unwrap_or((name, ""));
-        if let Some(agent) = self.topology.sidecar(name, node) {
-            return self.of_node(agent, part);
+    /// Returns the value of a name such as `n2.client.port`, which begins with a process, or of one such
+    /// as `client.port`, which refers to this node.
+    fn process_value(&self, name: &str) -> Option<String> {
+        let own = self.topology.nodes.get(&self.node);
+        let is_port = |word: &str| own.is_some_and(|own| own.ports.contains_key(word));
+
+        match name.split_once('.') {
+            Some((head, rest)) if !["port", "host", "ipv6"].contains(&rest) && !is_port(head) => {
+                self.property(self.process_named(head)?, rest)
+            }
+            _ => self.property(self.node, name),
         }
-        let address: SocketAddr = match name {
-            "node" => return Some(node.to_string()),
-            "id" => return Some(node.0.to_string()),
-            "kind" => return self.topology.kinds.get(&node).cloned(),
-            "folder" => return Some(endpoints.folder.display().to_string()),
-            "data" => return Some(endpoints.folder.join("data").display().to_string()),
-            "log" => return Some(endpoints.folder.join("stderr.log").display().to_string()),
-            "client" => endpoints.client,
-            "peer" => endpoints.peer,
-            // A node connects to itself without a proxy.
+    }
+
+    /// Returns the process that a word such as `n2`, `next` or the name of a sidecar refers to.
+    fn process_named(&self, word: &str) -> Option<NodeId> {
+        let nodes = self.spec.nodes;
+        match word {
+            "member" => self.member,
+            // The node that the others join. It is empty for the first node itself.
+            "seed" if self.node == NodeId(1) => None,
+            "seed" => Some(NodeId(1)),
+            // The neighbours in the ring n1, n2, ..., n1.
+            "previous" => Some(NodeId((self.node.0 + nodes - 2) % nodes + 1)),
+            "next" => Some(NodeId(self.node.0 % nodes + 1)),
+            _ => self.topology.sidecar(word, self.node).or(word.parse().ok()),
+        }
+    }
+
+    /// Returns a property of a process, such as `id`, `peer.host` or `agent.client`.
+    fn property(&self, process: NodeId, name: &str) -> Option<String> {
+        let endpoints = self.topology.nodes.get(&process)?;
+        let (head, rest) = name.split_once('.').unwrap_or((name, ""));
+        if let Some(sidecar) = self.topology.sidecar(head, process) {
+            return self.property(sidecar, rest);
+        }
+
+        Some(match head {
+            "node" => process.to_string(),
+            "id" => process.0.to_string(),
+            "kind" => self.topology.kinds.get(&process)?.clone(),
+            "folder" => endpoints.folder.display().to_string(),
+            "data" => endpoints.folder.join("data").display().to_string(),
+            "log" => endpoints.folder.join("stderr.log").display().to_string(),
+            "client" => format_address(endpoints.client, rest),
+            "peer" => format_address(endpoints.peer, rest),
             "dial" => {
-                self.topology.nodes[&self.node].dial.get(&node).copied().unwrap_or(endpoints.peer)
+                // A node connects to itself without a proxy.
+                let proxy = self.topology.nodes[&self.node].dial.get(&process).copied();
+                format_address(proxy.unwrap_or(endpoints.peer), rest)
             }
-            "advertised" => endpoints.advertised?,
-            name => {
-                let port = endpoints.ports.get(name)?;
-                let (which, rest) = part.split_once('.').unwrap_or((part, part));
-                part = rest;
-                match which {
-                    "dial" => port.dialled_by.get(&self.node).copied().unwrap_or(port.listen),
-                    "advertised" => port.advertised,
-                    _ => port.listen,
-                }
-            }
-        };
-        Some(match part {
-            "port" => address.port().to_string(),
-            "ipv6" => match address.ip() {
-                std::net::IpAddr::V4(ip) => super::ipv6_of(ip).to_string(),
-                ip => ip.to_string(),
-            },
-            "host" => address.ip().to_string(),
-            _ => address.to_string(),
+            "advertised" => format_address(endpoints.advertised?, rest),
+            _ => self.port_property(endpoints.ports.get(head)?, rest),
         })
+    }
+
+    /// Returns a property of an additional port, such as `host`, `dial` or `advertised.port`.
+    fn port_property(&self, port: &Port, name: &str) -> String {
+        // A single word selects either the address or its part.
+        let (which, part) = name.split_once('.').unwrap_or((name, name));
+        let address = match which {
+            "dial" => port.dialled_by.get(&self.node).copied().unwrap_or(port.listen),
+            "advertised" => port.advertised,
+            _ => port.listen,
+        };
+        format_address(address, part)
     }
 
     fn setting(&self, name: &str) -> Option<String> {
@@ -136,35 +144,43 @@ impl Names<'_> {
         if name == "set" {
             return Some(self.spec.set.keys().map(|switch| format!("set.{switch}")).collect());
         }
-        let (group, name) = name.split_once('.')?;
-        let is_member = |node: &NodeId| node.0 <= self.spec.nodes;
-        let is_spare =
-            |node: &NodeId| !is_member(node) && !self.topology.sidecars.contains_key(node);
-        let kinds = &self.topology.kinds;
-        let is_of_kind = |node: &NodeId| kinds.get(node).is_some_and(|kind| kind == group);
-        let is_meant: &dyn Fn(&NodeId) -> bool = match group {
-            "all" => &is_member,
-            "others" => &|node| is_member(node) && *node != self.node,
-            "spares" => &|node| is_spare(node) && *node != self.node,
-            _ if kinds.values().any(|kind| kind == group) => &is_of_kind,
-            _ => return None,
-        };
-        let nodes = self.topology.nodes.keys().copied().filter(is_meant);
-        Some(nodes.map(|node| format!("{node}.{name}")).collect())
+        let (group, property) = name.split_once('.')?;
+        let is_kind = self.topology.kinds.values().any(|kind| kind == group);
+        if !is_kind && !["all", "others", "spares"].contains(&group) {
+            return None;
+        }
+
+        let nodes = self.topology.nodes.keys().filter(|node| self.is_in_list(**node, group));
+        Some(nodes.map(|node| format!("{node}.{property}")).collect())
+    }
+
+    /// Returns whether a process belongs to `all`, `others`, `spares` or the nodes of a kind.
+    fn is_in_list(&self, process: NodeId, list: &str) -> bool {
+        let is_member = process.0 <= self.spec.nodes;
+        let is_spare = !is_member && !self.topology.sidecars.contains_key(&process);
+        match list {
+            "all" => is_member,
+            "others" => is_member && process != self.node,
+            "spares" => is_spare && process != self.node,
+            _ => self.topology.kinds.get(&process).is_some_and(|kind| kind == list),
+        }
     }
 
     /// Returns one copy of a template per list item, with the list's name replaced by the item's.
     fn copies(&self, text: &str) -> Vec<String> {
-        let lengths = template::names(text).into_iter().filter_map(|name| self.list(name));
-        let copy = |index: usize| {
-            template::replace(text, |placeholder| match self.list(placeholder.name) {
-                Some(items) if placeholder.filter != Some("literal") => {
-                    items.get(index).map(|item| placeholder.renamed(item)).unwrap_or_default()
-                }
-                _ => placeholder.renamed(placeholder.name),
-            })
-        };
-        (0..lengths.map(|items| items.len()).next().unwrap_or(1)).map(copy).collect()
+        let first_list = template::names(text).into_iter().find_map(|name| self.list(name));
+        let count = first_list.map_or(1, |items| items.len());
+        (0..count).map(|index| self.copy_for_item(text, index)).collect()
+    }
+
+    /// Replaces the name of each list in a template by that of its item at `index`.
+    fn copy_for_item(&self, text: &str, index: usize) -> String {
+        template::replace(text, |placeholder| match self.list(placeholder.name) {
+            Some(items) if placeholder.filter != Some("literal") => {
+                items.get(index).map(|item| placeholder.renamed(item)).unwrap_or_default()
+            }
+            _ => placeholder.renamed(placeholder.name),
+        })
     }
 
     fn text_of(&self, placeholder: &Placeholder<'_>) -> String {
@@ -193,37 +209,50 @@ impl Names<'_> {
 
     /// Returns a script that assigns the expanded templates to shell variables.
     pub(super) fn assignments(&self, vars: &BTreeMap<String, String>) -> Result<String, String> {
-        let line = |(name, template): (&String, &String)| {
-            format!(
-                "{name}='{}'\n",
-                self.with_lists_in_words(template, true).replace('\'', r"'\''")
-            )
-        };
-        self.script(&vars.iter().map(line).collect::<String>())
+        let mut script = String::new();
+        for (name, template) in vars {
+            let escaped = self.with_lists_in_words(template, true).replace('\'', r"'\''");
+            script += &format!("{name}='{escaped}'\n");
+        }
+        self.script(&script)
     }
 
     /// Repeats each word that has a list: with spaces if it ends in `...`, and with commas if it
     /// ends in `,...` or if `commas_by_default`. With commas, a prefix `name=` is not repeated.
     fn with_lists_in_words(&self, text: &str, commas_by_default: bool) -> String {
         let ends_word = |c: char| c.is_whitespace() || "\"'`;&|()<>[]".contains(c);
-        let repeated = |piece: &str| {
+
+        let mut out = String::new();
+        for piece in text.split_inclusive(ends_word) {
             let word = piece.trim_end_matches(ends_word);
-            if !template::names(word).iter().any(|name| self.list(name).is_some()) {
-                return piece.to_string();
-            }
-            let with_commas = |word: &str| {
-                let (name, unit) = word.split_at(prefix_length(word));
-                format!("{name}{}", self.copies(unit).join(","))
-            };
-            let repeated = match (word.strip_suffix(",..."), word.strip_suffix(SEVERAL)) {
-                (Some(word), _) => with_commas(word),
-                (None, Some(word)) => self.copies(word).join(" "),
-                (None, None) if commas_by_default => with_commas(word),
-                (None, None) => word.to_string(),
-            };
-            repeated + &piece[word.len()..]
-        };
-        text.split_inclusive(ends_word).map(repeated).collect()
+            let separator = &piece[word.len()..];
+            out += &self.repeat_word(word, commas_by_default);
+            out += separator;
+        }
+        out
+    }
+
+    /// Does [`Names::with_lists_in_words`] for a single word.
+    fn repeat_word(&self, word: &str, commas_by_default: bool) -> String {
+        let has_list = template::names(word).iter().any(|name| self.list(name).is_some());
+        if !has_list {
+            return word.to_string();
+        }
+
+        if let Some(word) = word.strip_suffix(",...") {
+            self.repeat_with_commas(word)
+        } else if let Some(word) = word.strip_suffix(SEVERAL) {
+            self.copies(word).join(" ")
+        } else if commas_by_default {
+            self.repeat_with_commas(word)
+        } else {
+            word.to_string()
+        }
+    }
+
+    fn repeat_with_commas(&self, word: &str) -> String {
+        let (prefix, unit) = word.split_at(prefix_length(word));
+        format!("{prefix}{}", self.copies(unit).join(","))
     }
 
     /// Expands a shell script. `{options}...` becomes the separate arguments of a setting.
@@ -232,19 +261,19 @@ impl Names<'_> {
         while let Some(placeholder) = template::next_placeholder(text) {
             parts.push(Part::Code(placeholder.before.to_string()));
             text = placeholder.rest;
-            let variable = inherited_variable(placeholder.name);
-            match (placeholder.filter, variable, text.strip_prefix(SEVERAL)) {
+
+            let Placeholder { name, filter, .. } = placeholder;
+            match (filter, inherited_variable(name), text.strip_prefix(SEVERAL)) {
                 (Some("literal"), ..) => parts.push(Part::Code(self.text_of(&placeholder))),
                 (None, Some(variable), _) => parts.push(Part::Variable(variable.to_string())),
-                (None, None, Some(rest)) if self.is_setting(placeholder.name) => {
-                    let words = self.words_of_setting(placeholder.name)?.into_iter();
-                    let words = words.flat_map(|word| [Part::Code(" ".into()), Part::Value(word)]);
-                    parts.extend(words.skip(1));
+                (None, None, Some(rest)) if self.is_setting(name) => {
+                    push_arguments(&mut parts, self.words_of_setting(name)?);
                     text = rest;
                 }
                 _ => parts.push(Part::Value(self.text_of(&placeholder))),
             }
         }
+
         parts.push(Part::Code(text.to_string()));
         shell::script(&parts)
     }
@@ -273,34 +302,55 @@ impl Names<'_> {
         template::require_environment(line)?;
         let split =
             shlex::split(line).ok_or_else(|| format!("a quote does not end in `{line}`"))?;
-        let (mut words, mut rest) = (Vec::new(), &split[..]);
+
+        let mut words: Vec<String> = Vec::new();
+        let mut rest = &split[..];
         while let Some(word) = rest.first() {
-            let group = optional_group(rest).filter(|_| !shell::is_script_after(&words, word));
-            rest = &rest[group.as_ref().map_or(1, |(group, _)| group.len())..];
-            match group {
-                None => self.add_word(word, &mut words)?,
-                Some((group, true)) => words.extend(self.repeated(&group)),
-                Some((group, false)) if group.iter().any(|word| self.lacks_a_value(word)) => {}
-                Some((group, false)) => {
-                    group.iter().try_for_each(|word| self.add_word(word, &mut words))?;
-                }
+            if let Some(group) = BracketGroup::parse(rest)
+                && !shell::is_script_after(&words, word)
+            {
+                self.add_group(&group, &mut words)?;
+                rest = &rest[group.words.len()..];
+            } else {
+                self.add_word(word, &mut words)?;
+                rest = &rest[1..];
             }
         }
+
         if words.is_empty() {
             return Err(format!("expected a command line, but nothing is left of `{line}`"));
         }
         Ok(words)
     }
 
-    /// Expands a bracketed group once per item of the lists in it.
-    fn repeated(&self, group: &[&str]) -> Vec<String> {
+    /// Expands a bracketed group. One that is not repeated is omitted if a value in it is empty.
+    fn add_group(&self, group: &BracketGroup<'_>, words: &mut Vec<String>) -> Result<(), String> {
+        if group.is_repeated {
+            words.extend(self.repeat_group(&group.words));
+        } else if !group.words.iter().any(|word| self.lacks_a_value(word)) {
+            for word in &group.words {
+                self.add_word(word, words)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Expands the words of a bracketed group once per item of the lists in it.
+    fn repeat_group(&self, group: &[&str]) -> Vec<String> {
         let expanded: Vec<Vec<String>> = group.iter().map(|word| self.expand(word)).collect();
-        let count = match expanded.iter().any(Vec::is_empty) {
-            true => 0,
-            false => expanded.iter().map(Vec::len).max().unwrap_or(0),
-        };
-        let row = |index| expanded.iter().filter_map(move |all| all.get(index).or(all.first()));
-        (0..count).flat_map(row).cloned().collect()
+        if expanded.iter().any(Vec::is_empty) {
+            return Vec::new();
+        }
+
+        let count = expanded.iter().map(Vec::len).max().unwrap_or(0);
+        let mut words = Vec::new();
+        for index in 0..count {
+            // A word without a list has only one copy, which is used every time.
+            words.extend(
+                expanded.iter().map(|copies| copies.get(index).unwrap_or(&copies[0]).clone()),
+            );
+        }
+        words
     }
 
     fn lacks_a_value(&self, word: &str) -> bool {
@@ -310,24 +360,58 @@ impl Names<'_> {
     /// Expands one word of a command line: a script, a comma-separated list, or several arguments
     /// if it ends in `...`.
     fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), String> {
-        let several = word.strip_suffix(SEVERAL).filter(|unit| !template::names(unit).is_empty());
         if shell::is_script_after(words, word) {
             words.push(self.script(&self.with_lists_in_words(word, true))?);
-        } else if let Some(unit) = several.filter(|unit| !unit.ends_with(',')) {
-            match unit.strip_prefix('{').and_then(|unit| unit.strip_suffix('}')) {
-                Some(name) if template::names(unit) == [name] && self.is_setting(name) => {
-                    words.extend(self.words_of_setting(name)?);
-                }
-                _ => words.extend(self.expand(unit)),
-            }
-        } else {
-            let word = several.and_then(|unit| unit.strip_suffix(',')).unwrap_or(word);
-            // In `--option=LIST`, the option is not repeated.
-            let is_option = word.starts_with('-') || several.is_some();
-            let (option, unit) = word.split_at(if is_option { prefix_length(word) } else { 0 });
-            words.push(format!("{option}{}", self.expand(unit).join(",")));
+            return Ok(());
+        }
+
+        let unit = word.strip_suffix(SEVERAL).filter(|unit| !template::names(unit).is_empty());
+        match unit {
+            Some(unit) => match unit.strip_suffix(',') {
+                Some(unit) => words.push(self.expand_option(unit)),
+                None => words.extend(self.expand_to_arguments(unit)?),
+            },
+            None if word.starts_with('-') => words.push(self.expand_option(word)),
+            None => words.push(self.expand(word).join(",")),
         }
         Ok(())
+    }
+
+    /// Expands `--option=LIST` to one argument, in which the option is not repeated.
+    fn expand_option(&self, word: &str) -> String {
+        let (option, unit) = word.split_at(prefix_length(word));
+        format!("{option}{}", self.expand(unit).join(","))
+    }
+
+    /// Expands what precedes `...`. A lone setting is split into words, and a list gives one argument
+    /// per item.
+    fn expand_to_arguments(&self, unit: &str) -> Result<Vec<String>, String> {
+        match unit.strip_prefix('{').and_then(|unit| unit.strip_suffix('}')) {
+            Some(name) if template::names(unit) == [name] && self.is_setting(name) => {
+                self.words_of_setting(name)
+            }
+            _ => Ok(self.expand(unit)),
+        }
+    }
+}
+
+/// Formats the part `port`, `host` or `ipv6` of an address. Any other word selects the whole address.
+fn format_address(address: SocketAddr, part: &str) -> String {
+    match (part, address.ip()) {
+        ("port", _) => address.port().to_string(),
+        ("ipv6", IpAddr::V4(ip)) => ipv6_of(ip).to_string(),
+        ("ipv6" | "host", ip) => ip.to_string(),
+        _ => address.to_string(),
+    }
+}
+
+/// Appends values to a script, separated by spaces.
+fn push_arguments(script: &mut Vec<Part>, arguments: Vec<String>) {
+    for (index, argument) in arguments.into_iter().enumerate() {
+        if index > 0 {
+            script.push(Part::Code(" ".into()));
+        }
+        script.push(Part::Value(argument));
     }
 }
 
@@ -336,19 +420,32 @@ fn prefix_length(word: &str) -> usize {
     word.find('=').filter(|end| template::names(&word[..*end]).is_empty()).map_or(0, |end| end + 1)
 }
 
-/// Parses a bracketed group at the start of `words`, and returns its contents and whether `...`
-/// follows. Brackets without a placeholder, and those of `test` or JSON, are not a group.
-fn optional_group(words: &[String]) -> Option<(Vec<&str>, bool)> {
-    let first = words.first()?.strip_prefix('[')?;
-    let last = words.iter().position(|word| word.ends_with(']') || word.ends_with("]..."))?;
-    let mut group: Vec<&str> = words[..=last].iter().map(String::as_str).collect();
-    group[0] = first;
-    let is_repeated = group[last].ends_with(SEVERAL);
-    group[last] = group[last].trim_end_matches('.').strip_suffix(']')?;
-    let is_text =
-        first.is_empty() || first.starts_with([' ', '"', '[']) || first.starts_with("{\"");
-    let has_names = group.iter().any(|word| !template::names(word).is_empty());
-    (has_names && !is_text).then_some((group, is_repeated))
+/// Words of a command line in brackets, such as `[--bug {bug}]`.
+struct BracketGroup<'w> {
+    /// The words, without the brackets.
+    words: Vec<&'w str>,
+    /// Whether `...` follows.
+    is_repeated: bool,
+}
+
+impl<'w> BracketGroup<'w> {
+    /// Parses a group at the start of `line`. Brackets without a placeholder, and those of `test` or
+    /// JSON, are not a group.
+    fn parse(line: &'w [String]) -> Option<BracketGroup<'w>> {
+        let first = line.first()?.strip_prefix('[')?;
+        if first.is_empty() || first.starts_with([' ', '"', '[']) || first.starts_with("{\"") {
+            return None;
+        }
+
+        let last = line.iter().position(|word| word.ends_with(']') || word.ends_with("]..."))?;
+        let mut words: Vec<&str> = line[..=last].iter().map(String::as_str).collect();
+        words[0] = first;
+        let is_repeated = words[last].ends_with(SEVERAL);
+        words[last] = words[last].trim_end_matches('.').strip_suffix(']')?;
+
+        let has_names = words.iter().any(|word| !template::names(word).is_empty());
+        if has_names { Some(BracketGroup { words, is_repeated }) } else { None }
+    }
 }
 
 /// Returns the name of the current user. Falls back to `USER` and then to the numeric ID, because
@@ -382,7 +479,7 @@ fn inherited_variable(placeholder: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Endpoints, Port, Sidecar};
+    use crate::store::{Endpoints, Sidecar};
 
     fn words(line: &str) -> String {
         with_names(|names| names.words(line).unwrap().join(" "))

@@ -32,15 +32,15 @@ pub(crate) fn of(text: &str, leader_roles: &[String]) -> Role {
     let text = text.trim();
     let is_in_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
     let names: Vec<Vec<String>> = text.split(|c| !is_in_name(c)).map(parts).collect();
-    let is_one_of = |name: &[String], words: &[&str]| match name {
-        [only] => words.contains(&only.as_str()),
-        _ => false,
-    };
-    let has = |words: &[&str]| names.iter().any(|name| is_one_of(name, words));
+
     let leads = match leader_roles {
-        [] => text.eq_ignore_ascii_case("true") || (has(&LEADER) && !has(&NOT_LEADER)),
+        [] => {
+            text.eq_ignore_ascii_case("true")
+                || (has_whole_word(&names, &LEADER) && !has_whole_word(&names, &NOT_LEADER))
+        }
         listed => listed.iter().any(|role| role == text),
     };
+
     if leads {
         Role::Leader
     } else if names.iter().flatten().any(|part| part == "candidate" || part == "precandidate") {
@@ -48,6 +48,11 @@ pub(crate) fn of(text: &str, leader_roles: &[String]) -> Role {
     } else {
         Role::Follower
     }
+}
+
+/// Returns whether any name, given as its [`parts`], consists of exactly one of `words`.
+fn has_whole_word(names: &[Vec<String>], words: &[&str]) -> bool {
+    names.iter().any(|name| name.len() == 1 && words.contains(&name[0].as_str()))
 }
 
 /// Splits a name such as `StatePreCandidate` or `standby_leader` into lower-case words, without the
@@ -62,6 +67,7 @@ fn parts(name: &str) -> Vec<String> {
         follows_lower_case = c.is_lowercase();
         separated.extend(c.to_lowercase());
     }
+
     let parts = separated.split(['-', '_']);
     parts.filter(|part| !part.is_empty() && !NEUTRAL.contains(part)).map(str::to_string).collect()
 }

@@ -1,8 +1,11 @@
 //! A store that is ready to be tested: its command lines, probes and clients.
 //!
-//! The built-in store gets no special treatment. [`names`](super::names) expands the templates.
+//! The built-in store gets no special treatment. [`names`](super::names) expands the templates,
+//! [`direct`](super::direct) sends requests to nodes, and [`status_probe`](super::status_probe) reads
+//! their status.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -10,37 +13,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 use splitbrain_reports::Diagnostic;
-use splitbrain_reports::record::{Invariant, Leaders, Role};
-use splitbrain_workloads::history::Micros;
-use splitbrain_workloads::operation::{Capability, Key, NodeId};
+use splitbrain_reports::record::{Invariant, Leaders};
+use splitbrain_workloads::operation::{Capability, NodeId};
+use tempfile::TempDir;
 
 use super::client::driver::{DriverClient, DriverNode};
-use super::client::exchange;
 use super::client::http::{self, HttpClient};
 use super::client::prefix::{KeyPrefix, PrefixedClient};
-use super::description::keys;
 use super::description::node_kinds::{self, NodeKind};
 use super::description::request::{Check, Request, Response};
-use super::description::{Description, Launch, Status, VARS_FILE, to_json};
+use super::description::{Description, Launch, Status, VARS_FILE, keys, to_json};
 use super::loading::spec::TargetSpec;
 use super::names::Names;
 use super::program::{output, program_of};
-use super::template::shell;
-use super::{
-    Client, GroupId, MemberChange, Members, NodeStatus, Position, Question, Replica, RequestError,
-    Sidecar, Topology,
-};
-use super::{role, template};
+use super::template::{self, shell};
+use super::{Client, MemberChange, Members, RequestError, Sidecar, Topology};
 use crate::results::nofollow::Dir;
 use crate::results::secret;
-
-/// How long a proxy may take to close a connection when nothing listens behind it.
-const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
-
-/// The alias under which the topology remembers the last node that reported itself as the leader.
-const LAST_LEADER: &str = "the last leader";
 
 /// A description with its settings applied and its programs found.
 pub struct Target {
@@ -51,174 +42,46 @@ pub struct Target {
     version: String,
     progress: bool,
     invariants: Vec<Invariant>,
-    /// The HTTP client for probes, which bypass the proxies.
-    sampler: reqwest::Client,
+    /// The HTTP client for the harness's own requests, which go directly to the nodes.
+    pub(super) direct_client: reqwest::Client,
 }
 
 impl Target {
     /// Applies the settings, finds the programs, and runs `version` and `check`.
     pub(super) fn open(spec: &TargetSpec, description: &Description) -> Result<Target, Diagnostic> {
-        let unusable = |what: String| Diagnostic {
-            message: secret::masked(&what),
-            help: "see the keys of a target description in docs/targets.md".to_string(),
-        };
-        let description = description.with(&spec.all_settings()).map_err(unusable)?;
-        let description = description.with_constants(&spec.all_settings()).map_err(unusable)?;
-        // No node exists yet, so only settings have values.
-        let empty = Topology::default();
-        let names = Names { topology: &empty, node: NodeId(1), spec, member: None };
-        let line = |line: &Option<String>| match line {
-            Some(line) => names.words(line).map(Some).map_err(unusable),
-            None => Ok(None),
-        };
-        let missing = |missing: Diagnostic| Diagnostic {
-            help: description.general.install.clone().unwrap_or(missing.help),
-            message: missing.message,
-        };
-        let found = |program: &str| program_of(program).map_err(missing);
-        let programs =
-            description.node_commands().map(|line| found(&names.words(line).map_err(unusable)?[0]));
-        let programs = programs.collect::<Result<Vec<_>, _>>()?;
-        // An external cluster has no program.
-        let program = programs.into_iter().next().unwrap_or_default();
-        if let Some(words) = line(&description.client.driver)? {
-            found(&words[0])?;
-        }
-        let version = match &description.general.version {
-            Some(line) => {
-                version_in(&run_early(line, spec, &description).map_err(unusable).map_err(missing)?)
-            }
-            None => String::new(),
-        };
-        let is_promised =
-            description.admin.progress.unwrap_or(description.general.leaders == Leaders::Many);
-        let answer = match &description.general.check {
-            Some(line) => {
-                let refused =
-                    |why| format!("the target `{}` refuses these settings: {why}", spec.kind);
-                let text = run_early(line, spec, &description);
-                Response::new(0, text.map_err(refused).map_err(unusable)?)
-            }
-            None => Response::default(),
-        };
-        let progress = is_promised || answer.find("/progress") == Json::Bool(true);
-        let invariants = match answer.find("/invariants") {
+        let settings = spec.all_settings();
+        let patched = description.with(&settings).map_err(unusable)?;
+        let description = patched.with_constants(&settings).map_err(unusable)?;
+
+        let program = find_programs(spec, &description)?;
+        let version = read_version(spec, &description)?;
+
+        // `check` may report what the store promises with these settings.
+        let promises = run_check(spec, &description)?;
+        let has_many_leaders = description.general.leaders == Leaders::Many;
+        let progress = description.admin.progress.unwrap_or(has_many_leaders)
+            || promises.find("/progress") == Json::Bool(true);
+        let invariants = match promises.find("/invariants") {
             Json::Bool(false) => Vec::new(),
             _ => description.checked_invariants(),
         };
+
+        let direct_client = http::client(Duration::from_secs(1), &description)
+            .map_err(|error| unusable(format!("{error:#}")))?;
         Ok(Target {
             spec: spec.clone(),
-            settings: Arc::new(spec.all_settings()),
-            sampler: http::client(Duration::from_secs(1), &description)
-                .map_err(|error| unusable(format!("{error:#}")))?,
+            settings: Arc::new(settings),
             description: Arc::new(description),
             program,
             version,
             progress,
             invariants,
+            direct_client,
         })
     }
 
     fn names<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
         Names { topology, node, spec: &self.spec, member: None }
-    }
-
-    /// Sends a probe or an administrative request to a node, bypassing the proxies. The error
-    /// quotes an unexpected answer.
-    async fn ask(
-        &self,
-        request: &Request,
-        topology: &Topology,
-        node: NodeId,
-        member: Option<NodeId>,
-        limit: Duration,
-    ) -> Result<Response, RequestError> {
-        self.ask_about(None, request, topology, node, member, limit).await
-    }
-
-    /// Like [`ask`](Target::ask), with a value for `{key}`.
-    pub(super) async fn ask_about(
-        &self,
-        key: Option<&Key>,
-        request: &Request,
-        topology: &Topology,
-        node: NodeId,
-        member: Option<NodeId>,
-        limit: Duration,
-    ) -> Result<Response, RequestError> {
-        use RequestError::{Permanent, Transient};
-        if let Some(remote) = topology.remote.as_ref().filter(|_| request.needs_host()) {
-            let (request, key) = (request.clone(), key.map(|key| key.as_str().to_string()));
-            let (status, text) = remote.ask(Question { node, request, member, key, limit }).await?;
-            return Ok(Response::new(status, text));
-        }
-        let names = Names { topology, node, spec: &self.spec, member };
-        let endpoints = &topology.nodes[&node];
-        if let Some(text) = &request.log {
-            let is_logged = endpoints.logged(&names.text(text)).then(Response::default);
-            return is_logged.ok_or_else(|| Transient(format!("{text:?} is not in its log")));
-        }
-        let (answer, success) = if let Some(command) = &request.command {
-            let commands =
-                topology.commands.as_ref().ok_or(Permanent("no command can be run".into()))?;
-            let command = key.map_or(command.clone(), |key| command.replace("{key}", key.as_str()));
-            let words = names.words(&command).map_err(Permanent)?;
-            program_of(&words[0]).map_err(|missing| Permanent(secret::masked(&missing.message)))?;
-            let ended = commands.run(&words, limit).await;
-            let (status, text) = ended.map_err(|error| Transient(format!("{error:#}")))?;
-            (Response::new(status, text), 0..1)
-        } else if let Some(operation) = &request.driver {
-            let driver =
-                topology.driver.as_ref().ok_or(Permanent("the target has no `driver`".into()))?;
-            let values = |name: &str| names.value(name).map(Json::String);
-            let mut parameters =
-                template::json(request.body.as_ref().unwrap_or(&json!({})), &values);
-            if let (Some(key), Some(named)) = (key, parameters.as_object_mut()) {
-                named.insert("key".to_string(), json!(key));
-            }
-            (driver.query(endpoints.client, operation, parameters, limit).await?, 200..300)
-        } else if request.line().is_none() {
-            let connected = tokio::net::TcpStream::connect(endpoints.client);
-            let connected = tokio::time::timeout(limit, connected).await;
-            let is_open = match connected {
-                // A proxy may listen at this address. It closes the connection if the node is down.
-                Ok(Ok(stream)) => {
-                    match tokio::time::timeout(PROXY_CLOSE_DELAY, stream.peek(&mut [0])).await {
-                        Ok(heard) => heard.is_ok_and(|bytes| bytes > 0),
-                        Err(_) => true,
-                    }
-                }
-                _ => false,
-            };
-            let closed = || Transient(format!("nothing listens at {}", endpoints.client));
-            return is_open.then(Response::default).ok_or_else(closed);
-        } else {
-            let base = self.description.base(endpoints.client);
-            let values = |name: &str| match name {
-                "key" => key.map(|key| key.as_str().into()),
-                "timeout-ms" => Some(Json::from(limit.as_millis().max(1) as u64)),
-                name => names.value(name).map(Json::String),
-            };
-            let headers = &self.description.client.headers;
-            let built = request.build(&self.sampler, (&base, headers), &values, limit);
-            let answer = exchange::send(built.expect("the request has a method")).await;
-            let silent = |_| Transient(format!("no answer within {} ms", limit.as_millis()));
-            (answer.map_err(silent)?, 200..300)
-        };
-        let is_success = request.ok.0.contains_key("status") || success.contains(&answer.status);
-        if is_success && request.ok.holds(&answer) {
-            return Ok(answer);
-        }
-        let (status, text) = (answer.status, answer.excerpt());
-        Err(match (&request.command, status) {
-            (None, _) => Transient(format!("status {status}: {text}")),
-            // The shell's exit codes for a command that it cannot execute or find.
-            (Some(_), 126 | 127) => Permanent(format!("exit code {status}: {text}")),
-            (Some(_), _) if text.is_empty() => {
-                Transient(format!("exit code {status} and no output"))
-            }
-            (Some(_), _) => Transient(format!("exit code {status}: {text}")),
-        })
     }
 
     /// Returns the name used in suites and reports.
@@ -242,7 +105,7 @@ impl Target {
     }
 
     fn kind(&self, node: NodeId) -> Option<&NodeKind> {
-        self.kinds().find_map(|(member, kind)| (member == node).then_some(kind))
+        self.kinds().find(|(member, _)| *member == node).map(|(_, kind)| kind)
     }
 
     /// Returns the initial members to which clients send operations. There is at least one.
@@ -257,15 +120,15 @@ impl Target {
     }
 
     /// Returns a node's `ready` request, or else its `status`.
-    fn ready_request(&self, node: NodeId) -> Option<&Request> {
+    pub(super) fn ready_request(&self, node: NodeId) -> Option<&Request> {
         let own = self.kind(node).and_then(|kind| kind.ready.as_ref().or(kind.status.as_ref()));
         own.or(self.description.status.ready.as_ref()).or(self.description.status.request.as_ref())
     }
 
     /// Returns a node's `status` request. That of the description is meant for nodes with data.
-    fn status_request(&self, node: NodeId) -> Option<&Request> {
-        let common = self.description.status.request.as_ref().filter(|_| self.holds_data(node));
-        self.kind(node).and_then(|kind| kind.status.as_ref()).or(common)
+    pub(super) fn status_request(&self, node: NodeId) -> Option<&Request> {
+        let own = self.kind(node).and_then(|kind| kind.status.as_ref());
+        if self.holds_data(node) { own.or(self.description.status.request.as_ref()) } else { own }
     }
 
     /// Returns the number of nodes that can join later. They are numbered after the initial members.
@@ -327,22 +190,32 @@ impl Target {
         topology: &Topology,
         is_first_start: bool,
     ) -> anyhow::Result<Vec<String>> {
-        let Launch { run, first, spare, services, sidecars, .. } = &self.description.launch;
         let names = self.names(topology, topology.owner(node));
-        let more = first.as_ref().filter(|_| node == NodeId(1) && is_first_start);
-        let line = match topology.sidecars.get(&node) {
-            Some(Sidecar { name, of: None }) => Some(&services[name].run),
-            Some(Sidecar { name, .. }) => Some(&sidecars[name]),
-            None if node.0 > self.spec.nodes || topology.has_rejoined(node) => spare.as_ref(),
-            None => self.kind(node).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
-        };
         let mut words = Vec::new();
-        for line in [line, more].into_iter().flatten() {
+        if let Some(line) = self.command_template(node, topology) {
             words.extend(names.words(line).map_err(anyhow::Error::msg)?);
         }
+        if is_first_start
+            && node == NodeId(1)
+            && let Some(arguments) = &self.description.launch.first
+        {
+            words.extend(names.words(arguments).map_err(anyhow::Error::msg)?);
+        }
+
         let program = words.first_mut().context("there is no command that starts a node")?;
         *program = program_of(program)?.display().to_string();
         Ok(words)
+    }
+
+    /// Returns the unexpanded command line of a service, a sidecar, a spare or an initial member.
+    fn command_template(&self, process: NodeId, topology: &Topology) -> Option<&String> {
+        let Launch { run, spare, services, sidecars, .. } = &self.description.launch;
+        match topology.sidecars.get(&process) {
+            Some(Sidecar { name, of: None }) => Some(&services[name].run),
+            Some(Sidecar { name, .. }) => Some(&sidecars[name]),
+            None if process.0 > self.spec.nodes || topology.has_rejoined(process) => spare.as_ref(),
+            None => self.kind(process).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
+        }
     }
 
     /// Returns the environment variables of a node, sidecar or service.
@@ -375,19 +248,24 @@ impl Target {
         topology: &Topology,
     ) -> anyhow::Result<BTreeMap<String, String>> {
         let names = self.names(topology, node);
+        let Launch { files, vars, .. } = &self.description.launch;
+
+        // Any string of the description may pass a file to a shell, which makes that file a script.
         let mut callers = Vec::new();
         keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
-        let file = |(name, text): (&String, &String)| {
+
+        let mut expanded = BTreeMap::new();
+        for (name, text) in files {
             let is_script = shell::is_script_file(name, text, callers.iter().map(String::as_str));
-            let text =
+            let contents =
                 names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
-            Ok((name.clone(), text))
-        };
-        let Launch { files, vars, .. } = &self.description.launch;
-        let vars = (!vars.is_empty()).then(|| {
-            Ok((VARS_FILE.to_string(), names.assignments(vars).map_err(anyhow::Error::msg)?))
-        });
-        files.iter().map(file).chain(vars).collect()
+            expanded.insert(name.clone(), contents);
+        }
+        if !vars.is_empty() {
+            let assignments = names.assignments(vars).map_err(anyhow::Error::msg)?;
+            expanded.insert(VARS_FILE.to_string(), assignments);
+        }
+        Ok(expanded)
     }
 
     /// Returns the arguments that enable the store's own disk fault layer, which is controlled through
@@ -416,170 +294,13 @@ impl Target {
             },
             None => self.ready_request(node),
         };
+
         let request = request.cloned().unwrap_or_default();
         let answer = self.ask(&request, topology, node, None, limit).await;
         answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
     }
 
-    /// Reads the status of a node, bypassing the proxies; `None` if it does not answer within `limit`.
-    pub async fn status(
-        &self,
-        topology: &Topology,
-        node: NodeId,
-        limit: Duration,
-    ) -> Option<NodeStatus> {
-        let description = &*self.description;
-        let request = self.status_request(node).or(self.ready_request(node));
-        let request = request.cloned().unwrap_or_default();
-
-        let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
-        if !self.holds_data(node) {
-            return Some(NodeStatus { replicas: Vec::new() });
-        }
-        if let Some(id) =
-            description.status.id.as_ref().map(|at| answer.find(at)).filter(|id| !id.is_null())
-        {
-            topology.learn(template::plain(&id), node);
-        }
-        let items = self.replicas_in(&answer);
-        let replicas = items.iter().filter_map(|item| self.replica(item, topology, node));
-        Some(NodeStatus { replicas: replicas.collect() })
-    }
-
-    /// Asks a node for its status, and returns the error if that fails.
-    pub async fn status_error(&self, topology: &Topology, node: NodeId) -> Option<String> {
-        let request = self.status_request(node).or(self.ready_request(node))?;
-        let limit = self.description.timeouts().status;
-        self.ask(request, topology, node, None, limit).await.err().map(String::from)
-    }
-
-    /// Returns the part of a status for each replica.
-    fn replicas_in(&self, status: &Response) -> Vec<Response> {
-        let Some(at) = &self.description.status.replicas else { return vec![status.clone()] };
-        let item = |json| Response { json, ..Response::default() };
-        match status.find(at) {
-            Json::Array(items) => items.into_iter().map(item).collect(),
-            _ => Vec::new(),
-        }
-    }
-
-    /// Parses the status of one replica; `None` if the store is sharded and it names no group.
-    fn replica(&self, answer: &Response, topology: &Topology, node: NodeId) -> Option<Replica> {
-        let description = &*self.description;
-        let part = |at: &Option<String>| at.as_ref().map(|at| answer.find(at));
-        let group = match part(&description.status.group) {
-            Some(name) => group_named(&name)?,
-            None => GroupId::DEFAULT,
-        };
-        let last_leader = format!("{LAST_LEADER}{}", group.suffix());
-        let number = |at: &Option<String>| {
-            let value = template::plain(&part(at)?);
-            value.parse::<u64>().ok()
-        };
-        let named =
-            part(&description.status.leader).map(|name| topology.node_of(&template::plain(&name)));
-        let role = match (part(&description.status.role), named) {
-            (Some(role), _) => role::of(&template::plain(&role), &description.status.leader_roles),
-            (None, Some(leader)) if leader == Some(node) => Role::Leader,
-            (None, Some(_)) => Role::Follower,
-            (None, None) => Role::Up,
-        };
-        if role == Role::Leader {
-            topology.learn(last_leader.clone(), node);
-        }
-        let decimal = |at: &Option<String>| {
-            let value = template::plain(&part(at)?).parse::<f64>().ok();
-            value.filter(|value| *value >= 0.0)
-        };
-        let position = match (number(&description.status.applied), decimal(&description.status.lag))
-        {
-            // In some stores only the leader reports a commit index. Applied entries are committed.
-            (Some(applied), _) if description.status.committed.is_some() => Position::Log {
-                applied,
-                committed: number(&description.status.committed).unwrap_or(applied),
-            },
-            (_, Some(lag)) => Position::Lag(lag.ceil() as u64),
-            _ if description.status.lag.is_some() && role == Role::Leader => Position::Lag(0),
-            _ => Position::Unknown,
-        };
-        Some(Replica {
-            group,
-            role,
-            epoch: number(&description.status.epoch),
-            // If nodes report only their role, assume that they follow the last known leader.
-            leader: match named {
-                // A leader need not name itself.
-                Some(leader) => leader.or((role == Role::Leader).then_some(node)),
-                None => topology.node_of(&last_leader).filter(|_| role != Role::Up),
-            },
-            position,
-            committed: number(&description.status.committed),
-            reported_delay: decimal(&description.status.seconds_behind)
-                .map(|seconds| Micros((seconds * 1e6) as u64)),
-        })
-    }
-
-    /// Asks a node which group owns a key, bypassing the proxies. The error quotes its answer.
-    pub async fn owner(
-        &self,
-        topology: &Topology,
-        node: NodeId,
-        key: &Key,
-        limit: Duration,
-    ) -> Result<GroupId, String> {
-        let request = self.description.status.owner.as_ref().ok_or("the target has no `owner`")?;
-        let key = &self.key_prefix(topology).map_or_else(|| key.clone(), |prefix| prefix.add(key));
-        let answer = self.ask_about(Some(key), request, topology, node, None, limit).await?;
-        let at = request.group.as_deref().unwrap_or("/group");
-        let nothing = || format!("`group: {at}` finds nothing in the answer {}", answer.excerpt());
-        group_named(&answer.find(at)).ok_or_else(nothing)
-    }
-
-    /// Reports a status pointer that matches nothing at any node. After a start timeout (`is_late`),
-    /// falls back to quoting the last status.
-    pub async fn diagnose_status(
-        &self,
-        topology: &Topology,
-        is_late: bool,
-        limit: Duration,
-    ) -> Option<String> {
-        let Status { leader, role, epoch, applied, committed, lag, .. } = &self.description.status;
-        let (mut answers, mut refused) = (Vec::new(), None);
-        for node in NodeId::first(self.spec.nodes).filter(|node| self.holds_data(*node)) {
-            match self.ask(self.status_request(node)?, topology, node, None, limit).await {
-                Ok(answer) => answers.push(answer),
-                Err(why) => refused = Some(format!("`status` of {node}: {}", String::from(why))),
-            }
-        }
-        let Some(last) = answers.last() else { return refused };
-        let items: Vec<Response> = answers.iter().flat_map(|all| self.replicas_in(all)).collect();
-        if let (Some(at), []) = (&self.description.status.replicas, &items[..]) {
-            return Some(format!(
-                "`replicas: {at}` finds no replica in the status {}",
-                last.excerpt()
-            ));
-        }
-        let keys = [
-            ("group", &self.description.status.group),
-            ("leader", leader),
-            ("role", role),
-            ("epoch", epoch),
-            ("applied", applied),
-            ("committed", committed),
-            ("lag", lag),
-        ];
-        let nowhere = keys.into_iter().find_map(|(key, at)| {
-            let at = at.as_ref()?;
-            // With `role`, only followers need to name the leader.
-            let may_lack = key == "leader" && role.is_some() && self.nodes() == 1;
-            let is_nowhere = !may_lack && items.iter().all(|item| item.find(at).is_null());
-            let what = || format!("`{key}: {at}` finds nothing in the status {}", last.excerpt());
-            is_nowhere.then(what)
-        });
-        nowhere.or(is_late.then(|| format!("the last status was {}", last.excerpt())))
-    }
-
-    /// Asks a node to become the leader, bypassing the proxies. The error quotes its answer.
+    /// Asks a node directly to become the leader. The error quotes its answer.
     pub async fn promote(
         &self,
         topology: &Topology,
@@ -591,7 +312,7 @@ impl Target {
         self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
     }
 
-    /// Asks the node `via` to change the membership, bypassing the proxies. The error quotes its answer.
+    /// Asks the node `via` directly to change the membership. The error quotes its answer.
     pub async fn change_members(
         &self,
         topology: &Topology,
@@ -599,18 +320,20 @@ impl Target {
         change: MemberChange,
         limit: Duration,
     ) -> Result<(), String> {
-        let Some(request) = change.request(&self.description).1 else {
+        let (_, request) = change.request(&self.description);
+        let Some(request) = request else {
             return match change {
                 // The store promotes its learners by itself.
                 MemberChange::Promote(_) => Ok(()),
                 _ => Err("the target cannot change its members".to_string()),
             };
         };
+
         let answer = self.ask(request, topology, via, Some(change.member()), limit).await;
         answer.map(drop).map_err(String::from)
     }
 
-    /// Asks a node for the members of the cluster, bypassing the proxies. The error quotes its answer.
+    /// Asks a node directly for the members of the cluster. The error quotes its answer.
     pub async fn members(
         &self,
         topology: &Topology,
@@ -669,9 +392,10 @@ impl Target {
     pub fn key_prefix(&self, topology: &Topology) -> Option<KeyPrefix> {
         let is_wanted =
             self.description.client.key_prefix.unwrap_or(!self.description.has_own_processes());
-        is_wanted.then(|| KeyPrefix::of(&topology.token))
+        is_wanted.then(|| KeyPrefix::for_cluster(&topology.token))
     }
 
+    /// Like [`Target::client`], but the client sends keys without a prefix.
     fn plain_client(
         &self,
         topology: &Arc<Topology>,
@@ -680,22 +404,11 @@ impl Target {
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = topology.driver.clone() {
-            let nodes = self
-                .description
-                .client
-                .redirect
-                .as_ref()
-                .map(|_| DriverNode::table(topology, routes));
-            return Box::new(DriverClient {
-                driver,
-                address,
-                nodes,
-                limit,
-                last: None,
-                by: None,
-                seen: 0,
-            });
+            let redirect = self.description.client.redirect.as_ref();
+            let nodes = redirect.map(|_| DriverNode::table(topology, routes));
+            return Box::new(DriverClient::new(driver, address, nodes, limit));
         }
+
         Box::new(HttpClient {
             description: self.description.clone(),
             topology: topology.clone(),
@@ -713,9 +426,54 @@ impl Target {
     }
 }
 
-/// Returns the group that a string or a number names; `None` for `null` and the empty string.
-fn group_named(name: &Json) -> Option<GroupId> {
-    Some(GroupId::named(&template::plain(name))).filter(|group| !group.is_default())
+/// Returns the error for a description that cannot be used.
+fn unusable(message: String) -> Diagnostic {
+    let help = "see the keys of a target description in docs/targets.md";
+    Diagnostic::new(secret::masked(&message), help)
+}
+
+/// Replaces the help of an error by the description's `install`, if it has one.
+fn with_install_help(error: Diagnostic, description: &Description) -> Diagnostic {
+    let Diagnostic { message, help } = error;
+    Diagnostic { message, help: description.general.install.clone().unwrap_or(help) }
+}
+
+/// Checks that the programs of all nodes and of the driver exist, and returns that of the first node.
+fn find_programs(spec: &TargetSpec, description: &Description) -> Result<PathBuf, Diagnostic> {
+    let find = |line: &str| -> Result<PathBuf, Diagnostic> {
+        let words = expand_early(line, spec).map_err(unusable)?;
+        program_of(&words[0]).map_err(|error| with_install_help(error, description))
+    };
+
+    let mut programs = Vec::new();
+    for line in description.node_commands() {
+        programs.push(find(line)?);
+    }
+    if let Some(line) = &description.client.driver {
+        find(line)?;
+    }
+
+    // An external cluster has no program.
+    Ok(programs.into_iter().next().unwrap_or_default())
+}
+
+/// Runs `version` and returns the version number; it is empty if there is no such command.
+fn read_version(spec: &TargetSpec, description: &Description) -> Result<String, Diagnostic> {
+    let Some(line) = &description.general.version else { return Ok(String::new()) };
+    let printed = run_early(line, spec, description)
+        .map_err(|why| with_install_help(unusable(why), description))?;
+    Ok(version_in(&printed))
+}
+
+/// Runs `check` and returns its output; it is empty if there is no such command.
+fn run_check(spec: &TargetSpec, description: &Description) -> Result<Response, Diagnostic> {
+    let Some(line) = &description.general.check else { return Ok(Response::default()) };
+    match run_early(line, spec, description) {
+        Ok(printed) => Ok(Response::new(0, printed)),
+        Err(why) => {
+            Err(unusable(format!("the target `{}` refuses these settings: {why}", spec.kind)))
+        }
+    }
 }
 
 /// Extracts the version number from the output of the `version` command.
@@ -730,32 +488,42 @@ fn version_in(text: &str) -> String {
 /// environment, the check is left until the target is opened.
 pub(crate) fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
-    let Some(check) = description.general.check.as_ref().filter(|_| is_known) else {
-        return Ok(());
-    };
-    run_early(check, spec, description).map(drop)
+    match &description.general.check {
+        Some(line) if is_known => run_early(line, spec, description).map(drop),
+        _ => Ok(()),
+    }
 }
 
 /// Runs `version` or `check`, before any node exists, and returns its output. Here `{folder}` is a
 /// temporary directory with those `files` that have no placeholders.
 fn run_early(line: &str, spec: &TargetSpec, description: &Description) -> Result<String, String> {
-    let write_files = || -> std::io::Result<_> {
-        let private = std::fs::Permissions::from_mode(0o700);
-        let directory = tempfile::Builder::new().permissions(private).tempdir()?;
-        let opened = Dir::trusted(directory.path())?;
-        for (name, text) in &description.launch.files {
-            if template::names(text).is_empty() {
-                opened.write(name, template::text(text, &|_| None).as_bytes())?;
-            }
+    if !template::names(line).contains(&"folder") {
+        return output(&expand_early(line, spec)?);
+    }
+
+    let directory = write_constant_files(description)
+        .map_err(|error| format!("cannot write temporary files: {error}"))?;
+    let line = line.replace("{folder}", &template::of_path(directory.path()));
+    output(&expand_early(&line, spec)?)
+}
+
+/// Expands a command line before any node exists, when only settings have values.
+fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, String> {
+    let topology = Topology::default();
+    let names = Names { topology: &topology, node: NodeId(1), spec, member: None };
+    names.words(line)
+}
+
+/// Creates a private temporary directory with those `files` that have no placeholders.
+fn write_constant_files(description: &Description) -> io::Result<TempDir> {
+    let private = std::fs::Permissions::from_mode(0o700);
+    let directory = tempfile::Builder::new().permissions(private).tempdir()?;
+
+    let opened = Dir::trusted(directory.path())?;
+    for (name, text) in &description.launch.files {
+        if template::names(text).is_empty() {
+            opened.write(name, template::text(text, &|_| None).as_bytes())?;
         }
-        Ok(directory)
-    };
-    let directory = template::names(line).contains(&"folder").then(write_files).transpose();
-    let directory = directory.map_err(|error| format!("cannot write temporary files: {error}"))?;
-    let line = match &directory {
-        Some(directory) => line.replace("{folder}", &template::of_path(directory.path())),
-        None => line.to_string(),
-    };
-    let names = Names { topology: &Topology::default(), node: NodeId(1), spec, member: None };
-    output(&names.words(&line)?)
+    }
+    Ok(directory)
 }

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 
@@ -17,7 +18,7 @@ use super::{Launcher, RemoteNodes};
 /// The addresses and the directory of one process.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Endpoints {
-    /// Its real listen address for clients. Probes use it, to bypass the proxies.
+    /// Its real listen address for clients. Probes connect to it directly.
     pub client: SocketAddr,
     /// Its real listen address for peers.
     pub peer: SocketAddr,
@@ -56,14 +57,13 @@ pub const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 impl Endpoints {
     /// Creates endpoints with these listen addresses, and no proxies or directory.
     pub fn at(client: SocketAddr, peer: SocketAddr) -> Endpoints {
-        let (dial, folder) = (BTreeMap::new(), PathBuf::new());
         Endpoints {
             client,
             peer,
-            dial,
+            dial: BTreeMap::new(),
             advertised: None,
             ports: BTreeMap::new(),
-            folder,
+            folder: PathBuf::new(),
             logged_before: Default::default(),
         }
     }
@@ -83,15 +83,21 @@ impl Endpoints {
 
     /// Returns whether the process has logged `text` since its last start.
     pub(super) fn logged(&self, text: &str) -> bool {
-        LOGS.iter().zip(&self.logged_before).any(|(log, before)| {
-            let mut bytes = Vec::new();
-            let read = std::fs::File::open(self.folder.join(log)).and_then(|mut file| {
-                file.seek(SeekFrom::Start(before.load(Ordering::Relaxed)))?;
-                file.read_to_end(&mut bytes)
-            });
-            read.is_ok() && String::from_utf8_lossy(&bytes).contains(text)
+        LOGS.iter().zip(self.log_offsets()).any(|(log, offset)| {
+            let new_part = read_from(&self.folder.join(log), offset);
+            new_part.is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text))
         })
     }
+}
+
+/// Reads a file from an offset to its end.
+fn read_from(path: &Path, offset: u64) -> io::Result<Vec<u8>> {
+    let mut file = std::fs::File::open(path)?;
+    file.seek(SeekFrom::Start(offset))?;
+
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// The addresses and the identity of a running cluster, and its command launcher and driver.
@@ -156,12 +162,12 @@ impl Topology {
         self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
     }
 
-    /// Returns the node that a sidecar belongs to. Any other process is its own owner.
+    /// Returns the node that a sidecar belongs to. For any other process, returns that process.
     pub fn owner(&self, process: NodeId) -> NodeId {
         self.sidecars.get(&process).and_then(|sidecar| sidecar.of).unwrap_or(process)
     }
 
-    /// Returns the addresses at which a process listens, each with the process's owner.
+    /// Returns the addresses at which a process listens, each with the node that it belongs to.
     pub(crate) fn ports_of(&self, process: NodeId) -> Vec<(NodeId, SocketAddr)> {
         let Endpoints { client, peer, ports, .. } = &self.nodes[&process];
         let all = [*client, *peer].into_iter().chain(ports.values().map(|port| port.listen));
@@ -172,46 +178,51 @@ impl Topology {
     pub(super) fn sidecar(&self, name: &str, node: NodeId) -> Option<NodeId> {
         let matches =
             |sidecar: &Sidecar| sidecar.name == name && sidecar.of.is_none_or(|of| of == node);
-        self.sidecars.iter().find_map(|(id, sidecar)| matches(sidecar).then_some(*id))
+        self.sidecars.iter().find(|(_, sidecar)| matches(sidecar)).map(|(id, _)| *id)
     }
 
     /// Returns whether a node is in [`Topology::rejoined`].
     pub(crate) fn has_rejoined(&self, node: NodeId) -> bool {
-        self.rejoined.lock().expect("no holder of this lock panics").contains(&node)
+        self.rejoined.lock().contains(&node)
     }
 
     /// Records another name of a node.
     pub(crate) fn learn(&self, name: String, node: NodeId) {
-        self.learned.lock().expect("no holder of this lock panics").insert(name, node);
+        self.learned.lock().insert(name, node);
     }
 
     /// Finds the node that a store refers to by name, number, address or learned name.
     pub(super) fn node_of(&self, text: &str) -> Option<NodeId> {
-        if let Some(node) = self.learned.lock().expect("no holder of this lock panics").get(text) {
+        if let Some(node) = self.learned.lock().get(text) {
             return Some(*node);
         }
-        let number = text.parse().ok().map(NodeId);
-        if let Some(node) =
-            text.parse().ok().or(number).filter(|node| self.nodes.contains_key(node))
+
+        let by_name: Option<NodeId> = text.parse().ok();
+        let by_number = text.parse().ok().map(NodeId);
+        if let Some(node) = by_name.or(by_number)
+            && self.nodes.contains_key(&node)
         {
             return Some(node);
         }
-        let is_named = |address: &SocketAddr| {
-            let rest = text.split_once(&address.to_string()).map(|(_, rest)| rest);
-            rest.is_some_and(|rest| !rest.starts_with(|next: char| next.is_ascii_digit()))
-        };
-        self.nodes.iter().find_map(|(node, at)| {
-            let own = [Some(at.client), Some(at.peer), at.advertised];
-            let dialled = self.nodes.values().filter_map(|other| other.dial.get(node).copied());
-            let named = at.ports.values().flat_map(|port| {
-                [port.listen, port.advertised].into_iter().chain(port.dialled_by.values().copied())
-            });
-            own.into_iter()
-                .flatten()
-                .chain(dialled)
-                .chain(named)
-                .any(|address| is_named(&address))
-                .then_some(*node)
-        })
+
+        let mut nodes = self.nodes.keys().copied();
+        nodes.find(|node| self.addresses_of(*node).any(|address| contains_address(text, address)))
     }
+
+    /// Returns every address that leads to a node: those at which it listens, and all its proxies.
+    fn addresses_of(&self, node: NodeId) -> impl Iterator<Item = SocketAddr> {
+        let Endpoints { client, peer, advertised, ports, .. } = &self.nodes[&node];
+        let own = [*client, *peer].into_iter().chain(*advertised);
+        let dialled = self.nodes.values().filter_map(move |other| other.dial.get(&node).copied());
+        let of_ports = ports.values().flat_map(|port| {
+            [port.listen, port.advertised].into_iter().chain(port.dialled_by.values().copied())
+        });
+        own.chain(dialled).chain(of_ports)
+    }
+}
+
+/// Returns whether a text, such as a URL, has an address. Port 700 does not match in `:7001`.
+fn contains_address(text: &str, address: SocketAddr) -> bool {
+    let rest = text.split_once(&address.to_string()).map(|(_, rest)| rest);
+    rest.is_some_and(|rest| !rest.starts_with(|next: char| next.is_ascii_digit()))
 }

@@ -37,29 +37,16 @@ const WRONG_KEY: [(&str, &str, &str); 2] = [
 /// Improves the advice on an error in a suite.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
     let key = failure.key();
-    let lookup = |table: &[(&str, &'static str)], key: &str| {
-        table.iter().find(|(known, _)| *known == key).map(|(_, help)| help.to_string())
-    };
     let help = match (failure.kind, &failure.path[..]) {
         (ErrorKind::UnknownKey(word, known) | ErrorKind::UnknownVariant(word, known), _) => {
             unknown(failure, word, known, advice)
         }
-        (ErrorKind::MissingKey(missing), _) => lookup(&MISSING, missing).or_else(|| {
-            fault_at(failure.path)
-                .map(|kind| format!("`splitbrain explain {kind}` shows an example"))
-        }),
-        (ErrorKind::SecondKey(key), _) => {
-            is_fault(key).then(|| format!("write `- {key}` for another fault"))
+        (ErrorKind::MissingKey(missing), _) => missing_key(failure, missing),
+        (ErrorKind::SecondKey(second), _) => {
+            is_fault(second).then(|| format!("write `- {second}` for another fault"))
         }
         // Workloads have defaults for everything, so the value of `expect` or `stop` is missing.
-        (ErrorKind::MissingValue(name), _) => {
-            advice.problem.message = format!("`{name}` needs an anomaly");
-            advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
-            Some(format!(
-                "say which one must be found; `splitbrain list anomalies` prints all. A run that \
-                 must pass needs no `{key}`"
-            ))
-        }
+        (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
         (ErrorKind::WrongType(_), [.., Step::Index(_)]) if key == "faults" => {
@@ -74,7 +61,33 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         }
         (ErrorKind::Invalid(_), _) => None,
     };
-    help.into_iter().for_each(|help| advice.help(help));
+
+    if let Some(help) = help {
+        advice.help(help);
+    }
+}
+
+fn lookup(table: &[(&str, &str)], key: &str) -> Option<String> {
+    table.iter().find(|(known, _)| *known == key).map(|(_, help)| help.to_string())
+}
+
+/// Returns help for a key that is missing.
+fn missing_key(failure: &Failure<'_>, missing: &str) -> Option<String> {
+    if let Some(help) = lookup(&MISSING, missing) {
+        return Some(help);
+    }
+    let kind = fault_at(failure.path)?;
+    Some(format!("`splitbrain explain {kind}` shows an example"))
+}
+
+/// Rewords the error that the value `name` of `key` names no anomaly, and returns help for it.
+fn missing_anomaly(key: &str, name: &str, advice: &mut Advice) -> String {
+    advice.problem.message = format!("`{name}` needs an anomaly");
+    advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
+    format!(
+        "say which one must be found; `splitbrain list anomalies` prints all. A run that \
+         must pass needs no `{key}`"
+    )
 }
 
 fn is_fault(name: &str) -> bool {
@@ -89,27 +102,35 @@ fn fault_at(path: &Path) -> Option<&str> {
     })
 }
 
+/// Returns help for a value that should be a map: the parameters of a fault, a workload or a target.
 fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
-    let (key, keys) = (failure.key(), failure.schema.at(failure.path).keys());
+    let key = failure.key();
     let parent = failure.path.keys().rev().nth(1).unwrap_or_default();
+
+    let keys = failure.schema.at(failure.path).keys();
     let victims = ["node", "isolate"].into_iter().find(|victims| keys.contains(victims));
-    let is_of_target = |key: &str| key == "target" || key == "control";
-    match (victims, failure.node().text()) {
-        (Some(victims), _) if parent == "faults" => {
-            advice.problem.label("expected a map with the parameters of the fault");
-            Some(format!("write for example `{key}: {{ {victims}: leader, at: 2s, for: 1s }}`"))
-        }
-        (_, Some(value))
-            if is_of_target(parent) && failure.schema.at(failure.path).is_unknown() =>
-        {
-            advice.problem.label("expected settings such as `{ nodes: 3 }`");
-            Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"))
-        }
-        _ if failure.path.keys().any(is_of_target) => None,
-        _ => ["workload", "faults"]
-            .contains(&parent)
-            .then(|| format!("`splitbrain explain {key}` shows its keys")),
+    if parent == "faults"
+        && let Some(victims) = victims
+    {
+        advice.problem.label("expected a map with the parameters of the fault");
+        return Some(format!(
+            "write for example `{key}: {{ {victims}: leader, at: 2s, for: 1s }}`"
+        ));
     }
+
+    let is_of_target = |key: &str| key == "target" || key == "control";
+    if let Some(value) = failure.node().text()
+        && is_of_target(parent)
+        && failure.schema.at(failure.path).is_unknown()
+    {
+        advice.problem.label("expected settings such as `{ nodes: 3 }`");
+        return Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"));
+    }
+
+    if failure.path.keys().any(is_of_target) || !["workload", "faults"].contains(&parent) {
+        return None;
+    }
+    Some(format!("`splitbrain explain {key}` shows its keys"))
 }
 
 /// Returns help for an unknown key or name, unless the general advice is better.
@@ -132,15 +153,23 @@ fn unknown(
         }
         _ => {}
     }
+
     // At the top of a suite, a key that is valid elsewhere is more likely misplaced than misspelled.
     if advice.repair.is_some() {
-        return proper_place(failure, word).filter(|_| failure.path.len() == 1);
+        let is_at_top = failure.path.len() == 1;
+        return if is_at_top { proper_place(failure, word) } else { None };
     }
+
     let instead =
         WRONG_KEY.iter().find(|(right, wrong, _)| *wrong == word && known.contains(right));
-    instead.map(|(.., help)| help.to_string()).or_else(|| proper_place(failure, word)).or_else(
-        || fault_at(failure.path).map(|kind| format!("`splitbrain explain {kind}` shows its keys")),
-    )
+    if let Some((.., help)) = instead {
+        return Some(help.to_string());
+    }
+    if let Some(help) = proper_place(failure, word) {
+        return Some(help);
+    }
+    let kind = fault_at(failure.path)?;
+    Some(format!("`splitbrain explain {kind}` shows its keys"))
 }
 
 /// Returns help that says where a misplaced key belongs.
@@ -148,8 +177,8 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     let has_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
     let run = Path::of(&["runs"]).index(0);
     let fault = run.key("faults").index(0);
-    let workload = failure.path.get(..2).and_then(|run| failure.root.follow(run).get("workload"));
-    let workload = workload.and_then(|workload| workload.text()).unwrap_or_default();
+
+    let workload = workload_at(failure).unwrap_or_default();
     let own_workload =
         format!("to the workload, as in `workload: {{ {workload}: {{ {key}: ... }} }}`");
     let places = [
@@ -165,7 +194,17 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     if let Some((_, place)) = places.iter().find(|(path, _)| has_key(path)) {
         return Some(format!("`{key}` belongs {place}"));
     }
-    let owner = KINDS.iter().map(|kind| kind.name).find(|kind| has_key(&fault.key(kind)));
-    let owner = owner.filter(|_| fault_at(failure.path).is_none())?;
-    Some(format!("`{key}` is a key of the fault `{owner}`: `{owner}: {{ {key}: ... }}`"))
+
+    // Inside one fault, the keys of other faults are no help.
+    if fault_at(failure.path).is_some() {
+        return None;
+    }
+    let kind = KINDS.iter().map(|kind| kind.name).find(|kind| has_key(&fault.key(kind)))?;
+    Some(format!("`{key}` is a key of the fault `{kind}`: `{kind}: {{ {key}: ... }}`"))
+}
+
+/// Returns the workload of the run that has the error, if it is written as a plain name.
+fn workload_at<'a>(failure: &Failure<'a>) -> Option<&'a str> {
+    let run = failure.root.follow(failure.path.get(..2)?);
+    run.get("workload")?.text()
 }

@@ -38,6 +38,14 @@ impl Prediction {
         });
         predictions.collect()
     }
+
+    /// Returns `target` with only those settings of the safe target that differ from the run's own.
+    fn protect(&self, target: &TargetSpec, kinds: &KnownTargets) -> TargetSpec {
+        let weak = self.own.all_settings();
+        let mut set = self.safe.all_settings();
+        set.retain(|name, value| weak.get(name) != Some(value));
+        TargetSpec { nodes: 0, set, ..TargetSpec::of_kind("") }.over(target, kinds)
+    }
 }
 
 /// The predictions of a suite, by the name that each run has under `--set`.
@@ -49,44 +57,55 @@ impl Alternatives {
     /// which to try them: first the user's settings with only the protection added, then all settings
     /// of the suite.
     pub fn of(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
-        // `--repeat` has added a number to the name.
-        let numbered = || self.0.get(run.name.rsplit_once('-')?.0);
-        let predictions = self.0.get(&run.name).or_else(numbered).map_or(&[][..], Vec::as_slice);
-        let protected = predictions.iter().map(|Prediction { own, safe }| {
-            let (weak, mut set) = (own.all_settings(), safe.all_settings());
-            set.retain(|name, value| weak.get(name) != Some(value));
-            TargetSpec { nodes: 0, set, ..TargetSpec::of_kind("") }.over(&run.target, kinds)
-        });
+        let predictions = self.predictions_for(&run.name);
+        let protected = predictions.iter().map(|prediction| prediction.protect(&run.target, kinds));
         let whole = predictions
             .iter()
             .map(|prediction| TargetSpec { nodes: run.target.nodes, ..prediction.safe.clone() });
-        let settings = |target: &TargetSpec| {
-            let mut settings = target.all_settings();
-            settings.retain(|_, value| !value.is_empty());
-            settings
-        };
-        let (mut tried, mut runs) = (vec![settings(&run.target)], Vec::new());
+
+        let mut tried = vec![nonempty_settings(&run.target)];
+        let mut runs = Vec::new();
         for target in protected.chain(whole) {
-            let other = PlannedRun {
-                target,
-                gates: Gates::default(),
-                liveness: None,
-                require: Vec::new(),
-                known: Vec::new(),
-                stop: Stop::AtEnd,
-                ..run.clone()
-            };
+            let settings = nonempty_settings(&target);
+            let other = with_target(run, target);
             // The protection may contradict another setting of the user.
-            if !tried.contains(&settings(&other.target))
-                && validate(&other.to_suite(&other.name), kinds).is_empty()
+            if tried.contains(&settings)
+                || !validate(&other.to_suite(&other.name), kinds).is_empty()
             {
-                tried.push(settings(&other.target));
-                let name = format!("{}-alternative-{}", run.name, runs.len() + 1);
-                let purpose = Purpose::Control { of: run.name.clone() };
-                runs.push(PlannedRun { name, purpose, ..other });
+                continue;
             }
+
+            tried.push(settings);
+            let name = format!("{}-alternative-{}", run.name, runs.len() + 1);
+            let purpose = Purpose::Control { of: run.name.clone() };
+            runs.push(PlannedRun { name, purpose, ..other });
         }
         runs.truncate(TRIES_MAX);
         runs
+    }
+
+    fn predictions_for(&self, run: &str) -> &[Prediction] {
+        // `--repeat` has added a number to the name.
+        let numbered = || self.0.get(run.rsplit_once('-')?.0);
+        self.0.get(run).or_else(numbered).map_or(&[][..], Vec::as_slice)
+    }
+}
+
+fn nonempty_settings(target: &TargetSpec) -> BTreeMap<String, String> {
+    let mut settings = target.all_settings();
+    settings.retain(|_, value| !value.is_empty());
+    settings
+}
+
+/// Returns `run` on another target, where it goes to its end without gates, requirements or known bugs.
+fn with_target(run: &PlannedRun, target: TargetSpec) -> PlannedRun {
+    PlannedRun {
+        target,
+        gates: Gates::default(),
+        liveness: None,
+        require: Vec::new(),
+        known: Vec::new(),
+        stop: Stop::AtEnd,
+        ..run.clone()
     }
 }

@@ -64,13 +64,15 @@ fn select<'l>(
         return Ok(loads.iter().filter(is_possible).collect());
     }
 
-    let named = |name: &String| {
-        loads.iter().find(|load| load.name == *name).ok_or_else(|| {
+    let mut selected = Vec::new();
+    for name in &configuration.loads {
+        let Some(load) = loads.iter().find(|load| load.name == *name) else {
             let names: Vec<&str> = loads.iter().map(|load| load.name.as_str()).collect();
-            format!("expected one of the loads {}, got `{name}`", names.join(", "))
-        })
-    };
-    configuration.loads.iter().map(named).collect()
+            return Err(format!("expected one of the loads {}, got `{name}`", names.join(", ")));
+        };
+        selected.push(load);
+    }
+    Ok(selected)
 }
 
 #[cfg(test)]

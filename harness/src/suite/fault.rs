@@ -117,6 +117,7 @@ impl JsonSchema for FaultSpec {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let schedule = Schedule::json_schema(generator).to_value();
+
         let mut faults = Map::new();
         for kind in KINDS {
             let mut schema = (kind.schema)(generator).to_value();
@@ -126,6 +127,7 @@ impl JsonSchema for FaultSpec {
             schema["description"] = json!(kind.summary);
             faults.insert(kind.name.to_string(), schema);
         }
+
         json_schema!({
             "type": "object",
             "properties": faults,

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use splitbrain_reports::record::{Bound, Comparison, Gate, Metric};
 use splitbrain_workloads::history::Micros;
 
@@ -37,52 +37,66 @@ pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, String> {
     let example = metric.example();
     let expected =
         |what: &str| format!("`{text}` is not a valid rule for {metric}, expected {what}");
-    let (comparison, bound) = Comparison::SIGNS
+
+    let Some((comparison, bound)) = split_comparison(text) else {
+        return Err(expected(&format!("a comparison, such as `{example}`")));
+    };
+    if !bounds_worse_side(comparison, metric) {
+        let what = if metric.greater_is_better() {
+            format!("a minimum, such as `{example}`: more is better")
+        } else {
+            format!("a maximum, such as `{example}`: less is better")
+        };
+        return Err(expected(&what));
+    }
+
+    let bound =
+        parse_bound(metric, bound).map_err(|why| expected(why.trim_start_matches("expected ")))?;
+    Ok(Gate { metric, comparison, bound })
+}
+
+/// Returns the comparison with which a rule begins, and the text after it.
+fn split_comparison(rule: &str) -> Option<(Comparison, &str)> {
+    Comparison::SIGNS
         .iter()
-        .find_map(|(sign, comparison)| Some((*comparison, text.trim().strip_prefix(sign)?.trim())))
-        .ok_or_else(|| expected(&format!("a comparison, such as `{example}`")))?;
-    let fits = match comparison {
+        .find_map(|(sign, comparison)| Some((*comparison, rule.trim().strip_prefix(sign)?.trim())))
+}
+
+/// Returns whether a comparison rules out the bad values of a metric. Only counts can be required exactly.
+fn bounds_worse_side(comparison: Comparison, metric: Metric) -> bool {
+    match comparison {
         Comparison::AtMost | Comparison::Below => !metric.greater_is_better(),
         Comparison::AtLeast | Comparison::Above => metric.greater_is_better(),
         Comparison::Equal => {
             matches!(metric, Metric::LostWrites | Metric::DiscardedWrites | Metric::LeaderChanges)
         }
-    };
-    if !fits {
-        return Err(expected(&match metric.greater_is_better() {
-            true => format!("a minimum, such as `{example}`: more is better"),
-            false => format!("a maximum, such as `{example}`: less is better"),
-        }));
     }
-    let bound = match metric {
+}
+
+/// Parses a bound in the unit of its metric. The error says what was expected.
+fn parse_bound(metric: Metric, text: &str) -> Result<Bound, String> {
+    let share = |text: &str| text.parse::<Percent>().map(|share| share.hundredths());
+
+    match metric {
         Metric::Recovery
         | Metric::Unavailability
         | Metric::P50
         | Metric::P99
         | Metric::RecoveryPoint
         | Metric::Convergence
-        | Metric::Lag => bound.parse().map(|time| Bound::Time(micros(time))),
-        Metric::Availability => {
-            bound.parse().map(|share: Percent| Bound::Share(share.hundredths()))
-        }
-        Metric::DiscardedWrites if bound.ends_with('%') => {
-            bound.parse().map(|share: Percent| Bound::Share(share.hundredths()))
-        }
+        | Metric::Lag => Ok(Bound::Time(micros(text.parse()?))),
+        Metric::Availability => share(text).map(Bound::Share),
+        Metric::DiscardedWrites if text.ends_with('%') => share(text).map(Bound::Share),
         Metric::LostWrites | Metric::DiscardedWrites | Metric::LeaderChanges => {
-            bound.parse().map(Bound::Count).map_err(|_| format!("a whole number, got `{bound}`"))
+            text.parse().map(Bound::Count).map_err(|_| format!("a whole number, got `{text}`"))
         }
-        Metric::Restored => match bound.split_once(" within ") {
-            None => Err("a share and a time, such as `80% within 10s`".to_string()),
-            Some((share, within)) => share.trim().parse().and_then(|share: Percent| {
-                within
-                    .trim()
-                    .parse()
-                    .map(|within| Bound::Within(share.hundredths(), micros(within)))
-            }),
-        },
-    };
-    let bound = bound.map_err(|why| expected(why.trim_start_matches("expected ")))?;
-    Ok(Gate { metric, comparison, bound })
+        Metric::Restored => {
+            let Some((percent, time)) = text.split_once(" within ") else {
+                return Err("a share and a time, such as `80% within 10s`".to_string());
+            };
+            Ok(Bound::Within(share(percent.trim())?, micros(time.trim().parse()?)))
+        }
+    }
 }
 
 /// Formats a rule so that [`parse_rule`] accepts it.
@@ -127,6 +141,7 @@ impl<'de> Visitor<'de> for GatesVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Gates, A::Error> {
         static NAMES: LazyLock<[&str; Metric::ALL.len()]> =
             LazyLock::new(|| Metric::ALL.map(Metric::name));
+
         let mut gates = BTreeMap::new();
         while let Some(name) = map.next_key::<String>()? {
             let metric = name.parse().map_err(|_| A::Error::unknown_variant(&name, &*NAMES))?;
@@ -143,13 +158,14 @@ impl JsonSchema for Gates {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let gate = |metric: Metric| {
-            let (meaning, example) = (metric.meaning(), metric.example());
-            let rule =
-                json!({ "pattern": "^ *[<>=]", "description": meaning, "examples": [example] });
-            (metric.name(), rule)
-        };
-        let gates = Json::from_iter(Metric::ALL.map(gate));
+        let mut gates = json!({});
+        for metric in Metric::ALL {
+            gates[metric.name()] = json!({
+                "pattern": "^ *[<>=]",
+                "description": metric.meaning(),
+                "examples": [metric.example()],
+            });
+        }
         json_schema!({ "type": "object", "properties": gates, "additionalProperties": false })
     }
 }

@@ -32,6 +32,7 @@ impl PlannedRun {
         if let Some(host) = self.hosts.iter().find(|host| !seen.insert(*host)) {
             return Some(format!("{host} is listed twice; a host can have several nodes anyway"));
         }
+
         if description.node_commands().next().is_none() {
             return Some("the target has no `run`, so splitbrain does not start its nodes".into());
         }
@@ -40,37 +41,52 @@ impl PlannedRun {
                 "{subject} needs the packet switch, which works only on one machine"
             ));
         }
+        if let Some(why) = self.unsupported_placeholder(description) {
+            return Some(why.to_string());
+        }
+
+        let (name, _) = self
+            .checks
+            .iter()
+            .find(|(_, check)| reads_node_files(&check.0.command, description))?;
+        Some(format!("the check {name} reads the files of nodes, but it runs on this machine"))
+    }
+
+    /// Returns why a placeholder in the description, a setting or the command of a fault has no value on a host.
+    fn unsupported_placeholder(&self, description: &Description) -> Option<&'static str> {
         let commands = self.faults.iter().flat_map(|planned| planned.fault.needs().commands);
         let mut texts: Vec<String> = commands.map(|(_, line)| line).collect();
         texts.extend(self.target.all_settings().into_values());
-        let promotes =
-            self.faults.iter().any(|planned| planned.fault.needs().has(Feature::Promote));
-        let mut description = description.clone();
-        if !promotes {
-            description.admin.promote = None;
+
+        // `promote` counts only in a run that uses it.
+        let mut used = description.clone();
+        if !self.faults.iter().any(|planned| planned.fault.needs().has(Feature::Promote)) {
+            used.admin.promote = None;
         }
+
         let mentions = |is_wanted: &dyn Fn(&str) -> bool| {
             let mut names = texts.iter().flat_map(|text| template::names(text));
-            description.mentions(is_wanted) || names.any(is_wanted)
+            used.mentions(is_wanted) || names.any(is_wanted)
         };
         if mentions(&|name| name.starts_with(template::ENVIRONMENT)) {
-            return Some("it uses `{env.NAME}`, and the environment is not passed on".into());
+            return Some("it uses `{env.NAME}`, and the environment is not passed on");
         }
-        let is_path_of_another_node = |name: &str| {
-            name.rsplit_once('.').is_some_and(|(whose, last)| {
-                PATHS.contains(&last) && !description.launch.sidecars.contains_key(whose)
-            })
-        };
-        if mentions(&is_path_of_another_node) {
-            return Some("it uses the directory of another node, as in `{n1.folder}`".into());
+        if mentions(&|name| is_path_of_another_node(name, description)) {
+            return Some("it uses the directory of another node, as in `{n1.folder}`");
         }
-        let reads_files = |command: &str| {
-            let is_path = |name: &&str| PATHS.contains(name) || is_path_of_another_node(name);
-            command.contains("/nodes") || template::names(command).iter().any(is_path)
-        };
-        let (name, _) = self.checks.iter().find(|(_, check)| reads_files(&check.0.command))?;
-        Some(format!("the check {name} reads the files of nodes, but it runs on this machine"))
+        None
     }
+}
+
+/// Returns whether a placeholder is like `n1.folder`. The paths of a node's own sidecars do not count.
+fn is_path_of_another_node(name: &str, description: &Description) -> bool {
+    let Some((whose, last)) = name.rsplit_once('.') else { return false };
+    PATHS.contains(&last) && !description.launch.sidecars.contains_key(whose)
+}
+
+fn reads_node_files(command: &str, description: &Description) -> bool {
+    let is_path = |name: &&str| PATHS.contains(name) || is_path_of_another_node(name, description);
+    command.contains("/nodes") || template::names(command).iter().any(is_path)
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ use crate::config::{Document, DocumentError, Either, Format, Node, Path, Step, i
 use crate::store::KnownTargets;
 use crate::store::description::Description;
 use crate::store::loading::like;
-use crate::store::loading::spec::TargetSpec;
+use crate::store::loading::spec::{DEFAULT_NODES, TargetSpec};
 use crate::testbed::ssh::HostName;
 use checks::Checks;
 use fault::FaultSpec;
@@ -222,15 +222,12 @@ impl Run {
     /// Returns the level that the target promises in this run, with its conflict rule.
     pub fn level(&self, suite: &Suite) -> Option<Level> {
         let level = self.consistency.or(suite.consistency)?;
+
         // A rule in the run's level, as in `eventual=siblings`, takes precedence over the suite's.
-        let inherited =
-            suite.conflicts.filter(|_| !self.consistency.is_some_and(|own| own.names_conflicts()));
-        Some(
-            self.conflicts
-                .or(inherited)
-                .and_then(|rule| level.with_conflicts(rule))
-                .unwrap_or(level),
-        )
+        let has_own_rule = self.consistency.is_some_and(|own| own.names_conflicts());
+        let inherited = if has_own_rule { None } else { suite.conflicts };
+        let rule = self.conflicts.or(inherited);
+        Some(rule.and_then(|rule| level.with_conflicts(rule)).unwrap_or(level))
     }
 
     /// Returns the load of this run, with the defaults of the suite filled in.
@@ -247,27 +244,34 @@ impl Run {
 
     /// Returns the run with its workloads as they run on `target`, one of the `kinds`.
     fn adapted_to(&self, target: &TargetSpec, kinds: &KnownTargets) -> Run {
-        let alters_keys = self.possible_faults().any(|fault| fault.fault.needs().alters_keys);
-        let adapt = |workload: WorkloadSpec, target: &TargetSpec| {
-            let Some(kind) = target.kind_in(kinds) else { return workload };
-            let description = kind.with(&target.with_defaults(kinds).all_settings());
-            let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
-            // A list returns only values, so it would not show that one has moved to another key.
-            if alters_keys {
-                capabilities.retain(|capability| *capability != Capability::AtomicList);
-            }
-            workload.adapted(&capabilities)
-        };
-        // A canary and its control have the same workload.
-        let adapted = |workload: &WorkloadSpec| {
-            std::iter::once(target).chain(&self.control).fold(workload.clone(), adapt)
-        };
+        let mut run = self.clone();
 
-        Run {
-            workload: adapted(&self.workload),
-            alongside: self.alongside.iter().map(adapted).collect(),
-            ..self.clone()
+        // A canary and its control have the same workload.
+        for target in std::iter::once(target).chain(&self.control) {
+            let Some(capabilities) = self.usable_capabilities(target, kinds) else { continue };
+            run.workload = run.workload.adapted(&capabilities);
+            for workload in &mut run.alongside {
+                *workload = workload.adapted(&capabilities);
+            }
         }
+        run
+    }
+
+    /// Returns the capabilities of `target` that the workloads of this run may use; `None` for an unknown target.
+    fn usable_capabilities(
+        &self,
+        target: &TargetSpec,
+        kinds: &KnownTargets,
+    ) -> Option<Vec<Capability>> {
+        let kind = target.kind_in(kinds)?;
+        let description = kind.with(&target.with_defaults(kinds).all_settings());
+        let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
+
+        // A list returns only values, so it would not show that one has moved to another key.
+        if self.possible_faults().any(|spec| spec.fault.needs().alters_keys) {
+            capabilities.retain(|capability| *capability != Capability::AtomicList);
+        }
+        Some(capabilities)
     }
 
     /// Returns whether the run has neither faults nor a mix.
@@ -297,20 +301,32 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
     let mut document = Document::parse(file, text)?;
     let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
     let mut suite = document.read::<Suite>(&format);
+
     if let Some(suite) = &mut suite {
         let written = suite.target.clone();
         match complete_targets(suite, &document, kinds) {
+            Ok(()) => report_problems(&mut document, suite, written.as_ref(), kinds),
             Err(error) if !document.has_problems() => return Err(error),
             Err(_) => {}
-            Ok(()) => {
-                let mut problems = validate::validate(suite, kinds);
-                problems.extend(validate::unused::of_declared(written.as_ref(), suite));
-                problems.retain(|problem| is_certain(&document.root, &problem.path));
-                problems.into_iter().for_each(|problem| document.report(problem));
-            }
         }
     }
     document.finish(suite)
+}
+
+/// Validates a suite, and adds the problems to its document. `written` is its target before `like` was resolved.
+fn report_problems(
+    document: &mut Document,
+    suite: &Suite,
+    written: Option<&TargetSpec>,
+    kinds: &KnownTargets,
+) {
+    let mut problems = validate::validate(suite, kinds);
+    problems.extend(validate::unused::of_declared(written, suite));
+    problems.retain(|problem| is_certain(&document.root, &problem.path));
+
+    for problem in problems {
+        document.report(problem);
+    }
 }
 
 /// Returns whether a validation problem at `path` is independent of the invalid values that the
@@ -321,12 +337,14 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
 fn is_certain(suite: &Node, path: &[Step]) -> bool {
     let is_whole = |node: &Node, key: &str| node.get(key).is_none_or(|child| !child.is_partial);
     let [_, Step::Index(_), rest @ ..] = path else { return !suite.follow(path).is_partial };
+
     let run = suite.follow(&path[..2]);
     let subject = match rest {
         [Step::Key(faults), Step::Index(_), ..] if faults == "faults" => suite.follow(&path[..4]),
         [Step::Key(_), ..] if is_whole(run, "faults") => suite.follow(&path[..3]),
         _ => run,
     };
+
     let affects_nothing = |key: &String| ["clients", "rate", "seed"].contains(&key.as_str());
     suite.removed_keys.iter().chain(&run.removed_keys).all(affects_nothing)
         && is_whole(suite, "target")
@@ -341,34 +359,13 @@ fn complete_targets(
     document: &Document,
     kinds: &KnownTargets,
 ) -> Result<(), DocumentError> {
-    let file = std::path::Path::new(&document.file);
-    let complete = |target: &mut Option<TargetSpec>, at: Path| -> Result<(), DocumentError> {
-        let Some(spec) = target else { return Ok(()) };
-        let whole = match &spec.own {
-            Some(own) => {
-                let written = like::Source { document, at, own };
-                Some(written.whole(kinds, &[])?)
-            }
-            None => like::in_file(&file.with_file_name(&spec.kind), kinds, &[])?,
-        };
-        if spec.nodes == 0 && !spec.kind.is_empty() {
-            spec.nodes = whole
-                .as_ref()
-                .or_else(|| spec.kind_in(kinds))
-                .and_then(Description::size)
-                .unwrap_or(crate::store::loading::spec::DEFAULT_NODES);
-        }
-        if let Some(whole) = whole {
-            *spec = spec.clone().with_description(whole, kinds);
-        } else if let Some(kind) = kinds.get(&spec.kind) {
-            spec.sort_settings(kind);
-        }
-        Ok(())
-    };
-    complete(&mut suite.target, Path::of(&["target"]))?;
+    complete_target(&mut suite.target, Path::of(&["target"]), document, kinds)?;
+
     for (index, run) in suite.runs.iter_mut().enumerate() {
-        complete(&mut run.target, Path::of(&["runs"]).index(index).key("target"))?;
-        complete(&mut run.control, Path::of(&["runs"]).index(index).key("control"))?;
+        let path = Path::of(&["runs"]).index(index);
+        complete_target(&mut run.target, path.key("target"), document, kinds)?;
+        complete_target(&mut run.control, path.key("control"), document, kinds)?;
+
         let over = |target: TargetSpec, base: Option<&TargetSpec>| match base {
             Some(base) => target.over(base, kinds),
             None => target,
@@ -376,6 +373,36 @@ fn complete_targets(
         run.target = run.target.take().map(|target| over(target, suite.target.as_ref()));
         let base = run.target.as_ref().or(suite.target.as_ref());
         run.control = run.control.take().map(|control| over(control, base));
+    }
+    Ok(())
+}
+
+/// Resolves the description of the target at the path `at`, and gives it a size if it has none.
+fn complete_target(
+    target: &mut Option<TargetSpec>,
+    at: Path,
+    document: &Document,
+    kinds: &KnownTargets,
+) -> Result<(), DocumentError> {
+    let Some(spec) = target else { return Ok(()) };
+
+    let whole = match &spec.own {
+        Some(own) => Some(like::Source { document, at, own }.whole(kinds, &[])?),
+        None => {
+            let file = std::path::Path::new(&document.file).with_file_name(&spec.kind);
+            like::in_file(&file, kinds, &[])?
+        }
+    };
+
+    if spec.nodes == 0 && !spec.kind.is_empty() {
+        let description = whole.as_ref().or_else(|| spec.kind_in(kinds));
+        spec.nodes = description.and_then(Description::size).unwrap_or(DEFAULT_NODES);
+    }
+
+    if let Some(whole) = whole {
+        *spec = spec.clone().with_description(whole, kinds);
+    } else if let Some(kind) = kinds.get(&spec.kind) {
+        spec.sort_settings(kind);
     }
     Ok(())
 }

@@ -17,8 +17,8 @@ use splitbrain_reports::record::{DistanceRecord, Link, Party, RegionsRecord};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use crate::config::Problem;
 use crate::config::units::Time;
+use crate::config::{Path, Problem, Problems};
 use crate::faults::BytesPerSecond;
 use crate::testbed::clock::micros;
 use crate::testbed::network::LinkProfile;
@@ -46,8 +46,13 @@ pub struct Regions {
 impl Regions {
     /// Returns each unordered pair of regions once.
     fn pairs(&self) -> Vec<(&String, &String)> {
-        let later = |one| self.nodes.keys().filter(move |other| one < *other);
-        self.nodes.keys().flat_map(|one| later(one).map(move |other| (one, other))).collect()
+        let mut pairs = Vec::new();
+        for (index, first) in self.nodes.keys().enumerate() {
+            for second in self.nodes.keys().skip(index + 1) {
+                pairs.push((first, second));
+            }
+        }
+        pairs
     }
 
     /// Returns the round-trip time of each pair of regions.
@@ -66,10 +71,10 @@ impl Regions {
                 bytes_per_second: bandwidth.map(BytesPerSecond::get),
                 ..LinkProfile::default()
             };
-            let there = self.links(pair.0, pair.1);
-            distances.extend(
-                there.iter().flat_map(|link| [(*link, profile), (link.reverse(), profile)]),
-            );
+            for link in self.links(pair.0, pair.1) {
+                distances.push((link, profile));
+                distances.push((link.reverse(), profile));
+            }
         }
         distances
     }
@@ -77,107 +82,138 @@ impl Regions {
     /// Returns the planned round trips together with the measured ones. `delay` gives the measured
     /// one-way delay of a set of links.
     pub fn record(&self, delay: &dyn Fn(&[Link]) -> Option<Micros>) -> RegionsRecord {
-        let distance = |((one, other), asked): ((&String, &String), Time)| DistanceRecord {
-            between: (one.clone(), other.clone()),
-            planned: micros(asked.duration()),
-            measured: delay(&self.links(one, other))
-                .zip(delay(&self.links(other, one)))
-                .map(|(out, back)| Micros(out.0 + back.0)),
-        };
-        RegionsRecord {
-            nodes: self.nodes.clone(),
-            distances: self.round_trips().into_iter().map(distance).collect(),
-            clients: self.clients.clone(),
+        let mut distances = Vec::new();
+        for ((first, second), planned) in self.round_trips() {
+            let out = delay(&self.links(first, second));
+            let back = delay(&self.links(second, first));
+            distances.push(DistanceRecord {
+                between: (first.clone(), second.clone()),
+                planned: micros(planned.duration()),
+                measured: out.zip(back).map(|(out, back)| Micros(out.0 + back.0)),
+            });
         }
+        RegionsRecord { nodes: self.nodes.clone(), distances, clients: self.clients.clone() }
     }
 
     /// Returns the links from one region to another.
     pub fn links(&self, from: &str, to: &str) -> Vec<Link> {
-        let (from, to) = (self.parties(from), self.parties(to));
-        from.iter().flat_map(|from| to.iter().map(|to| Link { from: *from, to: *to })).collect()
+        let receivers = self.parties(to);
+        let mut links = Vec::new();
+        for from in self.parties(from) {
+            links.extend(receivers.iter().map(|&to| Link { from, to }));
+        }
+        links
     }
 
     fn parties(&self, region: &str) -> Vec<Party> {
-        let nodes = self.nodes.get(region).into_iter().flatten().map(|node| Party::Node(*node));
-        let has_clients = self.clients.as_deref() == Some(region);
-        nodes.chain(has_clients.then_some(Party::Clients)).collect()
+        let nodes = self.nodes.get(region).into_iter().flatten();
+        let mut parties: Vec<Party> = nodes.map(|node| Party::Node(*node)).collect();
+        if self.clients.as_deref() == Some(region) {
+            parties.push(Party::Clients);
+        }
+        parties
     }
 
     /// Validates the regions for a cluster of `nodes` nodes. Spares and services, numbered up to
     /// `last`, may have a region but need none.
     pub fn problems(&self, nodes: u16, last: u16) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        let mut add = |key, message: String, help: &str| {
-            problems.extend(Problem::found(&[(true, &[key], &message, help)]));
-        };
-        if self.nodes.len() < 2 {
-            let help = "name two regions or more, such as `{ eu: [n1, n2], us: [n3] }`";
-            add("nodes", "there is only one region, so nothing is far away".to_string(), help);
+        let mut problems = Problems::default();
+        self.check_nodes(&mut problems, nodes, last);
+        self.check_distances(&mut problems);
+
+        if let Some(region) = &self.clients
+            && !self.nodes.contains_key(region)
+        {
+            problems
+                .add(Path::root().key("clients"), format!("there is no region `{region}`"))
+                .help("name one of `nodes`, or remove it: then each client is where its node is");
         }
+        problems.0
+    }
+
+    /// Checks that there are several regions, and that each node is in one of them.
+    fn check_nodes(&self, problems: &mut Problems, nodes: u16, last: u16) {
+        let path = Path::root().key("nodes");
+        if self.nodes.len() < 2 {
+            problems
+                .add(path.clone(), "there is only one region, so nothing is far away")
+                .help("name two regions or more, such as `{ eu: [n1, n2], us: [n3] }`");
+        }
+
         let named: Vec<NodeId> = self.nodes.values().flatten().copied().collect();
         for node in NodeId::first(nodes.max(last)) {
-            let times = named.iter().filter(|other| **other == node).count();
-            if times > 1 || times == 0 && node.0 <= nodes {
-                let message = match times {
-                    0 => format!("`{node}` is in no region"),
-                    _ => format!("`{node}` is in several regions"),
-                };
-                add("nodes", message, "name every node once");
-            }
+            let message = match named.iter().filter(|other| **other == node).count() {
+                0 if node.0 <= nodes => format!("`{node}` is in no region"),
+                0 | 1 => continue,
+                _ => format!("`{node}` is in several regions"),
+            };
+            problems.add(path.clone(), message).help("name every node once");
         }
+
         if let Some(node) = named.iter().find(|node| node.0 > last) {
-            let help = format!("the cluster has `n1` to `n{last}`");
-            add("nodes", format!("the cluster has no node `{node}`"), &help);
+            problems
+                .add(path, format!("the cluster has no node `{node}`"))
+                .help(format!("the cluster has `n1` to `n{last}`"));
         }
-        for (one, other) in self.pairs() {
-            if between(&self.round_trip, (one, other)).is_none() {
-                let help = format!("add for example `{one}-{other}: 80ms`");
-                let message = format!("the round trip between `{one}` and `{other}` is missing");
-                add("round-trip", message, &help);
+    }
+
+    /// Checks that each pair of regions has a valid round trip, and that each key names such a pair.
+    fn check_distances(&self, problems: &mut Problems) {
+        let path = Path::root().key("round-trip");
+        let pairs = self.pairs();
+        for &(first, second) in &pairs {
+            if between(&self.round_trip, (first, second)).is_none() {
+                let message = format!("the round trip between `{first}` and `{second}` is missing");
+                problems
+                    .add(path.clone(), message)
+                    .help(format!("add for example `{first}-{second}: 80ms`"));
             }
         }
-        let keys = self.round_trip.keys().map(|key| ("round-trip", key));
-        for (map, key) in keys.chain(self.bandwidth.keys().map(|key| ("bandwidth", key))) {
-            let names = |(one, other): &(&String, &String)| is_pair(key, one, other);
-            if !self.pairs().iter().any(names) {
-                let help = "write two regions with a hyphen between them, such as `eu-us`";
-                add(map, format!("`{key}` does not name two regions"), help);
+
+        let round_trips = self.round_trip.keys().map(|key| ("round-trip", key));
+        let bandwidths = self.bandwidth.keys().map(|key| ("bandwidth", key));
+        for (map, key) in round_trips.chain(bandwidths) {
+            if !pairs.iter().any(|(first, second)| is_pair(key, first, second)) {
+                problems
+                    .add(Path::root().key(map), format!("`{key}` does not name two regions"))
+                    .help("write two regions with a hyphen between them, such as `eu-us`");
             }
         }
+
         for (pair, time) in &self.round_trip {
             if time.is_zero() || *time > ROUND_TRIP_MAX {
-                let message = format!("a round trip `{pair}` of {time} is out of range");
-                add("round-trip", message, &format!("write 1ms to {ROUND_TRIP_MAX}"));
+                problems
+                    .add(path.clone(), format!("a round trip `{pair}` of {time} is out of range"))
+                    .help(format!("write 1ms to {ROUND_TRIP_MAX}"));
             }
         }
-        if let Some(region) = self.clients.as_ref().filter(|name| !self.nodes.contains_key(*name)) {
-            let help = "name one of `nodes`, or remove it: then each client is where its node is";
-            add("clients", format!("there is no region `{region}`"), help);
-        }
-        problems
     }
 }
 
 impl fmt::Display for Regions {
     /// Formats the regions as "eu n1+n2, us n3; eu-us 80ms".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names =
-            |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join("+");
-        let nodes = self.nodes.iter().map(|(region, nodes)| format!("{region} {}", names(nodes)));
-        let distances = self.round_trips().into_iter();
-        let distances = distances.map(|((one, other), time)| format!("{one}-{other} {time}"));
-        let (nodes, distances): (Vec<_>, Vec<_>) = (nodes.collect(), distances.collect());
-        write!(f, "{}; {}", nodes.join(", "), distances.join(", "))
+        let mut regions = Vec::new();
+        for (region, nodes) in &self.nodes {
+            let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+            regions.push(format!("{region} {}", names.join("+")));
+        }
+
+        let mut distances = Vec::new();
+        for ((first, second), time) in self.round_trips() {
+            distances.push(format!("{first}-{second} {time}"));
+        }
+        write!(f, "{}; {}", regions.join(", "), distances.join(", "))
     }
 }
 
-fn is_pair(key: &str, one: &str, other: &str) -> bool {
-    key == format!("{one}-{other}") || key == format!("{other}-{one}")
+fn is_pair(key: &str, first: &str, second: &str) -> bool {
+    key == format!("{first}-{second}") || key == format!("{second}-{first}")
 }
 
 /// Looks up a pair of regions in either order.
-fn between<'m, T>(map: &'m BTreeMap<String, T>, (one, other): (&String, &String)) -> Option<&'m T> {
-    map.iter().find(|(key, _)| is_pair(key, one, other)).map(|(_, value)| value)
+fn between<'m, T>(map: &'m BTreeMap<String, T>, pair: (&String, &String)) -> Option<&'m T> {
+    map.iter().find(|(key, _)| is_pair(key, pair.0, pair.1)).map(|(_, value)| value)
 }
 
 #[cfg(test)]

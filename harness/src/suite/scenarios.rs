@@ -37,12 +37,12 @@ fn read(file: &str, text: &str, kinds: &KnownTargets) -> Suite {
 }
 
 /// `--set` renames and merges runs, so they are compared by what happens in them.
-fn is_same(one: &Run, other: &Run) -> bool {
-    one.workload == other.workload
-        && one.faults == other.faults
-        && one.mix == other.mix
-        && one.backup == other.backup
-        && one.consistency == other.consistency
+fn is_same(first: &Run, second: &Run) -> bool {
+    first.workload == second.workload
+        && first.faults == second.faults
+        && first.mix == second.mix
+        && first.backup == second.backup
+        && first.consistency == second.consistency
 }
 
 /// Returns what a canary shows, with the setting in which it differs from its control.

@@ -18,12 +18,14 @@ use crate::store::loading::spec::TargetSpec;
 pub fn schema(kinds: &KnownTargets) -> Schema {
     static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::of::<Suite>);
     let mut schema = DERIVED.0.clone();
+
     let named = json!({
         "type": "object",
         "properties": Json::from_iter(kinds.iter().map(|kind| (kind.name(), settings(kind)))),
         "patternProperties": { "[.]yaml$": { "type": ["object", "null"] } },
         "additionalProperties": false,
     });
+
     let forms = schema["definitions"][&*TargetSpec::schema_name()]["anyOf"].as_array_mut();
     forms.expect("a target has several forms").push(named);
     Schema(schema)
@@ -40,6 +42,7 @@ fn settings(kind: &Description) -> Json {
             keys[name]["enum"] = strings.chain(numbers.map(Json::from)).collect();
         }
     }
+
     if let Some(switches) = &kind.general.switches {
         let switch = json!({ "description": "A switch; `splitbrain list switches` explains it." });
         keys["set"] = json!({
@@ -49,6 +52,7 @@ fn settings(kind: &Description) -> Json {
             "additionalProperties": false,
         });
     }
+
     json!({
         "type": ["object", "null"],
         "description": kind.general.about.clone().unwrap_or_else(|| kind.name()),

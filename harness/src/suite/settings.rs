@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::str::FromStr;
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::Expectation;
 
 use super::alternatives::{Alternatives, Prediction};
@@ -66,6 +67,30 @@ pub fn apply(
     if assignments.is_empty() {
         return Ok((suite, Alternatives::default()));
     }
+
+    let change = combine(assignments).map_err(|error| error.to_string())?;
+    if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
+        let message = format!(
+            "--set: the run `{}` names a sidecar or a service by a number that depends on `nodes`",
+            run.name
+        );
+        let help = format!(
+            "write a suite for {} nodes; `splitbrain plan` prints the numbers",
+            change.nodes
+        );
+        return Err(Diagnostic::new(message, help).to_string());
+    }
+
+    let alternatives = make_canaries_ordinary(&mut suite, kinds);
+    let targets = suite.runs.iter_mut().map(|run| &mut run.target).chain([&mut suite.target]);
+    for target in targets.flatten() {
+        *target = change.clone().over(target, kinds);
+    }
+    Ok((suite, alternatives))
+}
+
+/// Returns the assignments as a change of a target. Its `nodes` is 0 if they do not change that.
+fn combine(assignments: &[Assignment]) -> Result<TargetSpec, Diagnostic> {
     let mut change = TargetSpec { nodes: 0, ..TargetSpec::of_kind("") };
     for assignment in assignments {
         let is_new = match assignment {
@@ -75,26 +100,13 @@ pub fn apply(
             }
         };
         if !is_new {
-            let name = assignment.name();
-            return Err(format!(
-                "--set: `{name}` is given twice\n  = help: give it once; put a value of several words \
-                 in quotes"
+            return Err(Diagnostic::new(
+                format!("--set: `{}` is given twice", assignment.name()),
+                "give it once; put a value of several words in quotes",
             ));
         }
     }
-    if let Some(run) = suite.runs.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
-        return Err(format!(
-            "--set: the run `{}` names a sidecar or a service by a number that depends on `nodes`\n  \
-             = help: write a suite for {} nodes; `splitbrain plan` prints the numbers",
-            run.name, change.nodes
-        ));
-    }
-    let alternatives = make_canaries_ordinary(&mut suite, kinds);
-    let targets = suite.runs.iter_mut().map(|run| &mut run.target).chain([&mut suite.target]);
-    for target in targets.flatten() {
-        *target = change.clone().over(target, kinds);
-    }
-    Ok((suite, alternatives))
+    Ok(change)
 }
 
 /// Validates a suite that [`apply`] has changed, as if its file had these settings.
@@ -103,18 +115,21 @@ pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
     let mut errors = BTreeMap::new();
     for Problem { path, message, label, help } in validate(suite, kinds) {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
-        errors.entry(message).or_insert(match path[..] {
-            [_, Step::Index(run), ..] => format!(
-                "--set: in the run `{}`, {what}\n  = help: choose other runs with --only",
-                suite.runs[run].name
+        let error = match path[..] {
+            [_, Step::Index(run), ..] => Diagnostic::new(
+                format!("--set: in the run `{}`, {what}", suite.runs[run].name),
+                "choose other runs with --only",
             ),
-            _ => format!("--set: {what}\n  = help: {}", help.unwrap_or_default()),
-        });
+            _ => Diagnostic::new(format!("--set: {what}"), help.unwrap_or_default()),
+        };
+        errors.entry(message).or_insert(error);
     }
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(errors.into_values().collect::<Vec<_>>().join("\nerror: ")),
+
+    if errors.is_empty() {
+        return Ok(());
     }
+    let texts: Vec<String> = errors.values().map(ToString::to_string).collect();
+    Err(texts.join("\nerror: "))
 }
 
 /// Returns whether a fault of the run names a sidecar or a service, whose number would change with
@@ -128,34 +143,50 @@ fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
 /// Removes from each canary its expectation, its control and the settings that weaken it. Drops a
 /// canary that then equals an earlier run, which inherits its prediction.
 fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
-    let (predictions, mut alternatives) =
-        (Prediction::of_runs(suite, kinds), Alternatives::default());
+    let predictions = Prediction::of_runs(suite, kinds);
     let names: BTreeSet<String> = suite.runs.iter().map(|run| run.name.clone()).collect();
+
+    let mut alternatives = Alternatives::default();
     for (mut run, prediction) in mem::take(&mut suite.runs).into_iter().zip(predictions) {
         if run.expect != Expectation::Pass {
-            (run.expect, run.control) = (Expectation::Pass, None);
-            if let (Some(own), Some(usual)) = (&run.target, &suite.target)
-                && own.kind == usual.kind
+            make_ordinary(&mut run, suite.target.as_ref());
+            if let Some(earlier) = suite.runs.iter().find(|other| differ_only_in_name(other, &run))
             {
-                // The faults of the run may name its nodes, so their number stays.
-                let target = TargetSpec { nodes: own.nodes, ..usual.clone() };
-                run.target = (target != *usual).then_some(target);
-            }
-            let is_equal =
-                |other: &&Run| **other == Run { name: other.name.clone(), ..run.clone() };
-            if let Some(earlier) = suite.runs.iter().find(is_equal) {
                 alternatives.0.entry(earlier.name.clone()).or_default().extend(prediction);
                 continue;
             }
-            let name = run.name.strip_prefix("canary-");
-            if let Some(name) = name.filter(|name| !name.is_empty() && !names.contains(*name)) {
+
+            if let Some(name) = run.name.strip_prefix("canary-")
+                && !name.is_empty()
+                && !names.contains(name)
+            {
                 run.name = name.to_string();
             }
         }
+
         alternatives.0.entry(run.name.clone()).or_default().extend(prediction);
         suite.runs.push(run);
     }
     alternatives
+}
+
+/// Makes a canary expect a pass, with the settings of the suite's `usual` target if that is the same store.
+fn make_ordinary(canary: &mut Run, usual: Option<&TargetSpec>) {
+    canary.expect = Expectation::Pass;
+    canary.control = None;
+
+    if let Some(own) = &canary.target
+        && let Some(usual) = usual
+        && own.kind == usual.kind
+    {
+        // The faults of the run may name its nodes, so their number stays.
+        let target = TargetSpec { nodes: own.nodes, ..usual.clone() };
+        canary.target = if target == *usual { None } else { Some(target) };
+    }
+}
+
+fn differ_only_in_name(first: &Run, second: &Run) -> bool {
+    *first == Run { name: first.name.clone(), ..second.clone() }
 }
 
 #[cfg(test)]

@@ -35,10 +35,7 @@ pub struct StopTrigger {
 impl Stop {
     /// Stops as soon as `kind` is proven, or at the end if only the final reads can prove it.
     pub fn once_proven(kind: AnomalyKind) -> Stop {
-        match is_provable_early(kind) {
-            true => Stop::Proven(kind),
-            false => Stop::AtEnd,
-        }
+        if is_provable_early(kind) { Stop::Proven(kind) } else { Stop::AtEnd }
     }
 
     /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to its end.

@@ -7,8 +7,9 @@
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::measure::starvation::Starvation;
 use splitbrain_reports::record::{Event, EventRecord, json};
@@ -24,10 +25,10 @@ pub type Subscription = mpsc::UnboundedReceiver<EventRecord>;
 /// The event stream of one run.
 pub struct EventLog {
     clock: Clock,
-    state: Mutex<State>,
+    state: Mutex<LogState>,
 }
 
-struct State {
+struct LogState {
     file: WriteBehind,
     records: Vec<EventRecord>,
     subscribers: Vec<mpsc::UnboundedSender<EventRecord>>,
@@ -41,44 +42,48 @@ impl EventLog {
         let mut file = WriteBehind::create(path)?;
         json::write_events_header(&mut file)?;
         let state =
-            State { file, records: Vec::new(), subscribers: Vec::new(), others: Vec::new() };
+            LogState { file, records: Vec::new(), subscribers: Vec::new(), others: Vec::new() };
         Ok(EventLog { clock, state: Mutex::new(state) })
     }
 
     /// Makes [`EventLog::emit`] append to `other` too.
     pub fn copy_to(&self, other: Arc<EventLog>) {
-        self.state().others.push(other);
+        self.state.lock().others.push(other);
     }
 
     /// Returns whether this event has been emitted.
     pub fn contains(&self, event: &Event) -> bool {
-        self.state().records.iter().any(|record| record.event == *event)
+        self.state.lock().records.iter().any(|record| record.event == *event)
     }
 
     /// Returns for how long since `from` the harness or a node wanted a processor and got none.
     pub fn starved_since(&self, from: Micros) -> Micros {
-        Starvation::of(&self.state().records, from).within(Window { from, to: self.now() })
+        Starvation::of(&self.state.lock().records, from).within(Window { from, to: self.now() })
     }
 
     /// Timestamps an event and appends it to the stream, and to those of the further workloads. Waits for
     /// neither the disk nor a subscriber.
     pub fn emit(&self, event: Event) {
-        let mut state = self.state();
-        state.others.iter().for_each(|other| other.emit(event.clone()));
+        let mut state = self.state.lock();
+        for other in &state.others {
+            other.emit(event.clone());
+        }
         self.append(&mut state, event);
     }
 
     /// Appends an event that is only about the workload of this stream.
     pub fn emit_own(&self, event: Event) {
-        self.append(&mut self.state(), event);
+        self.append(&mut self.state.lock(), event);
     }
 
-    fn append(&self, state: &mut State, event: Event) {
+    fn append(&self, state: &mut LogState, event: Event) {
         let record = EventRecord { us: self.clock.now(), event };
+
         // One write per line, so that a killed run tears at most its last line. `flush` reports errors.
         let mut line = Vec::new();
         json::write_event(&record, &mut line).and_then(|()| state.file.write_all(&line)).ok();
         state.file.hurry();
+
         state.subscribers.retain(|subscriber| subscriber.send(record.clone()).is_ok());
         state.records.push(record);
     }
@@ -86,8 +91,10 @@ impl EventLog {
     /// Subscribes to the stream from its first event on.
     pub fn subscribe(&self) -> Subscription {
         let (sender, subscription) = mpsc::unbounded_channel();
-        let mut state = self.state();
-        state.records.iter().for_each(|record| drop(sender.send(record.clone())));
+        let mut state = self.state.lock();
+        for record in &state.records {
+            sender.send(record.clone()).ok();
+        }
         state.subscribers.push(sender);
         subscription
     }
@@ -104,15 +111,11 @@ impl EventLog {
     /// The first error of any write to the file, most likely a full disk.
     pub fn flush(&self) -> io::Result<Vec<EventRecord>> {
         let (mut file, records) = {
-            let state = self.state();
+            let state = self.state.lock();
             (state.file.clone(), state.records.clone())
         };
         file.flush()?;
         Ok(records)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder of this lock panics")
     }
 }
 

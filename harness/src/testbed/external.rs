@@ -59,36 +59,11 @@ impl Host for ExternalHost {
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
-        let description = self.target.description();
-        let is_stopped =
-            |process: Option<ProcessInfo>| process.is_some_and(|process| process.is_stopped);
         match signal {
-            Signal::Kill => {
-                let before = self.main_process(node).await;
-                ensure!(
-                    description.external.process.is_none()
-                        || before == self.main_process(node).await,
-                    "the command `process` printed two different IDs for {node} before the kill"
-                );
-                self.set_undo(node, description.external.start.as_deref()).await?;
-                // A supervisor may replace the process at once.
-                self.operate(node, &description.external.kill, |now| now.is_none() || now != before)
-                    .await
-            }
+            Signal::Kill => self.kill(node).await,
+            Signal::Pause => self.pause(node).await,
+            Signal::Resume => self.resume(node).await,
             Signal::Terminate | Signal::PauseSome(_) => bail!(UNSUPPORTED),
-            Signal::Pause => {
-                self.set_undo(node, description.external.resume.as_deref()).await?;
-                self.operate(node, &description.external.pause, is_stopped).await
-            }
-            Signal::Resume => {
-                let runs = |process: Option<ProcessInfo>| {
-                    process.is_some_and(|process| !process.is_stopped)
-                };
-                self.operate(node, &description.external.resume, runs).await?;
-                let process = self.main_process(node).await;
-                ensure!(!is_stopped(process), "{node} is still stopped after the command `resume`");
-                self.set_undo(node, None).await
-            }
         }
     }
 
@@ -97,19 +72,10 @@ impl Host for ExternalHost {
     }
 
     async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
-        let description = self.target.description();
-        let Some(line) = &description.external.process else {
-            let listener = listening_at(self.topology.nodes[&node].client)?;
-            let name = std::fs::read_to_string(format!("/proc/{}/comm", listener.pid)).ok()?;
-            return listener.info().filter(|_| !FORWARDERS.contains(&name.trim()));
-        };
-        let id = self.output_of(node, line).await.filter(|id| !id.is_empty())?;
-        let is_stopped = match &description.external.paused {
-            Some(line) => self.output_of(node, line).await.is_some(),
-            None => false,
-        };
-        let started = BuildHasherDefault::<DefaultHasher>::new().hash_one(id);
-        Some(ProcessInfo { pid: 0, started, is_stopped, may_write_files: true })
+        match &self.target.description().external.process {
+            Some(line) => self.reported_process(node, line).await,
+            None => self.listening_process(node),
+        }
     }
 
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
@@ -157,6 +123,52 @@ impl Host for ExternalHost {
 }
 
 impl ExternalHost {
+    async fn kill(&self, node: NodeId) -> anyhow::Result<()> {
+        let external = &self.target.description().external;
+        let before = self.main_process(node).await;
+        ensure!(
+            external.process.is_none() || before == self.main_process(node).await,
+            "the command `process` printed two different IDs for {node} before the kill"
+        );
+
+        self.set_undo(node, external.start.as_deref()).await?;
+        // A supervisor may replace the process at once.
+        self.operate(node, &external.kill, |now| now.is_none() || now != before).await
+    }
+
+    async fn pause(&self, node: NodeId) -> anyhow::Result<()> {
+        let external = &self.target.description().external;
+        self.set_undo(node, external.resume.as_deref()).await?;
+        self.operate(node, &external.pause, is_stopped).await
+    }
+
+    async fn resume(&self, node: NodeId) -> anyhow::Result<()> {
+        self.operate(node, &self.target.description().external.resume, is_running).await?;
+
+        let process = self.main_process(node).await;
+        ensure!(!is_stopped(process), "{node} is still stopped after the command `resume`");
+        self.set_undo(node, None).await
+    }
+
+    /// Returns the process that listens at a node's client address, unless it only forwards.
+    fn listening_process(&self, node: NodeId) -> Option<ProcessInfo> {
+        let listener = listening_at(self.topology.nodes[&node].client)?;
+        let name = std::fs::read_to_string(format!("/proc/{}/comm", listener.pid)).ok()?;
+        if FORWARDERS.contains(&name.trim()) { None } else { listener.info() }
+    }
+
+    /// Returns the process that the description reports. `line` is its command `process`.
+    async fn reported_process(&self, node: NodeId, line: &str) -> Option<ProcessInfo> {
+        let id = self.output_of(node, line).await.filter(|id| !id.is_empty())?;
+        let is_stopped = match &self.target.description().external.paused {
+            Some(line) => self.output_of(node, line).await.is_some(),
+            None => false,
+        };
+
+        let started = BuildHasherDefault::<DefaultHasher>::new().hash_one(id);
+        Some(ProcessInfo { pid: 0, started, is_stopped, may_write_files: true })
+    }
+
     /// Sets or removes the command that brings a node back if the harness is killed during a fault.
     async fn set_undo(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
         let line = match line {
@@ -188,12 +200,22 @@ impl ExternalHost {
             // `kill 0` would signal the command's own process group.
             bail!("`{line}` needs `{{pid}}`, but no process of {node} was found on this machine");
         }
+
         let (code, output) = run_line(self, &self.target, &self.topology, node, line).await?;
         ensure!(code == 0, "`{line}` failed for {node} with exit code {code}: {output}");
+
         let deadline = Instant::now() + self.target.description().timeouts().start;
         while !is_done(self.main_process(node).await) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
+}
+
+fn is_stopped(process: Option<ProcessInfo>) -> bool {
+    process.is_some_and(|process| process.is_stopped)
+}
+
+fn is_running(process: Option<ProcessInfo>) -> bool {
+    process.is_some_and(|process| !process.is_stopped)
 }

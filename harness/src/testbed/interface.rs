@@ -189,7 +189,7 @@ pub trait Testbed: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the node of a sidecar. Any other process is its own owner.
+    /// Returns the node of a sidecar, and any other process itself.
     fn owner(&self, process: NodeId) -> NodeId {
         process
     }

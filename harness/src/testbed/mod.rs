@@ -2,6 +2,10 @@
 //!
 //! [`cluster::Cluster`] owns all of it for one run, and faults see it through the [`Testbed`] trait. It
 //! reaches processes and files through a [`host::Host`], and links through [`network::Links`].
+//!
+//! There are four hosts: [`local`] for processes on this machine, [`ssh`] for processes on other machines,
+//! [`compose`] for containers, and `external` for nodes that another program has started. [`Placement`]
+//! chooses among them.
 
 mod channel;
 pub mod clock;

@@ -18,7 +18,7 @@ use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
 use splitbrain::testbed::local::address::RunAddress;
 use splitbrain::testbed::local::files::LocalFiles;
 use splitbrain::testbed::local::limits;
-use splitbrain::testbed::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
+use splitbrain::testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
 use splitbrain::testbed::local::process_table::ProcessStat;
 use splitbrain::testbed::network::Links;
 use splitbrain::testbed::status::ClusterStatus;
@@ -94,7 +94,7 @@ impl StoreNode {
             }
         }
         let spec = ProcessSpec {
-            owner: Owner::Node(NODE),
+            purpose: Purpose::Node(NODE),
             program: env!("CARGO_BIN_EXE_splitbrain").into(),
             args,
             env: BTreeMap::new(),

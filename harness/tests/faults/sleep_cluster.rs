@@ -18,7 +18,7 @@ use splitbrain::testbed::events::EventLog;
 use splitbrain::testbed::host::files::{NodeFile, NodeFiles as _};
 use splitbrain::testbed::local::address::RunAddress;
 use splitbrain::testbed::local::files::LocalFiles;
-use splitbrain::testbed::local::process::{Owner, Process, ProcessSpec, Processes, Reaper};
+use splitbrain::testbed::local::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
 use splitbrain::testbed::local::process_table::{ProcessStat, Root};
 use splitbrain::testbed::network::{LinkEvidence, Links, Proxies};
 use splitbrain::testbed::status::ClusterStatus;
@@ -81,7 +81,7 @@ impl SleepCluster {
         std::fs::create_dir_all(&directory).unwrap();
         let file = |name: &str| directory.join(name);
         let spec = ProcessSpec {
-            owner: Owner::Node(node),
+            purpose: Purpose::Node(node),
             program: self.program_of(node),
             args: vec!["60".to_string()],
             env: BTreeMap::new(),

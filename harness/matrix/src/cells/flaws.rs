@@ -19,7 +19,7 @@ pub fn cells() -> Vec<Cell> {
                     row: vec![workload_name.to_string(), name(model)],
                     column: flaw.map_or("correct".to_string(), name),
                     settings: Settings { model, flaw, variant: None },
-                    run: run(&workload, model, flaw),
+                    run: run_with_fault(&workload, model, flaw),
                 });
             }
         }
@@ -88,9 +88,13 @@ pub fn applicable(
 
     let exclusion =
         flaw.and_then(|flaw| harmless_in(model, flaw).or(harmless_for(&workload, flaw)));
-    exclusion.map_or(Ok(workload), Err)
+    match exclusion {
+        Some(why) => Err(why),
+        None => Ok(workload),
+    }
 }
 
+/// Returns why a flaw breaks no promise of a model, if that is so.
 fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
     match (model, flaw) {
         (Model::MultiLeader | Model::Leaderless, Flaw::SplitBrain) => {
@@ -103,6 +107,7 @@ fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
 
 const STALE_IS_ALLOWED: Exclusion = "the promise allows stale reads";
 
+/// Returns why a flaw breaks no promise that a workload tests, if that is so.
 fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
     use Flaw::{AppliesTwice, KeyStaysOut, SkipsEntries, StaleReads};
     use WorkloadSpec::*;
@@ -132,7 +137,12 @@ fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
     harmless.iter().find(|(harmless, _)| *harmless == flaw).map(|(_, why)| *why)
 }
 
-fn run(workload: &WorkloadSpec, model: Model, flaw: Option<Flaw>) -> Result<Json, Exclusion> {
+/// Returns the run of a cell, with the fault that brings out its flaw.
+fn run_with_fault(
+    workload: &WorkloadSpec,
+    model: Model,
+    flaw: Option<Flaw>,
+) -> Result<Json, Exclusion> {
     let workload = applicable(workload, model, flaw)?;
 
     // The load goes on long after the fault, so that it would overwrite the damage.

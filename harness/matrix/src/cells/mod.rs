@@ -37,6 +37,7 @@ impl Cell {
         format!("{}.{}", self.row.join("."), self.column)
     }
 
+    /// Returns the parts of the name: those of the row, and the column.
     fn labels(&self) -> impl Iterator<Item = &String> {
         self.row.iter().chain([&self.column])
     }
@@ -58,19 +59,40 @@ pub fn covering(mut cells: Vec<Cell>) -> Vec<Cell> {
     let mut uses = BTreeMap::<String, usize>::new();
     let mut chosen = Vec::new();
 
-    // Of the cells that add the most, the one with the rarest labels spreads the rows over the columns.
-    let merit = |cell: &Cell, uses: &BTreeMap<String, usize>| {
-        let new = cell.labels().filter(|label| !uses.contains_key(*label)).count();
-        (new, Reverse(cell.labels().filter_map(|label| uses.get(label)).sum::<usize>()))
-    };
-    while let Some(best) = (0..cells.len()).max_by_key(|index| merit(&cells[*index], &uses))
-        && merit(&cells[best], &uses).0 > 0
+    while let Some(best) =
+        (0..cells.len()).max_by_key(|index| Merit::measure(&cells[*index], &uses))
     {
+        if Merit::measure(&cells[best], &uses).new_labels == 0 {
+            break;
+        }
+
         let cell = cells.remove(best);
-        cell.labels().for_each(|label| *uses.entry(label.clone()).or_default() += 1);
+        for label in cell.labels() {
+            *uses.entry(label.clone()).or_default() += 1;
+        }
         chosen.push(cell);
     }
     chosen
+}
+
+/// How much a cell adds to those chosen so far. Of the cells that add the most, the one with the
+/// rarest labels spreads the rows over the columns.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Merit {
+    /// The number of its labels that no chosen cell has.
+    new_labels: usize,
+    /// How often the chosen cells have its labels. Less is better.
+    earlier_uses: Reverse<usize>,
+}
+
+impl Merit {
+    /// `uses` counts the labels of the chosen cells.
+    fn measure(cell: &Cell, uses: &BTreeMap<String, usize>) -> Merit {
+        Merit {
+            new_labels: cell.labels().filter(|label| !uses.contains_key(*label)).count(),
+            earlier_uses: Reverse(cell.labels().filter_map(|label| uses.get(label)).sum::<usize>()),
+        }
+    }
 }
 
 /// Returns what the store can do besides reads and writes.
@@ -90,6 +112,7 @@ fn capabilities(model: Model) -> Vec<Capability> {
     capabilities
 }
 
+/// Returns the description of the store for the `target` of a suite.
 fn description(settings: Settings, program: &Path) -> Json {
     let mut description = match settings.model {
         Model::SingleLeader => json!({
@@ -130,6 +153,7 @@ fn description(settings: Settings, program: &Path) -> Json {
     description
 }
 
+/// Returns the command that starts a node.
 fn command_line(Settings { model, flaw, variant }: Settings, program: &Path) -> String {
     let mut words = Vec::new();
     if variant == Some(Variant::BehindShell) {

@@ -21,14 +21,15 @@ pub fn cells() -> Vec<Cell> {
                     flaw: None,
                     variant: Some(variant),
                 },
-                run: run(kind.name, variant),
+                run: run_with_fault(kind.name, variant),
             });
         }
     }
     cells
 }
 
-fn run(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
+/// Returns the run of a cell: a load of registers, and the fault once.
+fn run_with_fault(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
     // A rolling restart must have the time to reach every node, and the load must outlast a stop.
     let seconds = match (fault, variant) {
         ("rolling-restart", Variant::SlowStart | Variant::SlowStop) => 42,
@@ -38,7 +39,8 @@ fn run(fault: &str, variant: Variant) -> Result<Json, Exclusion> {
     };
 
     let row = parameters().into_iter().find(|(name, _)| *name == fault);
-    let mut parameters = row.expect("every fault has a row").1?;
+    let (_, parameters_or_exclusion) = row.expect("every fault has a row");
+    let mut parameters = parameters_or_exclusion?;
     parameters["at"] = json!("1s");
     parameters["for"] = json!(format!("{seconds}s"));
 

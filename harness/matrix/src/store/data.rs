@@ -30,7 +30,7 @@ pub(super) enum Change {
 }
 
 impl Row {
-    fn of(value: Option<Value>) -> Row {
+    fn from_value(value: Option<Value>) -> Row {
         Row { values: Vec::from_iter(value), ..Row::default() }
     }
 
@@ -84,9 +84,12 @@ impl Execution<'_> {
                     (0..).zip(row.values).map(|(offset, value)| Message { offset, value });
                 Reply::Polled(messages.skip(*from as usize).collect())
             }
-            Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => self.lock(op, row),
+            Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. } => {
+                self.execute_on_lock(op, row)
+            }
             Op::Transaction(transaction) => self.transact(transaction),
             Op::Once { request, op } => {
+                // A key of its own records that this request was executed.
                 let marker = Key::new(format!("request-{request}"));
                 if self.row(&marker).values.is_empty() {
                     self.change(&marker, Change::Add(1));
@@ -104,7 +107,9 @@ impl Execution<'_> {
         }
     }
 
-    fn lock(&mut self, op: &Op, mut row: Row) -> Reply {
+    /// Acquires, renews or releases the lock that `row` holds.
+    fn execute_on_lock(&mut self, op: &Op, mut row: Row) -> Reply {
+        // An expired lease counts as none.
         let lease =
             row.lease.filter(|(_, ttl_ms, began)| self.at < began + u64::from(*ttl_ms) * 1000);
         let current = Token(row.token);
@@ -114,7 +119,10 @@ impl Execution<'_> {
                 return Reply::Denied { holder, token: current };
             }
             (Op::Acquire { holder, ttl_ms, .. }, _) => {
-                row.token += u64::from(lease.is_none());
+                // A holder that acquires its lock again keeps its token.
+                if lease.is_none() {
+                    row.token += 1;
+                }
                 row.lease = Some((*holder, *ttl_ms, self.at));
                 Reply::Granted { token: Token(row.token) }
             }
@@ -137,11 +145,12 @@ impl Execution<'_> {
             .conditions
             .iter()
             .all(|expected| self.row(&expected.0).value() == expected.1);
-        let results = transaction.side(succeeded).iter().map(|step| self.step(step)).collect();
+        let results =
+            transaction.side(succeeded).iter().map(|step| self.execute_step(step)).collect();
         Reply::Transacted { succeeded, results }
     }
 
-    fn step(&mut self, step: &Step) -> StepReply {
+    fn execute_step(&mut self, step: &Step) -> StepReply {
         let change = match step {
             Step::Read(key) => return StepReply::Read(self.row(key).value()),
             Step::ReadList(key) => return StepReply::Listed(self.row(key).values),
@@ -159,15 +168,19 @@ impl Execution<'_> {
         keys.flat_map(|key| self.row(key).values).collect()
     }
 
+    /// Returns the content of a key after its changes up to `at`, and after this execution's own.
     fn row(&self, key: &Key) -> Row {
         let stored = self.data.get(key).into_iter().flatten();
         let visible = stored.filter(|((time, _), _)| *time <= self.at).map(|(_, change)| change);
 
         let mut row = Row::default();
-        visible.chain(self.changes.get(key)).for_each(|change| row.apply(change));
+        for change in visible.chain(self.changes.get(key)) {
+            row.apply(change);
+        }
         row
     }
 
+    /// Records a change: as such if changes merge, else as the row that results from it.
     fn change(&mut self, key: &Key, change: Change) {
         let mut row = self.row(key);
         row.apply(&change);
@@ -199,15 +212,16 @@ fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
             (Some(Change::Append { value, replaces }), Reply::Written)
         }
         Op::WriteGuarded { token, .. } if token.0 < row.token => (None, Reply::StaleToken),
-        Op::WriteGuarded { value, token, .. } => {
-            (Some(Change::Put(Row { token: token.0, ..Row::of(Some(value)) })), Reply::Written)
-        }
+        Op::WriteGuarded { value, token, .. } => (
+            Some(Change::Put(Row { token: token.0, ..Row::from_value(Some(value)) })),
+            Reply::Written,
+        ),
         _ => unreachable!("`{write}` is no write of one key"),
     }
 }
 
 fn put(value: Option<Value>) -> Change {
-    Change::Put(Row::of(value))
+    Change::Put(Row::from_value(value))
 }
 
 fn append(value: Value) -> Change {

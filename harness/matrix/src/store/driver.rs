@@ -11,11 +11,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json, from_value, json};
 use splitbrain_workloads::operation::{Op, Outcome, Reply, Siblings, StepReply};
 
-use super::protocol::{Connections, Request};
+use super::protocol::{Connections, NodeRequest};
 
 /// One line of the standard input.
 #[derive(Deserialize)]
-struct Call {
+struct DriverRequest {
     id: u64,
     node: SocketAddr,
     timeout_ms: u64,
@@ -33,14 +33,14 @@ pub fn main() -> anyhow::Result<ExitCode> {
     let connections: &Connections = Box::leak(Box::default());
 
     for line in io::stdin().lines() {
-        let Call { id, node, timeout_ms, operation } = serde_json::from_str(&line?)?;
+        let DriverRequest { id, node, timeout_ms, operation } = serde_json::from_str(&line?)?;
         let (name, parameters) =
             operation.into_iter().next().context("a request has no operation")?;
         let request = parse(&name, parameters)?;
 
         thread::spawn(move || {
-            let answer = ask(connections, node, &request, Duration::from_millis(timeout_ms));
-            let mut answer = answer.unwrap_or_else(|_| json!({ "unknown": "no-answer" }));
+            let mut answer = ask(connections, node, &request, Duration::from_millis(timeout_ms))
+                .unwrap_or_else(|_| json!({ "unknown": "no-answer" }));
             answer["id"] = id.into();
             writeln!(io::stdout().lock(), "{answer}")
         });
@@ -48,13 +48,14 @@ pub fn main() -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn parse(name: &str, mut parameters: Json) -> anyhow::Result<Request> {
+/// Translates an operation of the driver protocol into the request for a node.
+fn parse(name: &str, mut parameters: Json) -> anyhow::Result<NodeRequest> {
     let is_final = parameters.as_object_mut().and_then(|fields| fields.remove("final")).is_some();
 
     let op = match name {
-        "status" => return Ok(Request::Status),
-        "maintain" => return Ok(Request::Maintain),
-        "owner" => return Ok(Request::Owner(from_value(parameters["key"].take())?)),
+        "status" => return Ok(NodeRequest::Status),
+        "maintain" => return Ok(NodeRequest::Maintain),
+        "owner" => return Ok(NodeRequest::Owner(from_value(parameters["key"].take())?)),
         "write-siblings" => {
             let context = parameters["context"].as_str().unwrap_or_default().to_string();
             Op::WriteSiblings {
@@ -65,17 +66,18 @@ fn parse(name: &str, mut parameters: Json) -> anyhow::Result<Request> {
         }
         _ => from_value(json!({ name: parameters }))?,
     };
-    Ok(Request::Execute { op, is_final })
+    Ok(NodeRequest::Execute { op, is_final })
 }
 
+/// Sends a request to a node, and translates its answer into that of the driver, without the id.
 fn ask(
     connections: &Connections,
     node: SocketAddr,
-    request: &Request,
+    request: &NodeRequest,
     timeout: Duration,
 ) -> io::Result<Json> {
     let mut answer: Json = connections.call(node, request, timeout)?;
-    if let Request::Execute { .. } = request {
+    if let NodeRequest::Execute { .. } = request {
         answer = match from_value(answer)? {
             Outcome::Ok(reply) => fields(reply),
             Outcome::Fail(reason) => return Ok(json!({ "failed": reason })),
@@ -87,6 +89,7 @@ fn ask(
     Ok(answer)
 }
 
+/// Returns the fields of the driver's answer to an operation that succeeded.
 fn fields(reply: Reply) -> Json {
     match reply {
         Reply::Read(value) => json!({ "value": value }),

@@ -12,8 +12,9 @@ use splitbrain_workloads::operation::{Key, Op};
 
 use super::replica::Version;
 
+/// A request of the driver or of another node.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(super) enum NodeRequest {
     /// Answered with an `Outcome`.
     Execute {
         op: Op,
@@ -39,12 +40,15 @@ impl Connections {
     pub(super) fn call<T: DeserializeOwned>(
         &self,
         address: SocketAddr,
-        request: &Request,
+        request: &NodeRequest,
         timeout: Duration,
     ) -> io::Result<T> {
         let idle = || self.0.lock().expect("no holder of this lock panics");
-        let stream = idle().entry(address).or_default().pop();
-        let stream = stream.map_or_else(|| TcpStream::connect_timeout(&address, timeout), Ok)?;
+        let reused = idle().entry(address).or_default().pop();
+        let stream = match reused {
+            Some(stream) => stream,
+            None => TcpStream::connect_timeout(&address, timeout)?,
+        };
         stream.set_read_timeout(Some(timeout))?;
 
         let answer = send(&stream, request).and_then(|()| receive(&stream));

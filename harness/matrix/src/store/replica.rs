@@ -58,7 +58,9 @@ pub struct Replica {
     /// `None` in the node's first life.
     restarted_at: Option<Time>,
     is_cut_off: bool,
+    /// The keys that `key-stays-out` refuses to change.
     locked: Vec<Key>,
+    /// The writes that `applies-twice` will execute again, oldest first.
     to_repeat: VecDeque<Op>,
 }
 
@@ -120,6 +122,7 @@ impl Replica {
         if self.shows(Flaw::AppliesTwice) && !op.is_read() {
             self.repeat_earlier_write(op, now);
         }
+
         let at = now.max(self.latest + 1).saturating_sub(self.age_of_data(op, is_final));
         let outcome = self.execute_at(op, at);
         self.repeat_overwritten(op);
@@ -174,6 +177,7 @@ impl Replica {
         self.settings.flaw == Some(flaw) && self.restarted_at.is_some()
     }
 
+    /// Returns how far in the past an operation sees the data.
     fn age_of_data(&self, op: &Op, is_final: bool) -> Time {
         if op.is_local() && self.settings.variant == Some(Variant::DelayedVisibility) {
             VISIBILITY_DELAY
@@ -184,6 +188,7 @@ impl Replica {
         }
     }
 
+    /// Executes an operation on the data as of `at`, and appends its changes to this node's log.
     fn execute_at(&mut self, op: &Op, at: Time) -> Outcome {
         let merges = self.settings.model.groups() == 0;
         let mut execution = Execution { data: &self.data, at, merges, changes: BTreeMap::new() };
@@ -200,7 +205,9 @@ impl Replica {
         Outcome::Ok(reply)
     }
 
+    /// Queues `write` for its repetition, and repeats the oldest write if enough have followed it.
     fn repeat_earlier_write(&mut self, write: &Op, now: Time) {
+        // With its idempotency key, the repetition would have no effect.
         self.to_repeat.push_back(match write {
             Op::Once { op, .. } => (**op).clone(),
             other => other.clone(),

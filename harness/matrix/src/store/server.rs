@@ -15,7 +15,7 @@ use serde_json::{Value as Json, json};
 use splitbrain_workloads::operation::{NodeId, Op, Outcome, Reason, Reply};
 
 use super::log_file::LogFile;
-use super::protocol::{self, Connections, Request};
+use super::protocol::{self, Connections, NodeRequest};
 use super::replica::{Entry, Replica, Settings};
 use super::{Flaw, Model, NODES, Variant};
 
@@ -47,12 +47,13 @@ pub struct Args {
 struct Server {
     id: usize,
     args: Args,
-    state: Mutex<State>,
+    state: Mutex<DurableReplica>,
     peers: Connections,
     tasks: AtomicU64,
 }
 
-struct State {
+/// A replica and the file of its entries, which change under one lock.
+struct DurableReplica {
     replica: Replica,
     file: LogFile,
 }
@@ -123,38 +124,43 @@ impl Server {
             Some(saved) => Replica::restart(id, settings, saved, now()),
             None => Replica::new(id, settings),
         };
-        let state = Mutex::new(State { replica, file });
+        let state = Mutex::new(DurableReplica { replica, file });
         Ok(Server { id, args, state, peers: Connections::default(), tasks: AtomicU64::new(0) })
     }
 
+    /// Answers the requests on one connection, until it fails or is closed.
     fn serve(&self, stream: &TcpStream) -> io::Result<()> {
         loop {
             let answer = match protocol::receive(stream)? {
-                Request::Execute { op, is_final } => json!(self.execute(op, is_final)),
-                Request::Entries(version) => json!(self.state().replica.entries_after(version)),
-                Request::CopyFrom(peer) => json!(self.copy_from(peer)),
-                Request::Status => self.status(),
-                Request::Owner(key) => {
+                NodeRequest::Execute { op, is_final } => json!(self.execute(op, is_final)),
+                NodeRequest::Entries(version) => json!(self.state().replica.entries_after(version)),
+                NodeRequest::CopyFrom(peer) => json!(self.copy_from(peer)),
+                NodeRequest::Status => self.status(),
+                NodeRequest::Owner(key) => {
                     json!({ "group": self.args.settings.model.leader_of(&key).map(group_name) })
                 }
-                Request::Maintain => json!({ "tasks": self.tasks.fetch_add(1, Ordering::Relaxed) }),
+                NodeRequest::Maintain => {
+                    json!({ "tasks": self.tasks.fetch_add(1, Ordering::Relaxed) })
+                }
             };
             protocol::send(stream, &answer)?;
         }
     }
 
+    /// Executes an operation here, or forwards it to the node that must execute it.
     fn execute(&self, op: Op, is_final: bool) -> Outcome {
         let executor = self.state().replica.executor(&op);
         if executor != self.id {
             let timeout = PEER_TIMEOUT + op.wait();
             let forwarded = self.peers.call(
                 self.address(executor),
-                &Request::Execute { op, is_final },
+                &NodeRequest::Execute { op, is_final },
                 timeout,
             );
             return forwarded.unwrap_or_else(|_| Outcome::Info(Reason::new("no-leader")));
         }
 
+        // Of three nodes, this one and any other are a quorum.
         let needs_quorum = self.args.settings.model == Model::Leaderless && !op.is_local();
         if needs_quorum && op.is_read() && !self.sources().any(|peer| self.copy_from(peer)) {
             return Outcome::Fail(Reason::new("no-quorum"));
@@ -175,14 +181,14 @@ impl Server {
         let began = Instant::now();
         loop {
             let outcome = self.update(|replica| replica.execute(op, is_final, now()));
-            let is_empty = matches!(&outcome, Outcome::Ok(Reply::Watched(watched)) if watched.events.is_empty());
-            if !is_empty || began.elapsed() >= op.wait() {
+            if !is_watch_without_events(&outcome) || began.elapsed() >= op.wait() {
                 return outcome;
             }
             thread::sleep(POLL_PAUSE);
         }
     }
 
+    /// Copies the entries of a peer for ever. The last node also notes when it loses the first.
     fn follow(&self, peer: usize) {
         let mut was_reached = false;
         loop {
@@ -195,15 +201,20 @@ impl Server {
         }
     }
 
+    /// Fetches and applies the entries that this node lacks. Returns whether the peer answered.
     fn copy_from(&self, peer: usize) -> bool {
-        let request = Request::Entries(self.state().replica.version());
-        let entries = self.peers.call::<Vec<Entry>>(self.address(peer), &request, PEER_TIMEOUT);
-        entries.map(|entries| self.update(|replica| replica.receive(entries))).is_ok()
+        let request = NodeRequest::Entries(self.state().replica.version());
+        let answer = self.peers.call::<Vec<Entry>>(self.address(peer), &request, PEER_TIMEOUT);
+        let Ok(entries) = answer else { return false };
+
+        self.update(|replica| replica.receive(entries));
+        true
     }
 
+    /// Makes a peer copy the entries of this node. Returns whether it did.
     fn copy_to(&self, peer: usize) -> bool {
         self.peers
-            .call(self.address(peer), &Request::CopyFrom(self.id), PEER_TIMEOUT)
+            .call(self.address(peer), &NodeRequest::CopyFrom(self.id), PEER_TIMEOUT)
             .unwrap_or(false)
     }
 
@@ -229,9 +240,17 @@ impl Server {
         }
 
         let version = self.state().replica.version();
-        let replica = |group: usize| json!({ "group": group_name(group), "leader": format!("n{}", group + 1), "position": version[group] });
+        let mut replicas = Vec::new();
+        for (group, position) in version.iter().enumerate().take(self.args.settings.model.groups())
+        {
+            let leader = format!("n{}", group + 1);
+            replicas.push(
+                json!({ "group": group_name(group), "leader": leader, "position": position }),
+            );
+        }
+
         json!({
-            "replicas": Vec::from_iter((0..self.args.settings.model.groups()).map(replica)),
+            "replicas": replicas,
             // A fault of the wall clock has an effect only in a node that reads it.
             "time": Utc::now().to_rfc3339(),
             "tasks": self.tasks.load(Ordering::Relaxed),
@@ -244,12 +263,17 @@ impl Server {
     }
 
     fn address(&self, peer: usize) -> SocketAddr {
+        // The list leaves out this node, so later nodes are one place earlier.
         self.args.others[peer - usize::from(peer > self.id)]
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, DurableReplica> {
         self.state.lock().expect("no holder of this lock panics")
     }
+}
+
+fn is_watch_without_events(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Ok(Reply::Watched(watched)) if watched.events.is_empty())
 }
 
 fn group_name(group: usize) -> String {

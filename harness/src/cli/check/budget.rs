@@ -14,11 +14,12 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Calls `judge` with a budget that ends after `budget`.
 pub(super) fn within<T>(budget: Time, judge: impl FnOnce(Budget<'_>) -> T) -> T {
     let began = Instant::now();
-    let updated = io::stderr().is_terminal().then_some(began);
-    let line = RefCell::new(StatusLine { updated, is_shown: false });
+    let line = RefCell::new(StatusLine::new(began, budget));
+
+    // The search goes on as long as this returns true.
     let observer = move |progress: Option<Progress>| {
         if let Some(progress) = progress {
-            line.borrow_mut().update(progress, began, budget);
+            line.borrow_mut().update(progress);
         }
         began.elapsed() < budget.duration()
     };
@@ -27,20 +28,31 @@ pub(super) fn within<T>(budget: Time, judge: impl FnOnce(Budget<'_>) -> T) -> T 
 
 /// A status line that is overwritten in place and erased at the end.
 struct StatusLine {
-    /// The time of the last update; `None` without a terminal.
-    updated: Option<Instant>,
+    /// The start of the search.
+    began: Instant,
+    budget: Time,
+    /// Without a terminal, the line is never shown.
+    has_terminal: bool,
+    /// The time of the last update.
+    updated: Instant,
     is_shown: bool,
 }
 
 impl StatusLine {
-    fn update(&mut self, Progress { explained, of }: Progress, began: Instant, budget: Time) {
-        let Some(updated) = self.updated.as_mut().filter(|updated| updated.elapsed() >= INTERVAL)
-        else {
+    fn new(began: Instant, budget: Time) -> StatusLine {
+        let has_terminal = io::stderr().is_terminal();
+        StatusLine { began, budget, has_terminal, updated: began, is_shown: false }
+    }
+
+    fn update(&mut self, Progress { explained, of }: Progress) {
+        if !self.has_terminal || self.updated.elapsed() < INTERVAL {
             return;
-        };
-        *updated = Instant::now();
+        }
+        self.updated = Instant::now();
         self.is_shown = true;
-        let seconds = began.elapsed().as_secs();
+
+        let seconds = self.began.elapsed().as_secs();
+        let budget = self.budget;
         write!(
             io::stderr().lock(),
             "\r\x1b[Ksearching for an order: {explained} of {of} answers explained, {seconds} s of {budget}"

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{ExitCode, recheck, wording};
 use splitbrain_reports::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use splitbrain_reports::record::Opinion;
@@ -98,17 +99,19 @@ pub(super) fn main(args: &Args) -> CommandResult {
         refuse_output_files(args)?;
         return check_several(args);
     };
+
     if let Some(suite) = SuiteDirectory::open(path) {
         refuse_output_files(args)?;
         if args.consistency.is_some() {
-            return Err(Failure::usage(format!(
+            return Err(Failure::usage(Diagnostic::new(
                 "--consistency does not apply to the directory of a suite, whose runs are judged as they \
-                 were run\n  = help: give the directories of its runs: {}/*/",
-                path.display()
+                 were run",
+                format!("give the directories of its runs: {}/*/", path.display()),
             )));
         }
         return runs::check_suite(&suite, args);
     }
+
     if let Some((run, detail)) = runs::rejudge_run(path, args)? {
         return Ok(runs::print_run(&run, &detail, args));
     }
@@ -117,54 +120,34 @@ pub(super) fn main(args: &Args) -> CommandResult {
 
 /// Refuses the options that need exactly one history.
 fn refuse_output_files(args: &Args) -> Result<(), Failure> {
-    let options = [("--witness", args.witness.is_some()), ("--export", args.export.is_some())];
-    match options.into_iter().find(|(_, is_given)| *is_given) {
-        None => Ok(()),
-        Some((option, _)) => {
-            Err(Failure::usage(format!("{option} needs exactly one history or run, got several")))
-        }
-    }
+    let option = if args.witness.is_some() {
+        "--witness"
+    } else if args.export.is_some() {
+        "--export"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!("{option} needs exactly one history or run, got several")))
 }
 
+/// Judges one history, writes the files that the options ask for, and prints the full report.
 fn check_one(source: &Source, args: &Args) -> CommandResult {
     let mut timer = Timer::new(args);
     // Freeing millions of operations takes time, and the process exits anyway.
     let judged = ManuallyDrop::new(judge_file(source, args, &mut timer)?);
-    let JudgedFile { file: ParsedFile { history: parsed, format, remarks, .. }, assessment } =
-        &*judged;
-    let mut written = timer.judging(|budget| output_files::write(parsed, args, budget))?;
-    timer.report(args, parsed.operations());
-    written.lines.splice(0..0, remarks.iter().filter_map(remark_row));
-    let path = source.path();
-    match parsed {
+    let JudgedFile { file, assessment } = &*judged;
+
+    let mut written = timer.judging(|budget| output_files::write(&file.history, args, budget))?;
+    timer.report(args, file.history.operations());
+
+    // In the report, the remarks on the history come before the rows about written files.
+    written.lines.splice(0..0, file.remarks.iter().filter_map(remark_row));
+    Ok(match &file.history {
         ParsedHistory::Operations(history) if !assessment.is_withheld() => {
-            let foreign = (*format != Format::Jsonl).then(|| format.name());
-            let Assessment { judgements, levels, .. } = assessment;
-            report_operations(path, args, history, judgements, levels.as_ref(), foreign, &written)
+            report_operations(source.path(), args, history, &judged, &written)
         }
-        _ => {
-            let decisive = assessment.decisive().expect("every model has a checker");
-            let anomaly = decisive.anomalies.first();
-            let explanation = anomaly.and_then(|anomaly| judge::explain(parsed, anomaly));
-            let verdict = &assessment.verdict;
-            let code = if written.witness_rejected { ExitCode::HarnessBug } else { code(*verdict) };
-            let report = ModelReport {
-                file: &path.display().to_string(),
-                format: format.name(),
-                model: parsed.model().name(),
-                operations: parsed.operations(),
-                verdict: *verdict,
-                sentence: &decisive.summary,
-                levels: assessment.levels.as_ref(),
-                explanation: explanation.as_ref(),
-                written: &written.lines,
-                exit_code: code as u8,
-                exit_reason: reason(code),
-            };
-            print(&text::model_report(&report, &style::stdout(args.style)));
-            Ok(code)
-        }
-    }
+        _ => report_model(source.path(), args, &judged, &written),
+    })
 }
 
 /// Returns the label and the text of the report's row for a remark.
@@ -185,27 +168,37 @@ fn remark_row(remark: &Remark) -> Option<(&'static str, String)> {
 fn judge_file(source: &Source, args: &Args, timer: &mut Timer) -> Result<JudgedFile, Failure> {
     let reading = read_options(args);
     let opened = timer.reading(|| source.read(&reading))?;
-    let mut again = |reading: &ReadOptions| source.read_again(reading);
     let level = level(args, &opened)?;
+
+    let mut again = |reading: &ReadOptions| source.read_again(reading);
     let judged = timer.judging(|budget| judge::file(opened, &reading, level, budget, &mut again));
     judged.map_err(|error| source.refused(&error))
 }
 
 /// Returns the level that the options ask for; `None` is the strongest, or that of the run.
 fn level(args: &Args, file: &ParsedFile) -> Result<Option<Level>, Failure> {
-    match (args.consistency, args.conflicts, &file.history) {
-        (Some(level), Some(rule), _) => level.with_conflicts(rule).map(Some).ok_or_else(|| {
-            Failure::usage(format!(
-                "{level} has no conflict rule\n  = help: leave out --conflicts, or ask for --consistency eventual or regular"
-            ))
-        }),
+    let Some(level) = args.consistency else {
         // Jepsen's checker of this name allows stale reads.
-        (None, _, ParsedHistory::Operations(history))
-            if args.model == "set-full" && history.operations.iter().any(|read| read.is_final) =>
-        {
-            Ok(Some("eventual".parse().expect("a level")))
+        if args.model == "set-full" && has_final_reads(&file.history) {
+            return Ok(Some("eventual".parse().expect("a level")));
         }
-        (level, ..) => Ok(level),
+        return Ok(None);
+    };
+    let Some(rule) = args.conflicts else { return Ok(Some(level)) };
+
+    match level.with_conflicts(rule) {
+        Some(with_rule) => Ok(Some(with_rule)),
+        None => Err(Failure::usage(Diagnostic::new(
+            format!("{level} has no conflict rule"),
+            "leave out --conflicts, or ask for --consistency eventual or regular",
+        ))),
+    }
+}
+
+fn has_final_reads(parsed: &ParsedHistory) -> bool {
+    match parsed {
+        ParsedHistory::Operations(history) => history.operations.iter().any(|read| read.is_final),
+        _ => false,
     }
 }
 
@@ -223,54 +216,88 @@ fn read_options(args: &Args) -> ReadOptions {
     }
 }
 
-/// Prints the report for a history of our workloads' operations. `foreign` is the name of its
-/// format, if another tool wrote it.
+/// Prints the report for a history of another model, or for one whose verdict is withheld.
+fn report_model(path: &Path, args: &Args, judged: &JudgedFile, written: &OutputFiles) -> ExitCode {
+    let JudgedFile { file, assessment } = judged;
+    let decisive = assessment.decisive().expect("every model has a checker");
+    let anomaly = decisive.anomalies.first();
+    let explanation = anomaly.and_then(|anomaly| judge::explain(&file.history, anomaly));
+
+    let verdict = assessment.verdict;
+    let code = if written.witness_rejected { ExitCode::HarnessBug } else { exit_code(verdict) };
+
+    let report = ModelReport {
+        file: &path.display().to_string(),
+        format: file.format.name(),
+        model: file.history.model().name(),
+        operations: file.history.operations(),
+        verdict,
+        sentence: &decisive.summary,
+        levels: assessment.levels.as_ref(),
+        explanation: explanation.as_ref(),
+        written: &written.lines,
+        exit_code: code as u8,
+        exit_reason: reason(code),
+    };
+    print(&text::model_report(&report, &style::stdout(args.style)));
+    code
+}
+
+/// Prints the report for a history of our workloads' operations. `history` is that of `judged`.
 fn report_operations(
     path: &Path,
     args: &Args,
     history: &History,
-    judgements: &[Judgement],
-    levels: Option<&LevelSummary>,
-    foreign: Option<&str>,
+    judged: &JudgedFile,
     written: &OutputFiles,
-) -> CommandResult {
-    let code = code(overall(judgements));
+) -> ExitCode {
+    let Assessment { judgements, levels, .. } = &judged.assessment;
+    let format = judged.file.format;
+    let is_foreign = format != Format::Jsonl;
+
+    // A second opinion that contradicts the checkers reveals a bug of ours.
     let shown = main_anomaly(judgements, None);
     let recheck = shown.filter(is_small).map(|shown| recheck(history, shown).0);
     let disagrees = written.witness_rejected
         || recheck.as_ref().is_some_and(|recheck| recheck.opinion == Opinion::Contradicted);
-    let code = if disagrees { ExitCode::HarnessBug } else { code };
+    let code = if disagrees { ExitCode::HarnessBug } else { exit_code(overall(judgements)) };
     let exit_reason = match shown {
         Some(shown) if code == ExitCode::Fail => {
             format!("{}; see `splitbrain explain {}`", reason(code), shown.anomaly.kind)
         }
         _ => reason(code).to_string(),
     };
-    let is_phantom =
-        judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::Phantom));
-    let mut lines = written.lines.clone();
-    let has_initial = args.initial.is_some() || lines.iter().any(|(what, _)| *what == "initial");
-    if foreign.is_some() && is_phantom && !has_initial {
+
+    let mut rows = written.lines.clone();
+    if is_foreign && may_lack_initial_value(args, judgements, written) {
         let help =
             "none was given; help: if something was there at first, say so with --initial VALUE";
-        lines.push(("initial", help.to_string()));
+        rows.push(("initial", help.to_string()));
     }
-    let text = text::history_report(
-        &HistoryReport {
-            file: &path.display().to_string(),
-            foreign,
-            history,
-            judgements,
-            levels,
-            recheck: recheck.as_ref(),
-            written: &lines,
-            exit_code: code as u8,
-            exit_reason: &exit_reason,
-        },
-        &style::stdout(args.style),
-    );
-    print(&text);
-    Ok(code)
+
+    let report = HistoryReport {
+        file: &path.display().to_string(),
+        foreign: is_foreign.then(|| format.name()),
+        history,
+        judgements,
+        levels: levels.as_ref(),
+        recheck: recheck.as_ref(),
+        written: &rows,
+        exit_code: code as u8,
+        exit_reason: &exit_reason,
+    };
+    print(&text::history_report(&report, &style::stdout(args.style)));
+    code
+}
+
+/// Returns whether a value that nobody wrote was read, and no initial value is known that could
+/// explain it.
+fn may_lack_initial_value(args: &Args, judgements: &[Judgement], written: &OutputFiles) -> bool {
+    let has_phantom =
+        judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::Phantom));
+    let has_initial =
+        args.initial.is_some() || written.lines.iter().any(|(label, _)| *label == "initial");
+    has_phantom && !has_initial
 }
 
 /// Returns whether a counterexample is small enough to recheck by brute force. It may not be if
@@ -283,32 +310,51 @@ fn is_small(shown: &MainAnomaly<'_>) -> bool {
 /// Prints one line for each history, and returns the worst exit code.
 fn check_several(args: &Args) -> CommandResult {
     let mut timer = Timer::new(args);
-    let (mut text, mut operations, mut codes) = (String::new(), 0, Vec::new());
+    let mut text = String::new();
+    let mut codes = Vec::new();
+    let mut operations = 0;
+
     for path in &args.paths {
-        let mut check = || {
-            if let Some((run, _)) = runs::rejudge_run(path, args)? {
-                let line = runs::line(&run, &path.display().to_string(), &run.why);
-                return Ok((line, ExitCode::of(run.result)));
-            }
-            let judged = judge_file(&Source::open(path)?, args, &mut timer)?;
-            let verdict = judged.assessment.verdict;
-            operations += judged.file.history.operations();
-            let line = format!("{verdict:8} {}  {}\n", path.display(), note(&judged));
-            Ok::<_, Failure>((line, code(verdict)))
-        };
-        match check() {
-            Ok((line, code)) => {
-                text.push_str(&line);
-                codes.push(code);
-            }
-            Err(failure) => {
-                text.push_str(&format!("{:8} {}\n", "-", failure.text));
-                codes.push(failure.code);
-            }
-        }
+        let checked =
+            check_briefly(path, args, &mut timer).unwrap_or_else(BriefResult::from_failure);
+        text.push_str(&checked.line);
+        codes.push(checked.code);
+        operations += checked.operations;
     }
+
     timer.report(args, operations);
     Ok(finish_with_worst(&text, &codes))
+}
+
+/// The result of one of several histories.
+struct BriefResult {
+    line: String,
+    code: ExitCode,
+    /// The number of operations for the total of `--timing`. A whole run reports its own.
+    operations: usize,
+}
+
+impl BriefResult {
+    fn from_failure(failure: Failure) -> BriefResult {
+        let line = format!("{:8} {}\n", "-", failure.text);
+        BriefResult { line, code: failure.code, operations: 0 }
+    }
+}
+
+/// Judges `path` as a whole run if it is one, else as a history.
+fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefResult, Failure> {
+    if let Some((run, _)) = runs::rejudge_run(path, args)? {
+        let line = runs::line(&run, &path.display().to_string(), &run.why);
+        return Ok(BriefResult { line, code: ExitCode::of(run.result), operations: 0 });
+    }
+
+    let judged = judge_file(&Source::open(path)?, args, timer)?;
+    let verdict = judged.assessment.verdict;
+    Ok(BriefResult {
+        line: format!("{verdict:8} {}  {}\n", path.display(), note(&judged)),
+        code: exit_code(verdict),
+        operations: judged.file.history.operations(),
+    })
 }
 
 /// Returns the text after the verdict in the line of a history.
@@ -320,6 +366,7 @@ fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
         _ => assessment.decisive().map(|judgement| judgement.summary.clone()),
     };
     let why = why.unwrap_or_default();
+
     let levels = assessment.levels.as_ref();
     let kind = format!("{}, {}", file.format.name(), file.history.model().name());
     let mut note = match (assessment.verdict, file.format) {
@@ -328,6 +375,7 @@ fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
         (Verdict::Unknown, _) | (Verdict::Pass, Format::Jsonl) => why,
         (Verdict::Pass, _) => kind,
     };
+
     for remark in &file.remarks {
         if let Remark::Order(order) = remark {
             note.push_str(&format!("; order of events: {order}"));
@@ -345,8 +393,8 @@ fn levels_satisfied(levels: Option<&LevelSummary>) -> String {
 /// Names the deciding checker and its finding: `linearizable: 1 lost write`.
 fn decisive(judgements: &[Judgement]) -> Option<String> {
     let first = judgements.iter().find(|judgement| judgement.verdict == overall(judgements))?;
-    let found = first.found.iter().map(|(kind, number)| wording::anomalies(*number, *kind));
-    let found = found.collect::<Vec<_>>().join(", ");
+    let counts = first.found.iter().map(|(kind, number)| wording::anomalies(*number, *kind));
+    let found = counts.collect::<Vec<_>>().join(", ");
     let what = if found.is_empty() { &first.summary } else { &found };
     Some(format!("{}: {what}", first.checker))
 }
@@ -375,8 +423,7 @@ struct Timer {
 
 impl Timer {
     fn new(args: &Args) -> Timer {
-        let (read, judged) = (Duration::ZERO, Duration::ZERO);
-        Timer { budget: args.budget, read, judged }
+        Timer { budget: args.budget, read: Duration::ZERO, judged: Duration::ZERO }
     }
 
     fn judging<T>(&mut self, judge: impl FnOnce(Budget<'_>) -> T) -> T {
@@ -407,7 +454,7 @@ fn overall(judgements: &[Judgement]) -> Verdict {
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
 }
 
-fn code(verdict: Verdict) -> ExitCode {
+fn exit_code(verdict: Verdict) -> ExitCode {
     match verdict {
         Verdict::Pass => ExitCode::Pass,
         Verdict::Fail => ExitCode::Fail,

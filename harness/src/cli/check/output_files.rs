@@ -34,8 +34,9 @@ pub(super) fn write(
 ) -> Result<OutputFiles, Failure> {
     let mut written = OutputFiles::default();
     if let Some(path) = &args.witness {
-        witness(parsed, path, &mut written, budget)?;
+        write_witness(parsed, path, &mut written, budget)?;
     }
+
     if let Some([format, path]) = args.export.as_deref() {
         if format != JEPSEN_EDN {
             let problem = format!("--export: expected the format {JEPSEN_EDN}, got \"{format}\"");
@@ -46,7 +47,8 @@ pub(super) fn write(
     Ok(written)
 }
 
-fn witness(
+/// Writes the order that proves a pass, if there is one, and adds the outcome to `written`.
+fn write_witness(
     parsed: &ParsedHistory,
     path: &Path,
     written: &mut OutputFiles,
@@ -56,6 +58,7 @@ fn witness(
         Ok(witness) => {
             let out = BufWriter::new(create(path)?);
             witness.write(out).with_context(|| format!("cannot write {}", path.display()))?;
+
             let operations = units::counted(witness.placed() as u64, "operation");
             let orders = units::counted(witness.orders() as u64, "order");
             format!("{}: {operations} in {orders}, verified", path.display())
@@ -70,23 +73,31 @@ fn witness(
     Ok(())
 }
 
+/// Writes a history of registers in Jepsen's format. Returns the text of the report's row.
 fn export(parsed: &ParsedHistory, path: &Path) -> Result<String, Failure> {
     let refuse = |problem: String| Failure::usage(format!("--export: {problem}"));
     let ParsedHistory::Operations(history) = parsed else {
         let model = parsed.model().name();
         return Err(refuse(format!("expected a history of registers, got a history of a {model}")));
     };
+
     // Try the export first, so that an unsupported history leaves no partial file.
     jepsen_edn::write(history, std::io::sink()).map_err(|error| refuse(error.to_string()))?;
     let out = BufWriter::new(create(path)?);
     let exported = jepsen_edn::write(history, out)
         .with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(describe_export(path, exported))
+}
+
+/// Says what was exported to `path`, and what the format could not express.
+fn describe_export(path: &Path, exported: ExportSummary) -> String {
     let ExportSummary { operations, initial, weakened, omitted } = exported;
     let mut line = format!(
         "{}: {JEPSEN_EDN}, {}; check it with the initial value {initial}",
         path.display(),
         units::counted(operations as u64, "operation")
     );
+
     if omitted > 0 {
         line.push_str(&format!("; left out: {}", units::counted(omitted as u64, "local read")));
     }
@@ -94,7 +105,7 @@ fn export(parsed: &ParsedHistory, path: &Path) -> Result<String, Failure> {
         let refused = units::counted(weakened as u64, "refused compare-and-set");
         line.push_str(&format!("; written without the value that was seen: {refused}"));
     }
-    Ok(line)
+    line
 }
 
 fn create(path: &Path) -> Result<File, Failure> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{self, ExitCode};
 use splitbrain_reports::record::{Event, EventRecord, Purpose, RunRecord, RunResult};
 use splitbrain_reports::text::{self, RunDetail};
@@ -30,6 +31,7 @@ fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, F
     }
 
     let run = judge::with_workloads(first, others);
+    // If the record is that of a further workload, the report needs the files of that workload.
     let of_other = run.subdirectory.as_ref().and_then(|name| details.remove(name));
     Ok(Some((run, of_other.unwrap_or(detail))))
 }
@@ -42,18 +44,22 @@ fn subdirectories(events: &[EventRecord]) -> impl Iterator<Item = &String> {
     })
 }
 
+/// Judges the history and the events in one directory. Returns `None` if they cannot be judged.
 fn rejudge_workload(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
     let Some(directory) = RunDirectory::open(path).filter(|run| run.events().is_file()) else {
         return Ok(None);
     };
+
     let unreadable = |error| Failure::usage(format!("{error:#}"));
     let began = Instant::now();
     let history = read_history(&directory.history()).map_err(unreadable)?;
     let events = read_events(&directory.events()).map_err(unreadable)?;
     let read = began.elapsed();
+
     let evaluation = judge::evaluate(&events, &history).ok();
     let judged = began.elapsed().saturating_sub(read);
     Timer { read, judged, ..Timer::new(args) }.report(args, history.operations.len());
+
     Ok(evaluation.map(|evaluation| (evaluation.record, RunDetail { history, events })))
 }
 
@@ -70,26 +76,42 @@ pub(super) fn rejudge_run(
         }
         return Ok(None);
     }
-    let Some((mut run, detail)) = rejudge(path, args)? else {
-        let Some(directory) = directory else { return Ok(None) };
-        return Err(Failure::usage(format!(
-            "{} is missing or does not begin with the setup of the run, or the files of a workload in \
-             `alongside` are missing, so the run cannot be judged\n  \
-             = help: to check only its history: splitbrain check {}",
-            directory.events().display(),
-            directory.history().display()
-        )));
+
+    let Some((run, detail)) = rejudge(path, args)? else {
+        return match directory {
+            Some(directory) => Err(incomplete_run(&directory)),
+            None => Ok(None),
+        };
     };
+    Ok(Some((judge_with_recorded_controls(run, path)?, detail)))
+}
+
+/// Returns the error for a run that has a plan, but lacks other files.
+fn incomplete_run(directory: &RunDirectory) -> Failure {
+    let message = format!(
+        "{} is missing or does not begin with the setup of the run, or the files of a workload in \
+         `alongside` are missing, so the run cannot be judged",
+        directory.events().display()
+    );
+    let help =
+        format!("to check only its history: splitbrain check {}", directory.history().display());
+    Failure::usage(Diagnostic::new(message, help))
+}
+
+/// Decides the result of the run at `path` together with the recorded runs of the suite around it.
+fn judge_with_recorded_controls(mut run: RunRecord, path: &Path) -> Result<RunRecord, Failure> {
     let suite = SuiteDirectory::open(&path.join(".."));
-    let suite = suite.map(|suite| suite.read_summary()).transpose()?;
-    let is_unfinished = suite.as_ref().is_some_and(|suite| suite.planned.is_some());
+    let summary = suite.map(|suite| suite.read_summary()).transpose()?;
+
+    let is_unfinished = summary.as_ref().is_some_and(|summary| summary.planned.is_some());
     if is_unfinished && run.purpose == Purpose::Canary && run.result == RunResult::Pass {
         run.result = RunResult::Undecided;
         run.why += ", but its suite did not finish, so its controls may be missing";
     }
-    let mut runs = suite.map_or(Vec::new(), |suite| suite.runs);
+
+    let mut runs = summary.map_or(Vec::new(), |summary| summary.runs);
     runs.insert(0, run);
-    Ok(Some((judge::with_controls(runs).swap_remove(0), detail)))
+    Ok(judge::with_controls(runs).swap_remove(0))
 }
 
 /// Prints the report of one run.
@@ -108,39 +130,76 @@ pub(super) fn line(run: &RunRecord, name: &str, note: &str) -> String {
 /// Judges every run of a suite, and prints one line for each.
 pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult {
     let summary = suite.read_summary()?;
-    let (mut runs, mut has_files) = (Vec::new(), Vec::new());
+
+    let mut rejudged = Vec::new();
+    let mut has_files = Vec::new();
     for recorded in &summary.runs {
-        let run = rejudge(suite.run(&recorded.directory).path(), args)?.map(|(run, _)| run);
-        has_files.push(run.is_some());
-        runs.push(run.unwrap_or_else(|| {
-            let never_started = recorded.result == RunResult::Environment;
-            let result = if never_started { RunResult::Environment } else { RunResult::Undecided };
-            RunRecord { result, verdict: Verdict::Unknown, ..recorded.clone() }
-        }));
+        let judged = rejudge(suite.run(&recorded.directory).path(), args)?;
+        has_files.push(judged.is_some());
+        rejudged.push(match judged {
+            Some((run, _)) => run,
+            None => without_files(recorded),
+        });
     }
-    let runs = judge::with_controls(runs);
-    let planned = summary.planned.map_or(runs.len(), |planned| planned as usize);
-    let mut results: Vec<RunResult> = runs.iter().map(|run| run.result).collect();
-    results.extend((runs.len() < planned).then_some(RunResult::Undecided));
+    let runs = judge::with_controls(rejudged);
+
     let mut lines = String::new();
-    for ((run, recorded), has_files) in runs.iter().zip(&summary.runs).zip(has_files) {
-        let was = format!("{} with verdict {}", recorded.result, recorded.verdict);
-        let note = if !has_files {
-            "has no history or no events".to_string()
-        } else if (run.result, run.verdict) == (recorded.result, recorded.verdict) {
-            "same result as in the run".to_string()
-        } else if run.result == RunResult::Undecided || recorded.result == RunResult::Environment {
-            // Files that were cut off, later or by a full disk, contradict nothing. An error of the
-            // environment need not be in the events, so it still counts.
-            results.extend((recorded.result == RunResult::Environment).then_some(recorded.result));
-            format!("was {was} in the run; now: {}", run.why)
-        } else {
-            results.push(RunResult::HarnessBug);
-            format!("WAS {was} IN THE RUN; now: {}", run.why)
-        };
-        lines.push_str(&line(run, &recorded.name, &note));
+    let mut results = Vec::new();
+    for (index, run) in runs.iter().enumerate() {
+        let recorded = &summary.runs[index];
+        let comparison = compare(run, recorded, has_files[index]);
+        lines.push_str(&line(run, &recorded.name, &comparison.note));
+        results.push(run.result);
+        results.extend(comparison.further_result);
     }
+
+    let planned = summary.planned.map_or(runs.len(), |planned| planned as usize);
+    if runs.len() < planned {
+        results.push(RunResult::Undecided);
+    }
+
     let code = ExitCode::of(judge::worst(results.into_iter()));
     print(&format!("{lines}\nexit {}: {}\n", code as u8, judge::exit_reason(code, &runs, planned)));
     Ok(code)
+}
+
+/// Returns the record for a run that cannot be judged again.
+fn without_files(recorded: &RunRecord) -> RunRecord {
+    let never_started = recorded.result == RunResult::Environment;
+    let result = if never_started { RunResult::Environment } else { RunResult::Undecided };
+    RunRecord { result, verdict: Verdict::Unknown, ..recorded.clone() }
+}
+
+/// How the new result of a run relates to the recorded one.
+struct Comparison {
+    /// The text after the name in the line of the run.
+    note: String,
+    /// A result that counts for the exit code besides the new one.
+    further_result: Option<RunResult>,
+}
+
+fn compare(run: &RunRecord, recorded: &RunRecord, has_files: bool) -> Comparison {
+    if !has_files {
+        let note = "has no history or no events".to_string();
+        return Comparison { note, further_result: None };
+    }
+    if run.result == recorded.result && run.verdict == recorded.verdict {
+        let note = "same result as in the run".to_string();
+        return Comparison { note, further_result: None };
+    }
+
+    let was = format!("{} with verdict {}", recorded.result, recorded.verdict);
+    let note = format!("was {was} in the run; now: {}", run.why);
+    if recorded.result == RunResult::Environment {
+        // An error of the environment need not be in the events, so it still counts.
+        Comparison { note, further_result: Some(RunResult::Environment) }
+    } else if run.result == RunResult::Undecided {
+        // Files that were cut off, later or by a full disk, contradict nothing.
+        Comparison { note, further_result: None }
+    } else {
+        Comparison {
+            note: format!("WAS {was} IN THE RUN; now: {}", run.why),
+            further_result: Some(RunResult::HarnessBug),
+        }
+    }
 }

@@ -4,6 +4,7 @@ use std::io::{self, BufRead};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_workloads::history::HistoryError;
 use splitbrain_workloads::import::{self, ParsedFile, ReadOptions};
@@ -27,28 +28,18 @@ pub(super) struct Source {
 impl Source {
     /// Opens a file, or the history in a directory.
     pub(super) fn open(path: &Path) -> Result<Source, Failure> {
-        if !path.is_dir() {
-            let mut source = Source { path: path.to_path_buf(), piped: None };
-            if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
-                let mut content = Vec::new();
-                let read =
-                    compressed::open(path).and_then(|mut pipe| pipe.read_to_end(&mut content));
-                read.map_err(|error| source.unreadable(&error))?;
-                source.piped = Some(content);
-            }
-            return Ok(source);
+        if path.is_dir() {
+            return Ok(Source { path: history_in(path)?, piped: None });
         }
-        let run = RunDirectory::open(path).map(|run| run.history());
-        // Jepsen links `store/latest` and `store/NAME/latest` to the directory of the last test.
-        let found =
-            run.or_else(|| jepsen_history(path)).or_else(|| jepsen_history(&path.join("latest")));
-        found.map(|path| Source { path, piped: None }).ok_or_else(|| {
-            Failure::usage(format!(
-                "{} has neither a summary.json nor a history.jsonl, history.edn or history.txt\n  = help: \
-                 {HELP}",
-                path.display()
-            ))
-        })
+
+        let mut source = Source { path: path.to_path_buf(), piped: None };
+        if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
+            let mut content = Vec::new();
+            let read = compressed::open(path).and_then(|mut pipe| pipe.read_to_end(&mut content));
+            read.map_err(|error| source.unreadable(&error))?;
+            source.piped = Some(content);
+        }
+        Ok(source)
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -81,12 +72,29 @@ impl Source {
             io::ErrorKind::NotFound => ExitCode::Usage,
             _ => ExitCode::Environment,
         };
-        let path = self.path.display();
-        Failure::new(code, format!("error: cannot read {path}: {error}\n  = help: {HELP}"))
+        let message = format!("cannot read {}: {error}", self.path.display());
+        Failure::error(code, Diagnostic::new(message, HELP))
     }
 }
 
+/// Finds the history in the directory of a run or of a Jepsen test.
+fn history_in(directory: &Path) -> Result<PathBuf, Failure> {
+    if let Some(run) = RunDirectory::open(directory) {
+        return Ok(run.history());
+    }
+
+    // Jepsen links `store/latest` and `store/NAME/latest` to the directory of the last test.
+    let found = jepsen_history(directory).or_else(|| jepsen_history(&directory.join("latest")));
+    found.ok_or_else(|| {
+        let message = format!(
+            "{} has neither a summary.json nor a history.jsonl, history.edn or history.txt",
+            directory.display()
+        );
+        Failure::usage(Diagnostic::new(message, HELP))
+    })
+}
+
 fn jepsen_history(directory: &Path) -> Option<PathBuf> {
-    let files = JEPSEN_FILES.iter().map(|name| compressed::find(&directory.join(name)));
-    files.into_iter().find(|file| file.is_file())
+    let mut files = JEPSEN_FILES.iter().map(|name| compressed::find(&directory.join(name)));
+    files.find(|file| file.is_file())
 }

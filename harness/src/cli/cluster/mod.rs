@@ -13,6 +13,7 @@ use super::{CommandResult, Failure, print, sources, with_pool};
 use crate::results::directory::SuiteDirectory;
 use crate::run::batch::selection;
 use crate::store;
+use crate::suite::Suite;
 use crate::suite::settings::{self, Assignment};
 use crate::testbed::cluster::preview;
 
@@ -39,23 +40,33 @@ pub(super) struct ShowArgs {
 pub(super) fn show(args: &ShowArgs) -> CommandResult {
     with_pool(1, &|pool| {
         let (suite, seed) = sources::load_one(args.suite.as_deref(), None)?;
-        let kinds = store::kinds()?;
-        let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
-        if !args.set.is_empty() {
-            // The settings need not suit the other runs.
-            match &args.only {
-                Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
-                None => suite.runs.truncate(1),
-            }
-            settings::check(&suite, &kinds).map_err(Failure::usage)?;
-        }
+        let suite = apply_settings(suite, args)?;
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
+
         let target = store::open(&plan.target)?;
         let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
         let Ok(text) = pool.block_on(preview(&target, &directory)) else {
             return Ok(ExitCode::Undecided);
         };
+
         print(&format!("{}: {}\n\n{}", plan.name, plan.target, text?));
         Ok(ExitCode::Pass)
     })
+}
+
+/// Applies `--set`, and checks the settings for the run to show.
+fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
+    let kinds = store::kinds()?;
+    let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
+    if args.set.is_empty() {
+        return Ok(suite);
+    }
+
+    // The settings need not suit the other runs.
+    match &args.only {
+        Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
+        None => suite.runs.truncate(1),
+    }
+    settings::check(&suite, &kinds).map_err(Failure::usage)?;
+    Ok(suite)
 }

@@ -45,11 +45,13 @@ pub(super) fn start(scheme: &'static str) -> (Prompt, Receiver<Exit>) {
     (Prompt { ready, commands }, exited)
 }
 
+/// Passes each line to the run and prints the reply, until the user or the run ends the prompt.
 fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> anyhow::Result<()> {
     let mut lines = Lines::open(nodes)?;
+    // What `quit` and the end of the input mean. That changes once a line of a pipe is refused.
     let mut quit = Exit::Quit;
 
-    let (reason, last) = loop {
+    let (reason, last_command) = loop {
         let text = match lines.read()? {
             Line::Text(text) => text,
             Line::End => break (quit, Command::Quit),
@@ -74,12 +76,13 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
                     quit = Exit::QuitAfterError;
                 }
             }
+            // The run has ended.
             None => return Ok(()),
         }
     };
 
     exit.send(reason).ok();
-    ask(commands, last);
+    ask(commands, last_command);
     Ok(())
 }
 
@@ -93,10 +96,11 @@ fn ask(commands: &Commands, command: Command) -> Option<Reply> {
 /// Lists the endpoints, followed by example commands for the leader.
 fn introduction(endpoints: &[Endpoint], scheme: &str) -> String {
     let width = endpoints.iter().map(|endpoint| endpoint.name.len()).max().unwrap_or(0);
-    let line = |Endpoint { name, address, is_leader, .. }: &Endpoint| {
-        format!("{name:width$}  {scheme}{address}{}\n", if *is_leader { "  leader" } else { "" })
-    };
-    let mut text: String = endpoints.iter().map(line).collect();
+    let mut text = String::new();
+    for Endpoint { name, address, is_leader, .. } in endpoints {
+        let role = if *is_leader { "  leader" } else { "" };
+        text += &format!("{name:width$}  {scheme}{address}{role}\n");
+    }
 
     let leader = endpoints.iter().find(|endpoint| endpoint.is_leader).or(endpoints.first());
     if let Some(leader) = leader.filter(|leader| !leader.examples.is_empty()) {

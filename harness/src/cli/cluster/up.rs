@@ -14,8 +14,10 @@ use crate::cli::output::Output;
 use crate::cli::style::StyleArgs;
 use crate::cli::{CommandResult, Failure, print, sources, subject, with_pool};
 use crate::run::batch::Targets;
+use crate::run::pool::Pool;
 use crate::store::description::Description;
 use crate::store::{self, KnownTargets};
+use crate::suite::Suite;
 use crate::suite::plan::PlannedRun;
 use crate::suite::settings::{self, Assignment};
 
@@ -54,19 +56,12 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
 
         output.note(&format!("starting {}", plan.target));
         let terminal = SavedTerminal::new();
-        let (prompt, exited) = prompt::start(scheme(batch.targets.of(&plan).0.description()));
+        let scheme = scheme(batch.targets.of(&plan).0.description());
+        let (prompt, exited) = prompt::start(scheme);
         let record = batch.run_by_hand(plan, prompt)?;
         drop(terminal);
 
-        let code = match exited.try_recv() {
-            _ if record.result == RunResult::Environment => None,
-            Ok(Exit::Check) => None,
-            Ok(Exit::Quit) => Some(ExitCode::Pass),
-            Ok(Exit::QuitAfterError) => Some(ExitCode::Usage),
-            Ok(Exit::Interrupted) => Some(ExitCode::Interrupted),
-            Err(_) => pool.signals.is_interrupted().then_some(ExitCode::Undecided),
-        };
-        if let Some(code) = code {
+        if let Some(code) = code_without_report(record.result, exited.try_recv().ok(), pool) {
             batch.directory.remove().context("cannot remove the cluster's directory")?;
             return Ok(code);
         }
@@ -81,21 +76,44 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
     })
 }
 
+/// Returns the exit code if the run ends without a report; `None` if its results are to be reported.
+/// `exit` is `None` if the run has ended before the prompt.
+fn code_without_report(result: RunResult, exit: Option<Exit>, pool: &Pool) -> Option<ExitCode> {
+    if result == RunResult::Environment {
+        return None;
+    }
+
+    match exit {
+        Some(Exit::Check) => None,
+        Some(Exit::Quit) => Some(ExitCode::Pass),
+        Some(Exit::QuitAfterError) => Some(ExitCode::Usage),
+        Some(Exit::Interrupted) => Some(ExitCode::Interrupted),
+        None if pool.signals.is_interrupted() => Some(ExitCode::Undecided),
+        None => None,
+    }
+}
+
 /// Returns a plan without faults, whose workload is `register` if the store has registers.
 fn plan(args: &Args, seed: Seed, kinds: &KnownTargets) -> Result<PlannedRun, Failure> {
-    let adapt = |suite| {
-        let (suite, _) = settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
-        settings::check(&suite, kinds).map_err(Failure::usage)?;
-        Ok(suite)
-    };
-
-    let run = run_of(&args.store, args.only.as_deref(), seed, kinds)?;
+    let run = cluster_keys(&args.store, args.only.as_deref(), seed, kinds)?;
+    let adapt = |suite| apply_settings(suite, &args.set, kinds);
     let suite = subject::suite_with_any_workload("by-hand", &run, kinds, &adapt)?;
     sources::plan_one(&suite, seed, None)
 }
 
+/// Applies `--set`, and checks that the suite is still valid.
+fn apply_settings(
+    suite: Suite,
+    set: &[Assignment],
+    kinds: &KnownTargets,
+) -> Result<Suite, Failure> {
+    let (suite, _) = settings::apply(suite, set, kinds).map_err(Failure::usage)?;
+    settings::check(&suite, kinds).map_err(Failure::usage)?;
+    Ok(suite)
+}
+
 /// Returns the keys of a run that describe its cluster.
-fn run_of(
+fn cluster_keys(
     store: &Path,
     only: Option<&str>,
     seed: Seed,
@@ -107,18 +125,20 @@ fn run_of(
 
     let (suite, _) = sources::load_one(Some(store), None)?;
     let plan = sources::plan_one(&suite, seed, only)?;
+
     let mut run = json!({ "target": plan.target });
     if let Some(level) = plan.consistency {
         run["consistency"] = json!(level);
     }
-    if let Some(regions) =
-        suite.runs.iter().find(|run| run.name == plan.name).and_then(|run| run.regions.as_ref())
+    if let Some(written) = suite.runs.iter().find(|run| run.name == plan.name)
+        && let Some(regions) = &written.regions
     {
         run["regions"] = json!(regions);
     }
     Ok(run)
 }
 
+/// Returns what goes before the address of a node: nothing if a driver talks to it.
 fn scheme(description: &Description) -> &'static str {
     if description.client.driver.is_some() {
         ""

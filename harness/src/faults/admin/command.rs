@@ -92,6 +92,7 @@ struct CommandAction {
     contradiction: Option<String>,
 }
 
+/// Runs the command `line` of the key `key` for a node, and fails unless it succeeds.
 async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
     let (status, text) = ctx.run(node, line).await?;
     ensure!(status == 0, "`{key}: {line}` failed for {node} with exit code {status}: {text}");
@@ -139,6 +140,7 @@ impl CommandAction {
 #[async_trait]
 impl Action for CommandAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        // The proof must fail before the fault.
         for node in ctx.victims {
             if let Some(proof) = &self.command.proof
                 && ctx.probe(*node, proof).await? == 0
@@ -148,6 +150,7 @@ impl Action for CommandAction {
                 ));
             }
         }
+
         for node in ctx.victims {
             ctx.set_cleanup(*node, self.command.heal.as_deref()).await?;
             self.injected.push(*node);
@@ -158,11 +161,13 @@ impl Action for CommandAction {
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(heal) = self.command.heal.clone() else { return Ok(()) };
+
         // Heal every victim even after an error.
         let mut healed = self.prove(ctx, "before the heal").await;
         for node in &self.injected {
             healed = healed.and(self.heal_node(ctx, *node, &heal).await);
         }
+
         if let Err(error) = &healed {
             self.contradiction.get_or_insert(error.to_string());
         }

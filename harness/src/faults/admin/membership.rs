@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
@@ -77,7 +76,11 @@ impl Fault for Membership {
             ChangeKind::Remove | ChangeKind::Abandon => &[Feature::Membership],
         };
         let blocks_clients = matches!(self.change, ChangeKind::Remove | ChangeKind::Replace);
-        Needs { blocks_clients, holds: Resource::ProcessesAndDisk, ..Needs::of(features) }
+        Needs {
+            blocks_clients,
+            holds: Resource::ProcessesAndDisk,
+            ..Needs::from_features(features)
+        }
     }
 
     fn describe(&self) -> String {
@@ -122,8 +125,11 @@ impl Fault for Membership {
             ChangeKind::Add | ChangeKind::Replace => Some(view.free_spare()?),
             ChangeKind::Remove | ChangeKind::Abandon => None,
         };
+
         // Adding a member changes the majority for all nodes, so all count as victims.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
+        let reserves = victim.into_iter().chain(spare).collect();
+
         let action = MembershipAction {
             change: self.change,
             victim,
@@ -135,7 +141,6 @@ impl Fault for Membership {
             refusal: None,
             failed: None,
         };
-        let reserves = victim.into_iter().chain(spare).collect();
         Ok(ResolvedFault { reserves, ..ResolvedFault::new(victims, action) })
     }
 }
@@ -165,7 +170,7 @@ impl MembershipAction {
         wanted.extend(self.spare);
         match (self.change, self.victim) {
             (ChangeKind::Abandon, Some(victim)) => wanted.retain(|node| *node == victim),
-            (_, Some(victim)) => drop(wanted.remove(&victim)),
+            (_, Some(victim)) => wanted.retain(|node| *node != victim),
             (_, None) => {}
         }
         wanted
@@ -174,13 +179,22 @@ impl MembershipAction {
     /// Returns the leader and the members that it lists.
     async fn members(&mut self, ctx: &FaultContext<'_>) -> Option<(NodeId, Members)> {
         let leader = ctx.fresh_status().await.leader(GroupId::DEFAULT)?;
-        let members = ctx.members(leader).await.map_err(|why| self.refusal = Some(why));
-        Some((leader, members.ok()?))
+        match ctx.members(leader).await {
+            Ok(members) => Some((leader, members)),
+            Err(refusal) => {
+                self.refusal = Some(refusal);
+                None
+            }
+        }
     }
 
+    /// Asks the node `via` for a change, and records its refusal or the error.
     async fn request(&mut self, ctx: &FaultContext<'_>, via: NodeId, change: MemberChange) {
         match ctx.change_members(via, change).await {
-            Ok(refusal) => (self.refusal, self.failed) = (refusal, None),
+            Ok(refusal) => {
+                self.refusal = refusal;
+                self.failed = None;
+            }
             Err(error) => self.failed = Some(error),
         }
     }
@@ -196,6 +210,7 @@ impl MembershipAction {
             return Ok(false);
         };
         self.last = Some(voters.clone());
+
         // Some stores allow only one learner, so learners come first. Voters are removed last, so that
         // the cluster never has fewer than necessary.
         let change = if let Some(node) = learners.difference(wanted).next() {
@@ -212,8 +227,50 @@ impl MembershipAction {
         } else {
             return Ok(true);
         };
+
         self.request(ctx, leader, change).await;
         Ok(false)
+    }
+
+    /// Takes one step of the change. Returns whether it is complete.
+    async fn advance(
+        &mut self,
+        ctx: &FaultContext<'_>,
+        wanted: &BTreeSet<NodeId>,
+    ) -> anyhow::Result<bool> {
+        match (self.change, self.victim) {
+            // The requests were sent once, in `inject`. Any change at the remaining node
+            // counts, because a careful store starts only one removal.
+            (ChangeKind::Abandon, Some(stays)) => {
+                self.last = ctx.members(stays).await.ok().map(|members| members.voters);
+                Ok(self.last.as_ref().is_some_and(|last| *last != self.before))
+            }
+            _ => self.reconcile(ctx, wanted).await,
+        }
+    }
+
+    /// Requests changes until the voters are the original ones, if those are known.
+    async fn restore_voters(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let before = self.before.clone();
+        while !before.is_empty() && !self.reconcile(ctx, &before).await? {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the error for voters that were not restored within `timeout`. It is a failure of the
+    /// target, unless the latest command could not be run.
+    fn take_restore_error(&mut self, timeout: Duration) -> anyhow::Error {
+        if let Some(failed) = self.failed.take() {
+            return failed.context("the original members could not be restored");
+        }
+
+        let before = names(&self.before);
+        let limit = timeout.as_secs();
+        let problem = self.last_problem();
+        let summary =
+            format!("the original members {before} were not restored within {limit} s{problem}");
+        TargetFailure::new(summary).into()
     }
 
     /// Returns the latest refusal or error, as the end of a sentence.
@@ -226,12 +283,9 @@ impl MembershipAction {
     }
 
     async fn describe_voters(&self, ctx: &FaultContext<'_>) -> String {
-        let name = |nodes: &BTreeSet<NodeId>| {
-            nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
-        };
         let now = self.last.clone().unwrap_or_default();
         let mut text =
-            format!("the voters are {}, before they were {}", name(&now), name(&self.before));
+            format!("the voters are {}, before they were {}", names(&now), names(&self.before));
         if let Some(spare) = self.spare
             && let Some(process) = ctx.process(spare).await
         {
@@ -241,9 +295,15 @@ impl MembershipAction {
     }
 }
 
+/// Returns the names of `nodes`, separated by spaces.
+fn names(nodes: &BTreeSet<NodeId>) -> String {
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+}
+
 #[async_trait]
 impl Action for MembershipAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        // If no leader lists the voters in time, nothing is changed, and the evidence says so.
         let deadline = Instant::now() + ctx.timeouts().status;
         self.before = loop {
             match self.members(ctx).await {
@@ -252,11 +312,15 @@ impl Action for MembershipAction {
                 None => tokio::time::sleep(POLL_INTERVAL).await,
             }
         };
+
         if let Some(spare) = self.spare {
             self.joined.insert(spare);
             ctx.change(spare, NodeChange::Join).await?;
         }
-        if let (ChangeKind::Abandon, Some(stays)) = (self.change, self.victim) {
+
+        if self.change == ChangeKind::Abandon
+            && let Some(stays) = self.victim
+        {
             let others = self.before.iter().filter(|node| **node != stays);
             let asked = others.map(|node| ctx.change_members(stays, MemberChange::Remove(*node)));
             tokio::time::timeout(SEND_TIME, join_all(asked)).await.ok();
@@ -273,19 +337,12 @@ impl Action for MembershipAction {
             // There was no leader, so the original members are unknown.
             return Ok(());
         }
+
         let wanted = self.wanted();
         loop {
-            let done = match (self.change, self.victim) {
-                // The requests were sent once, in `inject`. Any change at the remaining node
-                // counts, because a careful store starts only one removal.
-                (ChangeKind::Abandon, Some(stays)) => {
-                    self.last = ctx.members(stays).await.ok().map(|members| members.voters);
-                    self.last.as_ref().is_some_and(|last| *last != self.before)
-                }
-                _ => self.reconcile(ctx, &wanted).await?,
-            };
+            let is_complete = self.advance(ctx, &wanted).await?;
             // Removing a node that is not a voter succeeds at once, but has no effect.
-            if done && self.last.as_ref() != Some(&self.before) {
+            if is_complete && self.last.as_ref() != Some(&self.before) {
                 self.seen = Some(self.describe_voters(ctx).await);
                 period.end().await;
                 return Ok(());
@@ -299,33 +356,21 @@ impl Action for MembershipAction {
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         // A member that is cut off cannot rejoin.
         ctx.await_other_faults().await;
-        let before = self.before.clone();
-        // The evidence is about the time before the heal.
-        let (last, refusal) = (self.last.clone(), self.refusal.clone());
-        let restore = async {
-            while !before.is_empty() && !self.reconcile(ctx, &before).await? {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            anyhow::Ok(())
-        };
+
+        // The evidence is about the time before the heal, so these are put back afterwards.
+        let last = self.last.clone();
+        let refusal = self.refusal.clone();
+
         // A member may have to start, and then to copy all data.
         let timeout = ctx.timeouts().start + ctx.timeouts().settle;
-        let restored = tokio::time::timeout(timeout, restore).await;
+        let restored = tokio::time::timeout(timeout, self.restore_voters(ctx)).await;
         self.last = last;
-        let Ok(restored) = restored else {
-            if let Some(failed) = self.failed.take() {
-                return Err(failed.context("the original members could not be restored"));
-            }
-            let before: Vec<String> = before.iter().map(NodeId::to_string).collect();
-            let before = before.join(" ");
-            let limit = timeout.as_secs();
-            let problem = self.last_problem();
-            bail!(TargetFailure::new(format!(
-                "the original members {before} were not restored within {limit} s{problem}"
-            )));
-        };
-        restored?;
+        match restored {
+            Ok(result) => result?,
+            Err(_) => return Err(self.take_restore_error(timeout)),
+        }
         self.refusal = refusal;
+
         if let Some(spare) = self.spare {
             if ctx.process(spare).await.is_some() {
                 ctx.change(spare, NodeChange::Kill).await?;
@@ -340,9 +385,8 @@ impl Action for MembershipAction {
             (Some(seen), _) => Ok(seen.clone()),
             (None, Some(last)) => {
                 let last_is_before = *last == self.before;
-                let last: Vec<String> = last.iter().map(NodeId::to_string).collect();
                 let what = if last_is_before { "did not change" } else { "changed only in part" };
-                Err(format!("the voters {what}: {}{}", last.join(" "), self.last_problem()))
+                Err(format!("the voters {what}: {}{}", names(last), self.last_problem()))
             }
             (None, None) => Err(format!("no leader listed the members{}", self.last_problem())),
         }

@@ -33,7 +33,7 @@ impl Fault for Promote {
     }
 
     fn needs(&self) -> Needs {
-        Needs { holds: Resource::ProcessesAndDisk, ..Needs::of(&[Feature::Promote]) }
+        Needs { holds: Resource::ProcessesAndDisk, ..Needs::from_features(&[Feature::Promote]) }
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
@@ -60,6 +60,23 @@ struct PromoteAction {
     old_leader_node: Option<NodeId>,
     /// The new leader and its epoch.
     leads: Option<(NodeId, Option<u64>)>,
+}
+
+impl PromoteAction {
+    /// Explains that no new leader was seen.
+    fn why_no_new_leader(&self) -> String {
+        let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.old_leader_node) {
+            (None, _) => "no follower became the leader".to_string(),
+            (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
+            (Some(epoch), Some(old)) => {
+                format!("no node led in a later epoch than {epoch} ({old} led in it already)")
+            }
+        };
+        if let Some(refusal) = &self.refusal {
+            why.push_str(&format!("; `promote` ended with {}", refusal.trim()));
+        }
+        why
+    }
 }
 
 #[async_trait]
@@ -94,28 +111,20 @@ impl Action for PromoteAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let Some((leader, epoch)) = self.leads else {
-            let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.old_leader_node) {
-                (None, _) => "no follower became the leader".to_string(),
-                (Some(epoch), None) => format!("no node led in a later epoch than {epoch}"),
-                (Some(epoch), Some(old)) => {
-                    format!("no node led in a later epoch than {epoch} ({old} led in it already)")
-                }
-            };
-            if let Some(refusal) = &self.refusal {
-                why.push_str(&format!("; `promote` ended with {}", refusal.trim()));
-            }
-            return Err(why);
-        };
-        if let Some(refusal) = self.refusal.as_ref().filter(|_| !ctx.victims.contains(&leader)) {
+        let Some((leader, epoch)) = self.leads else { return Err(self.why_no_new_leader()) };
+
+        // Another node may win the election, but that counts only if the promotion was accepted.
+        let is_other_node = !ctx.victims.contains(&leader);
+        if is_other_node && let Some(refusal) = &self.refusal {
             let refusal = refusal.trim();
             return Err(format!("{leader} took over by itself; `promote` ended with {refusal}"));
         }
+
         let mut seen = format!("{leader} leads");
         if let Some(epoch) = epoch {
             seen.push_str(&format!(" epoch {epoch}"));
         }
-        if !ctx.victims.contains(&leader) {
+        if is_other_node {
             let told: Vec<String> = ctx.victims.iter().map(NodeId::to_string).collect();
             seen.push_str(&format!(" instead of {}", told.join(", ")));
         }
@@ -125,14 +134,20 @@ impl Action for PromoteAction {
 
 /// Returns the node that has become the leader, and its epoch.
 fn new_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<(NodeId, Option<u64>)> {
-    let is_new = |(node, leader): &(NodeId, &Replica)| match before.latest_epoch(leader.group) {
+    now.leaders(GroupId::DEFAULT)
+        .filter(|(node, leader)| is_new_leader(before, *node, leader))
+        .map(|(node, leader)| (node, leader.epoch))
+        .max_by_key(|(_, epoch)| *epoch)
+}
+
+/// Returns whether the replica `leader` of `node` has become the leader since the status `before`.
+fn is_new_leader(before: &ClusterStatus, node: NodeId, leader: &Replica) -> bool {
+    match before.latest_epoch(leader.group) {
         // Some stores have no epochs, and standbys may know none without their primary. Then only a former
         // follower counts, because an old primary that starts again was not promoted.
-        None => before.replica(*node, leader.group).is_some_and(|then| then.role != Role::Leader),
+        None => before.replica(node, leader.group).is_some_and(|then| then.role != Role::Leader),
         epoch => leader.epoch > epoch,
-    };
-    let leaders = now.leaders(GroupId::DEFAULT).filter(is_new);
-    leaders.map(|(node, leader)| (node, leader.epoch)).max_by_key(|(_, epoch)| *epoch)
+    }
 }
 
 /// Returns the node that now leads in the latest epoch from before the promotion.

@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 use crate::config::Problem;
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault,
-    Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, Prerequisite,
+    ResolvedFault, Selector, Skip,
 };
 use crate::store::RequestError;
 use crate::store::description::request::Request;
@@ -54,6 +54,10 @@ impl Fault for RunTask {
         Vec::new()
     }
 
+    fn prerequisite() -> Option<Prerequisite> {
+        Some(Prerequisite::AnyTask)
+    }
+
     fn needs(&self) -> Needs {
         Needs { task: Some(self.name.clone()), ends_early: true, ..Needs::default() }
     }
@@ -73,7 +77,7 @@ impl Fault for RunTask {
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let node = self.node.pick_one(view, rng)?;
-        let action = TaskAction { name: self.name.clone(), node, state: State::Pending };
+        let action = TaskAction { name: self.name.clone(), node, state: TaskState::Pending };
         Ok(ResolvedFault::new(vec![node], action))
     }
 }
@@ -81,10 +85,10 @@ impl Fault for RunTask {
 struct TaskAction {
     name: String,
     node: NodeId,
-    state: State,
+    state: TaskState,
 }
 
-enum State {
+enum TaskState {
     Pending,
     /// The steps are running. `before` is the answer to `observe` before them.
     Running {
@@ -159,27 +163,39 @@ impl TaskAction {
                 }
             }
         }
-        let observe = task.observe.title();
+        self.await_change(ctx, period, &task.observe, before).await
+    }
+
+    /// Repeats `observe` until its answer differs from `before`, and one last time when the period ends.
+    async fn await_change(
+        &self,
+        ctx: &FaultContext<'_>,
+        period: &mut ActivePeriod,
+        observe: &Request,
+        before: &str,
+    ) -> anyhow::Result<Evidence> {
         loop {
             let is_active = period.continues_after(PAUSE).await;
-            let why = match self.attempt(ctx, &task.observe).await? {
-                Ok(after) if after != before && !after.is_empty() => {
-                    let (before, after) = (excerpt(before), excerpt(&after));
-                    return Ok(Ok(format!(
-                        "`{observe}` answered {before} before the task and {after} after it"
-                    )));
-                }
-                Ok(after) => format!(
-                    "the steps succeeded, but `{observe}` still answers {}",
-                    excerpt(&after)
-                ),
-                Err(why) => why,
-            };
-            if !is_active {
-                return Ok(Err(why));
+            let answer = self.attempt(ctx, observe).await?;
+            let evidence = answer.and_then(|after| evidence_of_change(observe, before, &after));
+            if evidence.is_ok() || !is_active {
+                return Ok(evidence);
             }
         }
     }
+}
+
+/// Compares the answers to `observe` before and after a task. An empty answer is no evidence.
+fn evidence_of_change(observe: &Request, before: &str, after: &str) -> Evidence {
+    let title = observe.title();
+    if after == before || after.is_empty() {
+        return Err(format!("the steps succeeded, but `{title}` still answers {}", excerpt(after)));
+    }
+    Ok(format!(
+        "`{title}` answered {} before the task and {} after it",
+        excerpt(before),
+        excerpt(after)
+    ))
 }
 
 fn changes_by_itself(first: &str, second: &str) -> String {
@@ -201,14 +217,18 @@ impl Action for TaskAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let task =
             ctx.task(&self.name).with_context(|| format!("there is no task `{}`", self.name))?;
+
+        // Observe twice, to detect an answer that changes without the task.
         let first = self.attempt(ctx, &task.observe).await?;
         tokio::time::sleep(PAUSE).await;
-        self.state = match (first, self.attempt(ctx, &task.observe).await?) {
+        let second = self.attempt(ctx, &task.observe).await?;
+
+        self.state = match (first, second) {
             (Ok(first), Ok(before)) if first == before => {
-                State::Running { task: Box::new(task), before }
+                TaskState::Running { task: Box::new(task), before }
             }
-            (Ok(first), Ok(second)) => State::Failed(changes_by_itself(&first, &second)),
-            (Err(why), _) | (_, Err(why)) => State::Failed(why),
+            (Ok(first), Ok(second)) => TaskState::Failed(changes_by_itself(&first, &second)),
+            (Err(why), _) | (_, Err(why)) => TaskState::Failed(why),
         };
         Ok(())
     }
@@ -218,15 +238,15 @@ impl Action for TaskAction {
         ctx: &FaultContext<'_>,
         period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        if let State::Running { task, before } = &self.state {
+        if let TaskState::Running { task, before } = &self.state {
             let began = Instant::now();
             self.state = match self.run(ctx, period, task, before).await? {
-                Ok(seen) => State::Changed {
+                Ok(seen) => TaskState::Changed {
                     observe: Box::new(task.observe.clone()),
                     took: began.elapsed(),
                     seen,
                 },
-                Err(why) => State::Failed(why),
+                Err(why) => TaskState::Failed(why),
             };
         }
         Ok(())
@@ -234,14 +254,16 @@ impl Action for TaskAction {
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         match &self.state {
-            State::Changed { seen, .. } => Ok(seen.clone()),
-            State::Failed(why) => Err(why.clone()),
-            State::Pending | State::Running { .. } => Err("the task did not finish".to_string()),
+            TaskState::Changed { seen, .. } => Ok(seen.clone()),
+            TaskState::Failed(why) => Err(why.clone()),
+            TaskState::Pending | TaskState::Running { .. } => {
+                Err("the task did not finish".to_string())
+            }
         }
     }
 
     async fn control(&mut self, ctx: &FaultContext<'_>) -> Result<(), String> {
-        let State::Changed { observe, took, .. } = &self.state else { return Ok(()) };
+        let TaskState::Changed { observe, took, .. } = &self.state else { return Ok(()) };
 
         // The judge must also learn of the moves of keys that no client uses any more.
         if let Some(owners) = ctx.fresh_status().await.owners() {

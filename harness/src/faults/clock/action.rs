@@ -16,7 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the needs of a fault with this skew.
 pub(super) fn needs(skew: Skew) -> Needs {
-    Needs { skew, holds: Resource::Clock, ..Needs::of(&[Feature::FalseClocks]) }
+    Needs { skew, holds: Resource::Clock, ..Needs::from_features(&[Feature::FalseClocks]) }
 }
 
 pub(super) struct SkewAction {
@@ -30,9 +30,10 @@ impl SkewAction {
         SkewAction { skew, read: BTreeMap::new() }
     }
 
+    /// Records which of the wrong clocks each victim has read by now.
     async fn check(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let wrong: Vec<ClockKind> =
-            ClockKind::ALL.into_iter().filter(|one| self.skew.affects(*one)).collect();
+            ClockKind::ALL.into_iter().filter(|clock| self.skew.affects(*clock)).collect();
 
         for node in ctx.victims {
             let read = self.read.entry(*node).or_default();
@@ -41,12 +42,23 @@ impl SkewAction {
             }
 
             let seen = ctx.clocks_read(*node).await?;
-            let is_read = |one: &ClockKind| {
-                read.contains(one) || seen.skew == self.skew && seen.clocks.contains(one)
+            let is_read = |clock: &ClockKind| {
+                read.contains(clock) || (seen.skew == self.skew && seen.clocks.contains(clock))
             };
             *read = wrong.iter().copied().filter(is_read).collect();
         }
         Ok(())
+    }
+
+    fn evidence_for(&self, node: NodeId) -> Evidence {
+        let clocks = match self.read.get(&node).map(Vec::as_slice) {
+            None | Some([]) => {
+                return Err(format!("the server of {node} never read a wrong clock"));
+            }
+            Some([clock]) => format!("its {clock} clock"),
+            Some(_) => "both clocks".to_string(),
+        };
+        Ok(format!("{node} read {clocks} {}", describe(self.skew)))
     }
 }
 
@@ -72,15 +84,11 @@ impl Action for SkewAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let of_victim = |node: &NodeId| {
-            let clocks = match self.read.get(node).map_or(&[][..], Vec::as_slice) {
-                [] => return Err(format!("the server of {node} never read a wrong clock")),
-                [clock] => format!("its {clock} clock"),
-                _ => "both clocks".to_string(),
-            };
-            Ok(format!("{node} read {clocks} {}", describe(self.skew)))
-        };
-        Ok(ctx.victims.iter().map(of_victim).collect::<Result<Vec<_>, _>>()?.join(", "))
+        let mut lines = Vec::new();
+        for &node in ctx.victims {
+            lines.push(self.evidence_for(node)?);
+        }
+        Ok(lines.join(", "))
     }
 }
 

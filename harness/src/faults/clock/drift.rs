@@ -83,12 +83,13 @@ impl Fault for ClockDrift {
     fn examples() -> Vec<Self> {
         use DriftingClocks::{Both, Wall};
 
-        let of_node = |node: Selector| {
-            let drift =
-                |(rate, clock)| ClockDrift { node: node.clone(), rate: ClockRate(rate), clock };
-            [(90, Both), (110, Both), (20, Wall), (400, Wall)].map(drift)
-        };
-        Selector::ROLES.map(of_node).concat()
+        let mut examples = Vec::new();
+        for node in Selector::ROLES {
+            for (percent, clock) in [(90, Both), (110, Both), (20, Wall), (400, Wall)] {
+                examples.push(ClockDrift { node: node.clone(), rate: ClockRate(percent), clock });
+            }
+        }
+        examples
     }
 
     fn needs(&self) -> Needs {

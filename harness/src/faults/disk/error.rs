@@ -38,7 +38,7 @@ impl Fault for DiskError {
             blocks_clients: true,
             data: Some(OnData::Disturbed),
             holds: Resource::ProcessesAndDisk,
-            ..Needs::of(&[Feature::FileLayer])
+            ..Needs::from_features(&[Feature::FileLayer])
         }
     }
 

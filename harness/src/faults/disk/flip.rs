@@ -8,7 +8,9 @@ use splitbrain_workloads::seed::Stream;
 use crate::config::is_default;
 use crate::faults::support::damage::{self, Damage, DamageAction};
 use crate::faults::support::stored_byte::ByteKind;
-use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::faults::{
+    ClusterView, Fault, InRandomPlans, Needs, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::store::description::files::Files;
 
 /// Kills a node, flips one bit of its data, and restarts it.
@@ -34,7 +36,11 @@ impl Fault for DiskFlip {
     }
 
     fn needs(&self) -> Needs {
-        Needs { alters_keys: true, ..damage::needs(self.files.as_ref()) }
+        Needs {
+            alters_keys: true,
+            in_random_plans: InRandomPlans::Alone,
+            ..damage::needs(self.files.as_ref())
+        }
     }
 
     fn describe(&self) -> String {

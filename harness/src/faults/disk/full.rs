@@ -42,13 +42,13 @@ impl Fault for DiskFull {
             FullDiskMode::Growth => Needs {
                 data: Some(OnData::Disturbed),
                 holds: Resource::ProcessesAndDisk,
-                ..Needs::of(&[Feature::FileLayer])
+                ..Needs::from_features(&[Feature::FileLayer])
             },
             FullDiskMode::Writes => Needs {
                 blocks_clients: true,
                 data: Some(OnData::Disturbed),
                 holds: Resource::ProcessesAndDisk,
-                ..Needs::of(&[Feature::FailingWrites])
+                ..Needs::from_features(&[Feature::FailingWrites])
             },
         }
     }
@@ -68,8 +68,12 @@ impl Fault for DiskFull {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let (refuses, counters) = (self.refuses, DiskCounters::default());
-        let action = DiskFullAction { refuses, counters, layered: false, limited: Vec::new() };
+        let action = DiskFullAction {
+            refuses: self.refuses,
+            counters: DiskCounters::default(),
+            layered: false,
+            limited: Vec::new(),
+        };
         Ok(ResolvedFault::new(self.node.pick(view, rng)?, action))
     }
 }
@@ -84,14 +88,16 @@ struct DiskFullAction {
 }
 
 impl DiskFullAction {
-    async fn order(
+    /// Makes the disks of the victims full, or frees them again with `None`.
+    async fn set_full(
         &self,
         ctx: &FaultContext<'_>,
         full: Option<FullDiskMode>,
     ) -> anyhow::Result<()> {
-        match self.layered {
-            true => order_disks(ctx, DiskControl { full, ..DiskControl::default() }).await,
-            false => ctx.change_victims(NodeChange::ForbidWrites(full.is_some())).await,
+        if self.layered {
+            order_disks(ctx, DiskControl { full, ..DiskControl::default() }).await
+        } else {
+            ctx.change_victims(NodeChange::ForbidWrites(full.is_some())).await
         }
     }
 }
@@ -102,13 +108,18 @@ impl Action for DiskFullAction {
         let reports = join_all(ctx.victims.iter().map(|node| ctx.disk_report(*node))).await;
         self.layered = reports.iter().all(Option::is_some);
         self.counters = DiskCounters::read(ctx).await;
+
         ctx.change_victims(NodeChange::ExpectExit).await?;
         let before = join_all(ctx.victims.iter().map(|node| ctx.process(*node))).await;
-        self.order(ctx, Some(self.refuses)).await?;
-        for (&node, before) in ctx.victims.iter().zip(before) {
-            // A busy node can fail a write and exit before its limit is read.
-            let now = ctx.process(node).await;
-            if now.map_or(before.is_some(), |process| !process.may_write_files) {
+        self.set_full(ctx, Some(self.refuses)).await?;
+
+        for (&node, old_process) in ctx.victims.iter().zip(before) {
+            let is_limited = match ctx.process(node).await {
+                Some(process) => !process.may_write_files,
+                // A busy node can fail a write and exit before its limit is read.
+                None => old_process.is_some(),
+            };
+            if is_limited {
                 self.limited.push(node);
             }
         }
@@ -116,7 +127,7 @@ impl Action for DiskFullAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        self.order(ctx, None).await?;
+        self.set_full(ctx, None).await?;
         self.counters.await_exits(ctx, &self.likely_to_exit(ctx).await).await;
         self.counters.record_exits(ctx).await;
         ctx.change_victims(NodeChange::Revive).await
@@ -126,6 +137,7 @@ impl Action for DiskFullAction {
         if !self.layered {
             return self.effect_of_limits(ctx);
         }
+
         let refused = self.counters.growth_of_each(ctx, |now| now.refused).await;
         let refused =
             refused.map_err(|node| format!("{node} needed no disk space during the fault"))?;
@@ -148,6 +160,7 @@ impl DiskFullAction {
         }
     }
 
+    /// Returns the evidence without a file layer. Only an exit proves that a victim tried to write.
     fn effect_of_limits(&self, ctx: &FaultContext<'_>) -> Evidence {
         for node in ctx.victims {
             if !self.limited.contains(node) {
@@ -159,6 +172,7 @@ impl DiskFullAction {
                 ));
             }
         }
+
         let lines = ctx.victims.iter().map(|node| {
             format!(
                 "{node} was not allowed to write files, and {}",

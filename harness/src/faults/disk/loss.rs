@@ -35,7 +35,7 @@ impl Fault for DiskLoss {
             data: Some(OnData::UnsyncedLost),
             holds: Resource::ProcessesAndDisk,
             kills: true,
-            ..Needs::of(&[Feature::FileLayer])
+            ..Needs::from_features(&[Feature::FileLayer])
         }
     }
 

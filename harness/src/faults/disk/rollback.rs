@@ -7,7 +7,9 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::support::damage::{self, Damage, DamageAction};
-use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::faults::{
+    ClusterView, Fault, InRandomPlans, Needs, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::store::description::files::Files;
 
 /// The limit on `age`, because the end of a run may have to wait that long.
@@ -32,7 +34,12 @@ impl Fault for DiskRollback {
     }
 
     fn needs(&self) -> Needs {
-        Needs { preparation: self.age, ..damage::needs(self.files.as_ref()) }
+        Needs {
+            preparation: self.age,
+            // A correct store may lose writes if a node silently forgets what it has acknowledged.
+            in_random_plans: InRandomPlans::Never,
+            ..damage::needs(self.files.as_ref())
+        }
     }
 
     fn describe(&self) -> String {

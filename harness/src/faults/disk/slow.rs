@@ -36,7 +36,7 @@ impl Fault for DiskSlow {
         Needs {
             data: Some(OnData::Disturbed),
             holds: Resource::DiskSpeed,
-            ..Needs::of(&[Feature::FileLayer])
+            ..Needs::from_features(&[Feature::FileLayer])
         }
     }
 

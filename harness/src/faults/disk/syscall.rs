@@ -60,7 +60,7 @@ impl Fault for Syscall {
         Needs {
             held_call: true,
             holds: Resource::ProcessesAndDisk,
-            ..Needs::of(&[Feature::OwnProcesses])
+            ..Needs::from_features(&[Feature::OwnProcesses])
         }
     }
 
@@ -109,8 +109,13 @@ impl Action for SyscallAction {
         if self.error.is_none() {
             return Ok(());
         }
-        if let (Ok(seen), Some(exit)) = (&mut self.evidence, ctx.exit(ctx.victims[0]).await) {
-            seen.push_str(&format!(", and {} ended ({exit})", ctx.victims[0]));
+
+        // The error may have made the node exit.
+        let node = ctx.victims[0];
+        if let Some(exit) = ctx.exit(node).await
+            && let Ok(seen) = &mut self.evidence
+        {
+            seen.push_str(&format!(", and {node} ended ({exit})"));
         }
         ctx.change_victims(NodeChange::Revive).await
     }

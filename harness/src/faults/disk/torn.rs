@@ -43,7 +43,7 @@ impl Fault for DiskTorn {
             data: Some(OnData::UnsyncedLost),
             holds: Resource::ProcessesAndDisk,
             kills: true,
-            ..Needs::of(&[Feature::FileLayer])
+            ..Needs::from_features(&[Feature::FileLayer])
         }
     }
 

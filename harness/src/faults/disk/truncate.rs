@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::damage::{self, Damage, DamageAction};
-use crate::faults::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::faults::{
+    ClusterView, Fault, InRandomPlans, Needs, Problem, ResolvedFault, Selector, Skip,
+};
 use crate::store::description::files::Files;
 
 /// Kills a node, truncates one of its files, and restarts it.
@@ -29,7 +31,11 @@ impl Fault for DiskTruncate {
     }
 
     fn needs(&self) -> Needs {
-        damage::needs(self.files.as_ref())
+        Needs {
+            // A correct store may lose writes if a node silently forgets what it has acknowledged.
+            in_random_plans: InRandomPlans::Never,
+            ..damage::needs(self.files.as_ref())
+        }
     }
 
     fn describe(&self) -> String {

@@ -9,8 +9,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
-    Resource, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, InRandomPlans, Needs, Problem,
+    ResolvedFault, Resource, Selector, Skip,
 };
 use crate::testbed::{DataChange, DataDir, Listing, NodeChange};
 
@@ -32,37 +32,40 @@ impl Fault for Wipe {
             data: Some(OnData::Damaged),
             blocks_clients: true,
             holds: Resource::NodeAndFreeLinks,
-            ..Needs::of(&[Feature::Positions, Feature::OwnProcesses])
+            in_random_plans: InRandomPlans::Alone,
+            ..Needs::from_features(&[Feature::Positions, Feature::OwnProcesses])
         }
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let is_small = nodes < 3 && self.node.problems(nodes, &["node"]).is_empty();
         let small = format!("a cluster of {nodes} cannot lose a disk and keep a majority");
-        let one = "name one node or a role: `leader`, `follower`, `random`; no store survives the \
-                   loss of a majority of disks";
+        let help = "name one node or a role: `leader`, `follower`, `random`; no store survives the \
+                    loss of a majority of disks";
         let many = self.node.several("only one disk can be lost");
         Problem::found(&[
             (is_small, &["node"], &small, "raise `nodes` of the target to 3 or more"),
-            (self.node.is_many(), &["node"], &many, one),
+            (self.node.is_many(), &["node"], &many, help),
         ])
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        if let Some(other) = view.faulted.first().filter(|_| view.leaders.is_one()) {
+        let needs_majority = view.leaders.is_one();
+        if needs_majority && let Some(other) = view.faulted.first() {
             return Err(Skip::wait(format!(
                 "a fault is active on {other}, so losing another disk could cost the majority"
             )));
         }
+
         let node = self.node.pick_one(view, rng)?;
         let before = ProcessSnapshot::default();
         let action = WipeAction { node, before, data: None, survived: false };
-        let fault = ResolvedFault::new(vec![node], action);
-        Ok(match view.leaders.is_one() {
+        let mut fault = ResolvedFault::new(vec![node], action);
+        if needs_majority {
             // Another fault could break the majority from which the node recovers.
-            true => ResolvedFault { reserves: view.nodes.clone(), ..fault },
-            false => fault,
-        })
+            fault.reserves = view.nodes.clone();
+        }
+        Ok(fault)
     }
 }
 
@@ -92,27 +95,34 @@ impl Action for WipeAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let (node, replaced) = (self.node, self.before.evidence(ctx).await?);
+        let node = self.node;
+        let replaced = self.before.evidence(ctx).await?;
+
         let Some(old) = &self.data else {
             return Err(format!("{node} had no data to delete: it has not created `{{data}}`"));
         };
         if self.survived {
             return Err(format!("the data of {node} was still there while it was down"));
         }
-        if let Some(new) =
-            ctx.list_data(node, DataDir::Live).await.map_err(|error| format!("{error:#}"))?
-        {
-            if let Some((link, target)) =
-                old.outside_links.iter().find(|link| new.outside_links.contains(link))
-            {
-                return Err(format!(
-                    "{node} kept `{link}`: it is a link to {target}, and links are not followed"
-                ));
-            }
-            if new.identity == old.identity {
-                return Err(format!("{node} still has its old data directory"));
-            }
+
+        let listing = ctx.list_data(node, DataDir::Live).await;
+        if let Some(new) = listing.map_err(|error| format!("{error:#}"))? {
+            check_nothing_kept(node, old, &new)?;
         }
         Ok(format!("{} bytes of {node} deleted, {replaced}", old.bytes))
     }
+}
+
+/// Verifies that the new data directory of `node` is another one, and has no old link to the outside.
+fn check_nothing_kept(node: NodeId, old: &Listing, new: &Listing) -> Result<(), String> {
+    let kept_link = old.outside_links.iter().find(|link| new.outside_links.contains(link));
+    if let Some((link, target)) = kept_link {
+        return Err(format!(
+            "{node} kept `{link}`: it is a link to {target}, and links are not followed"
+        ));
+    }
+    if new.identity == old.identity {
+        return Err(format!("{node} still has its old data directory"));
+    }
+    Ok(())
 }

@@ -48,16 +48,15 @@ impl Delay {
 
 impl Fault for Delay {
     fn examples() -> Vec<Self> {
-        let (by, spread, scope) = (Time::from_millis(80), Time::from_millis(60), Scope::Peers);
         Selector::ROLES
             .map(|node| Delay {
                 node: Some(node),
                 links: Vec::new(),
-                by,
+                by: Time::from_millis(80),
                 ramp: Time::ZERO,
-                spread,
+                spread: Time::from_millis(60),
                 direction: None,
-                scope,
+                scope: Scope::Peers,
             })
             .into()
     }
@@ -67,14 +66,14 @@ impl Fault for Delay {
     }
 
     fn describe(&self) -> String {
-        let jitter = match self.spread.is_zero() {
-            true => String::new(),
-            false => format!(" +-{}", self.spread),
-        };
-        let (links, by) = (self.links().describe(), self.by);
-        match self.ramp.is_zero() {
-            true => format!("{links}, {by}{jitter}"),
-            false => format!("{links}, growing to {by}{jitter} in {}", self.ramp),
+        let links = self.links().describe();
+        let by = self.by;
+        let jitter =
+            if self.spread.is_zero() { String::new() } else { format!(" +-{}", self.spread) };
+        if self.ramp.is_zero() {
+            format!("{links}, {by}{jitter}")
+        } else {
+            format!("{links}, growing to {by}{jitter} in {}", self.ramp)
         }
     }
 
@@ -109,22 +108,24 @@ fn evidence(profile: &LinkProfile, seen: DelayStats, lasted: std::time::Duration
     if seen.early > 0 {
         return Err(format!("{} chunks of bytes were delayed less than planned", seen.early));
     }
-    let millis = |micros: u64| micros as f64 / 1000.0 / seen.chunks.max(1) as f64;
     if lasted < profile.ramp {
         return Err(format!("it was healed after {} ms, while it still grew", lasted.as_millis()));
     }
-    let least = match profile.ramp.is_zero() {
-        true => (profile.delay - profile.jitter).as_secs_f64() * 1000.0,
-        false => millis(seen.asked),
+
+    let mean_millis = |total_micros: u64| total_micros as f64 / 1000.0 / seen.chunks.max(1) as f64;
+    let measured = mean_millis(seen.late);
+    let planned = mean_millis(seen.asked);
+    let minimum = if profile.ramp.is_zero() {
+        (profile.delay - profile.jitter).as_secs_f64() * 1000.0
+    } else {
+        planned
     };
-    if millis(seen.late) < least {
-        return Err(format!("bytes were delayed by only {:.1} ms", millis(seen.late)));
+    if measured < minimum {
+        return Err(format!("bytes were delayed by only {measured:.1} ms"));
     }
+
     Ok(format!(
         "{} chunks of bytes ({} bytes) were delayed by {:.1} ms on average, {:.1} ms planned",
-        seen.chunks,
-        seen.bytes,
-        millis(seen.late),
-        millis(seen.asked)
+        seen.chunks, seen.bytes, measured, planned
     ))
 }

@@ -108,6 +108,7 @@ impl Action for HalfOpenAction {
             return Err(nothing.to_string());
         }
         check_every_part(ctx, ctx.links, |link| seen[&link].connections_half_open > 0, nothing)?;
+
         let dropped = seen.values().map(|link| link.dropped).sum();
         Ok(format!(
             "{} left half open, {} sent into them in vain",

@@ -76,44 +76,70 @@ impl Fault for Packet {
     }
 
     fn describe(&self) -> String {
-        let shares = self.shares().map(|(key, share)| format!(", {key} {share}"));
-        let hold = self.hold.map(|hold| format!(" by {hold}"));
-        self.links().describe() + &shares.chain(hold).collect::<String>()
+        let mut text = self.links().describe();
+        for (key, share) in self.shares() {
+            text.push_str(&format!(", {key} {share}"));
+        }
+        if let Some(hold) = self.hold {
+            text.push_str(&format!(" by {hold}"));
+        }
+        text
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let none = "the fault has none of `loss`, `duplicate` and `reorder`";
-        let has_client = !self.links.iter().all(Link::is_between_nodes);
-        let client = "only packets between nodes can be disturbed";
-        let is_invalid = self.hold.is_some_and(|hold| hold.is_zero() || hold > HOLD_MAX);
-        let invalid = format!("`hold` is out of range: 1ms to {HOLD_MAX}");
-        let is_unused = self.hold.is_some() && self.reorder.is_none();
-        let all = "if all packets are held back, none overtakes another";
-        let mut problems = Problem::found(&[
-            (self.shares().next().is_none(), &[], none, "add for example `loss: 10%`"),
-            (has_client, &["links"], client, "for clients, use `delay` or `reset`"),
-            (is_invalid, &["hold"], &invalid, ""),
-            (is_unused, &["hold"], "`hold` has no effect without `reorder`", "remove it"),
-            (self.reorder == Some(Percent::WHOLE), &["reorder"], all, "use `delay`"),
-        ]);
-        for (key, share) in self.shares() {
-            let zero = format!("`{key}` is zero");
-            problems.extend(Problem::found(&[(
-                share.hundredths() == 0,
-                &[key],
-                &zero,
+        let mut problems = self.links().problems(nodes);
+
+        problems.extend(Problem::found(&[
+            (
+                self.shares().next().is_none(),
+                &[],
+                "the fault has none of `loss`, `duplicate` and `reorder`",
+                "add for example `loss: 10%`",
+            ),
+            (
+                !self.links.iter().all(Link::is_between_nodes),
+                &["links"],
+                "only packets between nodes can be disturbed",
+                "for clients, use `delay` or `reset`",
+            ),
+            (
+                self.hold.is_some_and(|hold| hold.is_zero() || hold > HOLD_MAX),
+                &["hold"],
+                &format!("`hold` is out of range: 1ms to {HOLD_MAX}"),
+                "",
+            ),
+            (
+                self.hold.is_some() && self.reorder.is_none(),
+                &["hold"],
+                "`hold` has no effect without `reorder`",
                 "remove it",
-            )]));
+            ),
+            (
+                self.reorder == Some(Percent::WHOLE),
+                &["reorder"],
+                "if all packets are held back, none overtakes another",
+                "use `delay`",
+            ),
+        ]));
+
+        for (key, share) in self.shares() {
+            let is_zero = share.hundredths() == 0;
+            let message = format!("`{key}` is zero");
+            problems.extend(Problem::found(&[(is_zero, &[key], &message, "remove it")]));
         }
-        [self.links().problems(nodes), problems].concat()
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let (victims, links) = self.links().resolve(view, rng)?;
-        let [loss, duplicate, reorder] = [self.loss, self.duplicate, self.reorder]
-            .map(|share| share.map_or(0, Percent::hundredths));
-        let hold = self.hold.unwrap_or(HOLD).duration();
-        let profile = PacketProfile { loss, duplicate, reorder, hold, seed: rng.next_u64() };
+        let hundredths = |share: Option<Percent>| share.map_or(0, Percent::hundredths);
+        let profile = PacketProfile {
+            loss: hundredths(self.loss),
+            duplicate: hundredths(self.duplicate),
+            reorder: hundredths(self.reorder),
+            hold: self.hold.unwrap_or(HOLD).duration(),
+            seed: rng.next_u64(),
+        };
         let action = PacketAction { profile, before: LinkCounters::default() };
         Ok(ResolvedFault { links, ..ResolvedFault::new(victims, action) })
     }
@@ -133,9 +159,18 @@ impl PacketAction {
             (self.profile.reorder, "reordered", stats.reordered),
         ];
         all.into_iter()
-            .filter(|effect| effect.0 > 0)
+            .filter(|(share, ..)| *share > 0)
             .map(|(_, what, count)| (what, count))
             .collect()
+    }
+
+    /// Describes the effects on one protocol, such as "90 TCP packets: 7 dropped, 3 reordered".
+    fn describe_effects(&self, stats: PacketStats, noun: &str) -> String {
+        let mut effects = Vec::new();
+        for (what, count) in self.effects(stats) {
+            effects.push(format!("{count} {what}"));
+        }
+        format!("{}: {}", units::counted(stats.sent, noun), effects.join(", "))
     }
 }
 
@@ -154,22 +189,25 @@ impl Action for PacketAction {
         let seen: BTreeMap<Link, LinkEvidence> = self.before.since(ctx)?;
         let tcp = seen.values().map(|link| link.tcp_packets).fold(PacketStats::default(), Add::add);
         let udp = seen.values().map(|link| link.udp_packets).fold(PacketStats::default(), Add::add);
+
+        // Every effect must have hit a packet.
         let all = tcp + udp;
         if let Some((what, _)) = self.effects(all).into_iter().find(|(_, count)| *count == 0) {
             return Err(format!("of {}, none was {what}", units::counted(all.sent, "packet")));
         }
+
         let was_hit = |link: Link| {
             let stats = seen[&link].tcp_packets + seen[&link].udp_packets;
             self.effects(stats).iter().any(|(_, count)| *count > 0)
         };
         check_every_part(ctx, ctx.links, was_hit, "no packet was disturbed")?;
-        let used = [(tcp, "TCP packet"), (udp, "UDP packet")].into_iter();
-        let parts = used.filter(|(stats, _)| stats.sent > 0).map(|(stats, name)| {
-            let effects = self.effects(stats).into_iter();
-            let effects: Vec<String> =
-                effects.map(|(what, count)| format!("{count} {what}")).collect();
-            format!("{}: {}", units::counted(stats.sent, name), effects.join(", "))
-        });
-        Ok(parts.collect::<Vec<_>>().join("; "))
+
+        let mut parts = Vec::new();
+        for (stats, noun) in [(tcp, "TCP packet"), (udp, "UDP packet")] {
+            if stats.sent > 0 {
+                parts.push(self.describe_effects(stats, noun));
+            }
+        }
+        Ok(parts.join("; "))
     }
 }

@@ -108,7 +108,8 @@ impl Action for ResetAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let (seen, nothing) = (self.before.since(ctx)?, "no connection was reset");
+        let seen = self.before.since(ctx)?;
+        let nothing = "no connection was reset";
         let count = connections(&seen, |link| link.connections_reset);
         if count == 0 {
             return Err(nothing.to_string());

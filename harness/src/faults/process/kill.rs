@@ -14,7 +14,7 @@ use crate::faults::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Resource, Selector, Skip, VictimKinds,
 };
-use crate::testbed::{HeldCall, NodeChange, ProcessInfo};
+use crate::testbed::{HeldCall, NodeChange};
 
 /// Kills nodes with SIGKILL, and restarts them on the same data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +32,7 @@ pub struct Kill {
 
 impl Kill {
     /// Creates a kill whose heal starts all victims.
-    pub fn of(node: Selector) -> Kill {
+    pub fn new(node: Selector) -> Kill {
         Kill { node, order: Vec::new(), apart: Time::ZERO }
     }
 }
@@ -40,14 +40,15 @@ impl Kill {
 impl Fault for Kill {
     fn examples() -> Vec<Self> {
         [Selector::Leader, Selector::Follower, Selector::Majority, Selector::All]
-            .map(Kill::of)
+            .map(Kill::new)
             .into()
     }
 
     fn needs(&self) -> Needs {
-        let features: &[Feature] = match restart_order::needs_leader(&self.order) {
-            true => &[Feature::Kill, Feature::Leader],
-            false => &[Feature::Kill],
+        let features: &[Feature] = if restart_order::needs_leader(&self.order) {
+            &[Feature::Kill, Feature::Leader]
+        } else {
+            &[Feature::Kill]
         };
         Needs {
             blocks_clients: self.order.is_empty(),
@@ -55,15 +56,16 @@ impl Fault for Kill {
             holds: Resource::Processes,
             kills: true,
             ends_early: !self.order.is_empty(),
-            ..Needs::of(features)
+            ..Needs::from_features(features)
         }
     }
 
     fn describe(&self) -> String {
         let order = restart_order::describe(&self.order);
-        match self.apart.is_zero() {
-            true => format!("{}{order}", self.node),
-            false => format!("{}{order}, {} apart", self.node, self.apart),
+        if self.apart.is_zero() {
+            format!("{}{order}", self.node)
+        } else {
+            format!("{}{order}, {} apart", self.node, self.apart)
         }
     }
 
@@ -72,10 +74,10 @@ impl Fault for Kill {
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
-        let is_alone = self.order.is_empty() && !self.apart.is_zero();
-        let alone = "`apart` has no effect without `order`";
-        let alone = Problem::found(&[(is_alone, &["apart"], alone, "add `order: [n2, n1]`")]);
-        [alone, restart_order::problems(&self.order, &self.node, nodes)].concat()
+        let is_unused = self.order.is_empty() && !self.apart.is_zero();
+        let message = "`apart` has no effect without `order`";
+        let own = Problem::found(&[(is_unused, &["apart"], message, "add `order: [n2, n1]`")]);
+        [own, restart_order::problems(&self.order, &self.node, nodes)].concat()
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -94,7 +96,7 @@ struct KillAction {
     started: Vec<NodeId>,
     before: ProcessSnapshot,
     /// Processes of the victims that survived the kill.
-    left: Vec<(NodeId, u32)>,
+    survivors: Vec<(NodeId, u32)>,
     /// The system call that waits until the victims are dead.
     call: Option<HeldCall>,
 }
@@ -109,11 +111,14 @@ impl Action for KillAction {
         self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
         ctx.change_victims(NodeChange::Kill).await?;
         self.call = None;
+
         for &node in ctx.victims {
-            // The supervisor of an external node may already have replaced its process.
-            let is_old = |left: &ProcessInfo| !left.is_from_command() || self.before.has(left);
-            let left = ctx.processes(node).await.into_iter().filter(is_old);
-            self.left.extend(left.map(|process| (node, process.pid)));
+            for process in ctx.processes(node).await {
+                // The supervisor of an external node may already have replaced its process.
+                if !process.is_from_command() || self.before.has(&process) {
+                    self.survivors.push((node, process.pid));
+                }
+            }
         }
         Ok(())
     }
@@ -144,7 +149,7 @@ impl Action for KillAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let seen = self.before.evidence(ctx).await?;
-        if let Some((node, pid)) = self.left.first() {
+        if let Some((node, pid)) = self.survivors.first() {
             return Err(match pid {
                 0 => format!("the command `process` shows that {node} outlived the kill"),
                 _ => format!("process {pid} of {node} outlived the kill"),
@@ -153,10 +158,11 @@ impl Action for KillAction {
         if let Some(node) = self.order.get(self.started.len()) {
             return Err(format!("the fault ended before the turn of {node}; `for` is too short"));
         }
+
+        if self.started.is_empty() {
+            return Ok(seen);
+        }
         let started: Vec<String> = self.started.iter().map(NodeId::to_string).collect();
-        Ok(match started.is_empty() {
-            true => seen,
-            false => format!("{seen}; started before the heal: {}", started.join(", then ")),
-        })
+        Ok(format!("{seen}; started before the heal: {}", started.join(", then ")))
     }
 }

@@ -30,7 +30,7 @@ impl Fault for Pause {
             blocks_clients: true,
             victims: VictimKinds::Processes,
             holds: Resource::Scheduling,
-            ..Needs::of(&[Feature::Pause])
+            ..Needs::from_features(&[Feature::Pause])
         }
     }
 
@@ -41,11 +41,35 @@ impl Fault for Pause {
 
 #[derive(Default)]
 struct PauseAction {
-    /// For each victim, once after the pause and once before the resume: the moment, the number of its
-    /// processes, and how many of them were not stopped.
-    observations: Vec<(NodeId, &'static str, usize, usize)>,
+    /// One for each victim after the pause, and then one for each before the resume.
+    observations: Vec<Observation>,
     /// Whether a user's command made the observations.
     is_from_command: bool,
+}
+
+/// The state of a victim's processes at one moment.
+struct Observation {
+    node: NodeId,
+    /// The moment, as the end of a sentence.
+    when: &'static str,
+    /// The number of its processes.
+    count: usize,
+    /// The number of those that were not stopped.
+    running: usize,
+}
+
+impl Observation {
+    /// Verifies that the victim had processes, and that all of them were stopped.
+    fn check_stopped(&self) -> Result<(), String> {
+        let Observation { node, when, count, running } = *self;
+        if count > 0 && running == 0 {
+            return Ok(());
+        }
+        Err(match count {
+            0 | 1 => format!("{node} was not stopped {when}"),
+            _ => format!("{running} of {count} processes of {node} were not stopped {when}"),
+        })
+    }
 }
 
 impl PauseAction {
@@ -54,7 +78,12 @@ impl PauseAction {
             let processes = ctx.processes(*node).await;
             self.is_from_command |= processes.iter().any(|process| process.is_from_command());
             let running = processes.iter().filter(|process| !process.is_stopped).count();
-            self.observations.push((*node, when, processes.len(), running));
+            self.observations.push(Observation {
+                node: *node,
+                when,
+                count: processes.len(),
+                running,
+            });
         }
     }
 }
@@ -73,20 +102,17 @@ impl Action for PauseAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let escaped =
-            self.observations.iter().find(|(_, _, count, running)| *count == 0 || *running > 0);
-        if let Some((node, when, count, running)) = escaped {
-            return Err(match count {
-                0 | 1 => format!("{node} was not stopped {when}"),
-                _ => format!("{running} of {count} processes of {node} were not stopped {when}"),
-            });
+        for observation in &self.observations {
+            observation.check_stopped()?;
         }
-        let names =
-            self.observations[..ctx.victims.len()].iter().map(|(node, _, count, _)| match count {
+
+        let mut names = Vec::new();
+        for Observation { node, count, .. } in &self.observations[..ctx.victims.len()] {
+            names.push(match count {
                 1 => node.to_string(),
                 _ => format!("{node} ({count} processes)"),
             });
-        let names: Vec<String> = names.collect();
+        }
         let witness = if self.is_from_command { "the command `paused`" } else { "the kernel" };
         Ok(format!("{witness} reported {} as stopped", names.join(", ")))
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use super::stop::stopped;
+use super::stop::{check_all_restarted, evidence_of_restarts};
 use crate::config::units::Time;
 use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::support::restart_order;
@@ -34,16 +34,18 @@ impl HasSelector for RollingRestart {}
 
 impl Fault for RollingRestart {
     fn examples() -> Vec<Self> {
-        let (down, apart) = (Time::from_millis(50), Time::from_millis(50));
+        let down = Time::from_millis(50);
+        let apart = Time::from_millis(50);
         vec![RollingRestart { down, apart, order: Vec::new() }]
     }
 
     fn needs(&self) -> Needs {
-        let features: &[Feature] = match restart_order::needs_leader(&self.order) {
-            true => &[Feature::Supervision, Feature::Leader],
-            false => &[Feature::Supervision],
+        let features: &[Feature] = if restart_order::needs_leader(&self.order) {
+            &[Feature::Supervision, Feature::Leader]
+        } else {
+            &[Feature::Supervision]
         };
-        Needs { holds: Resource::Processes, ..Needs::of(features) }
+        Needs { holds: Resource::Processes, ..Needs::from_features(features) }
     }
 
     fn describe(&self) -> String {
@@ -64,20 +66,32 @@ impl Fault for RollingRestart {
         let first = restart_order::resolve(&self.order, &victims, view, rng)?;
         let mut rest = view.leader_last(&victims);
         rest.retain(|node| !first.contains(node));
-        let (fault, order) = (self.clone(), [first, rest].concat());
-        Ok(ResolvedFault::new(
-            victims,
-            RollingRestartAction { fault, order, is_down: None, stopped_nodes: Vec::new() },
-        ))
+
+        let action = RollingRestartAction {
+            fault: self.clone(),
+            order: [first, rest].concat(),
+            down_node: None,
+            stopped_nodes: Vec::new(),
+        };
+        Ok(ResolvedFault::new(victims, action))
     }
 }
 
 struct RollingRestartAction {
     fault: RollingRestart,
     order: Vec<NodeId>,
-    is_down: Option<NodeId>,
-    /// Each stopped node, with its old process and that process's exit status.
-    stopped_nodes: Vec<(NodeId, ProcessSnapshot, Option<ExitStatus>)>,
+    /// The node that has exited, and has not been started again.
+    down_node: Option<NodeId>,
+    stopped_nodes: Vec<StoppedNode>,
+}
+
+/// A node that was sent SIGTERM.
+struct StoppedNode {
+    node: NodeId,
+    /// Its old process.
+    before: ProcessSnapshot,
+    /// The exit status of that process, if it has exited.
+    end: Option<ExitStatus>,
 }
 
 impl RollingRestartAction {
@@ -85,13 +99,13 @@ impl RollingRestartAction {
         let before = ProcessSnapshot::take(ctx, &[node]).await;
         ctx.change(node, NodeChange::Terminate).await?;
         let end = ctx.exit(node).await;
-        self.is_down = end.map(|_| node);
-        self.stopped_nodes.push((node, before, end));
+        self.down_node = if end.is_some() { Some(node) } else { None };
+        self.stopped_nodes.push(StoppedNode { node, before, end });
         Ok(())
     }
 
     async fn start(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        if let Some(node) = self.is_down.take() {
+        if let Some(node) = self.down_node.take() {
             ctx.change(node, NodeChange::Restart).await?;
         }
         Ok(())
@@ -130,15 +144,10 @@ impl Action for RollingRestartAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let mut seen = Vec::new();
-        for (node, before, end) in &self.stopped_nodes {
-            seen.extend(stopped(&[(*node, *end)], before, ctx).await?);
+        for StoppedNode { node, before, end } in &self.stopped_nodes {
+            seen.extend(evidence_of_restarts(&[(*node, *end)], before, ctx).await?);
         }
-        if seen.len() < self.order.len() {
-            let (seen, of) = (seen.len(), self.order.len());
-            return Err(format!(
-                "only {seen} of {of} nodes were restarted in time; `for` is too short"
-            ));
-        }
+        check_all_restarted(seen.len(), self.order.len())?;
         Ok(seen.join(", "))
     }
 }

@@ -47,7 +47,8 @@ pub struct Slow {
 
 impl Fault for Slow {
     fn examples() -> Vec<Self> {
-        let (stopped, running) = (Time::from_millis(60), Time::from_millis(30));
+        let stopped = Time::from_millis(60);
+        let running = Time::from_millis(30);
         Selector::ROLES.map(|node| Slow { node, stopped, running, processes: None }).into()
     }
 
@@ -55,7 +56,7 @@ impl Fault for Slow {
         Needs {
             victims: VictimKinds::Processes,
             holds: Resource::Scheduling,
-            ..Needs::of(&[Feature::Supervision])
+            ..Needs::from_features(&[Feature::Supervision])
         }
     }
 
@@ -70,17 +71,18 @@ impl Fault for Slow {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let phases = [("stopped", self.stopped), ("running", self.running)];
-        let problems = phases.map(|(key, phase)| {
+        let mut problems = Vec::new();
+        for (key, phase) in [("stopped", self.stopped), ("running", self.running)] {
             let is_invalid = !(PHASE_MIN..=PHASE_MAX).contains(&phase);
             let what = format!("a phase of {phase} is out of range: {PHASE_MIN} to {PHASE_MAX}");
-            Problem::found(&[(is_invalid, &[key], &what, "for one long stop, use `pause`")])
-        });
+            let help = "for one long stop, use `pause`";
+            problems.extend(Problem::found(&[(is_invalid, &[key], &what, help)]));
+        }
 
         let is_empty = self.processes.is_some_and(|share| share.hundredths() == 0);
         let what = "with 0% no process would be stopped";
-        let of_share = Problem::found(&[(is_empty, &["processes"], what, "try 15%")]);
-        [problems.concat(), of_share].concat()
+        problems.extend(Problem::found(&[(is_empty, &["processes"], what, "try 15%")]));
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -105,6 +107,13 @@ struct SlowAction {
     stops_seen: BTreeMap<NodeId, u32>,
 }
 
+/// One of the two alternating phases.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Stopped,
+    Running,
+}
+
 /// Statistics of the stopped phases, or of the running phases.
 #[derive(Default)]
 struct PhaseStats {
@@ -123,42 +132,60 @@ impl SlowAction {
     }
 
     /// Waits for the end of one phase and records it. Returns whether the fault is still active.
-    async fn phase(
+    async fn await_phase(
         &mut self,
         ctx: &FaultContext<'_>,
         period: &mut ActivePeriod,
-        stopped: bool,
+        phase: Phase,
     ) -> bool {
         let began = Instant::now();
-        let time = if stopped { self.fault.stopped } else { self.fault.running };
-        let is_active = period.continues_after(time.duration()).await;
+        let length = match phase {
+            Phase::Stopped => self.fault.stopped,
+            Phase::Running => self.fault.running,
+        };
+        let is_active = period.continues_after(length.duration()).await;
 
-        let mut confirmed = true;
-        for node in ctx.victims {
-            if !self.needs_state_of(*node, stopped) {
-                continue;
-            }
-
-            let processes = ctx.processes(*node).await;
-            let count = processes.iter().filter(|process| process.is_stopped).count();
-            let is_expected = count == if stopped { processes.len().max(1) } else { 0 };
-            confirmed &= is_expected || ctx.is_killed(*node);
-
-            if stopped && count > 0 && !ctx.is_killed(*node) {
-                *self.stops_seen.entry(*node).or_default() += 1;
+        let mut is_confirmed = true;
+        for &node in ctx.victims {
+            if self.needs_state_of(node, phase) {
+                is_confirmed &= self.observe(ctx, node, phase).await;
             }
         }
-        let phases = if stopped { &mut self.stops } else { &mut self.runs };
-        phases.count += 1;
-        phases.confirmed += u32::from(confirmed);
-        phases.lasted += began.elapsed();
+
+        let stats = match phase {
+            Phase::Stopped => &mut self.stops,
+            Phase::Running => &mut self.runs,
+        };
+        stats.count += 1;
+        stats.confirmed += u32::from(is_confirmed);
+        stats.lasted += began.elapsed();
         is_active
+    }
+
+    /// Reads the state of a victim at the end of a phase, and returns whether it is the expected one.
+    async fn observe(&mut self, ctx: &FaultContext<'_>, node: NodeId, phase: Phase) -> bool {
+        let processes = ctx.processes(node).await;
+        if ctx.is_killed(node) {
+            // Another fault has taken the node over, so it neither proves nor disproves anything.
+            return true;
+        }
+
+        let stopped = processes.iter().filter(|process| process.is_stopped).count();
+        match phase {
+            Phase::Running => stopped == 0,
+            Phase::Stopped if stopped == 0 => false,
+            Phase::Stopped => {
+                *self.stops_seen.entry(node).or_default() += 1;
+                stopped == processes.len()
+            }
+        }
     }
 
     /// Reading the state of many processes takes longer than a short phase, so with `processes` it is read
     /// only until the evidence is complete.
-    fn needs_state_of(&self, node: NodeId, stopped: bool) -> bool {
-        self.fault.processes.is_none() || stopped && self.stops_seen_at(node) < STOPS_REQUIRED
+    fn needs_state_of(&self, node: NodeId, phase: Phase) -> bool {
+        self.fault.processes.is_none()
+            || (phase == Phase::Stopped && self.stops_seen_at(node) < STOPS_REQUIRED)
     }
 
     fn stops_seen_at(&self, node: NodeId) -> u32 {
@@ -188,9 +215,9 @@ impl Action for SlowAction {
         ctx: &FaultContext<'_>,
         period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        while self.phase(ctx, period, true).await {
+        while self.await_phase(ctx, period, Phase::Stopped).await {
             ctx.change_victims(NodeChange::Resume).await?;
-            if !self.phase(ctx, period, false).await {
+            if !self.await_phase(ctx, period, Phase::Running).await {
                 break;
             }
             ctx.change_victims(self.next_pause()).await?;
@@ -208,21 +235,23 @@ impl Action for SlowAction {
         }
 
         let SlowAction { stops, runs, .. } = self;
-        for (phases, what) in [(stops, "stopped"), (runs, "running")] {
-            if phases.confirmed < phases.count {
-                let (seen, of) = (phases.confirmed, phases.count);
-                return Err(format!("was {what} at the end of only {seen} of {of} phases"));
+        for (stats, what) in [(stops, "stopped"), (runs, "running")] {
+            let PhaseStats { confirmed, count, .. } = *stats;
+            if confirmed < count {
+                return Err(format!("was {what} at the end of only {confirmed} of {count} phases"));
             }
         }
         if stops.count < 2 {
             return Err("the fault ended before the process was stopped a second time".to_string());
         }
+
         let whole = (stops.lasted + runs.lasted).as_secs_f64();
         let share = 100.0 * stops.lasted.as_secs_f64() / whole;
-        let (stops, runs) = (stops.count, runs.count);
+        let stopped = stops.count;
+        let running = runs.count;
         Ok(format!(
-            "the kernel reported it as stopped {stops} of {stops} times, as running {runs} of \
-             {runs} times; stopped {share:.0} % of the time"
+            "the kernel reported it as stopped {stopped} of {stopped} times, as running {running} of \
+             {running} times; stopped {share:.0} % of the time"
         ))
     }
 }

@@ -13,8 +13,8 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Prerequisite,
+    Problem, ResolvedFault, Resource, Selector, Skip,
 };
 use crate::testbed::NodeChange;
 use crate::testbed::tracer::{self, FunctionPattern};
@@ -53,12 +53,16 @@ impl Fault for Stall {
         Vec::new()
     }
 
+    fn prerequisite() -> Option<Prerequisite> {
+        Some(Prerequisite::Feature(Feature::Stalls))
+    }
+
     fn needs(&self) -> Needs {
         Needs {
             blocks_clients: true,
             holds: Resource::Scheduling,
             ends_early: true,
-            ..Needs::of(&[Feature::Stalls])
+            ..Needs::from_features(&[Feature::Stalls])
         }
     }
 
@@ -67,16 +71,14 @@ impl Fault for Stall {
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
-        let problems = [("late", self.late), ("within", self.within)].map(|(key, time)| {
+        let mut problems = Vec::new();
+        for (key, time) in [("late", self.late), ("within", self.within)] {
+            let is_invalid = time.is_zero() || time > WAIT_MAX;
             let what = format!("`{key}` is out of range: 1ms to {WAIT_MAX}");
-            Problem::found(&[(
-                time.is_zero() || time > WAIT_MAX,
-                &[key],
-                &what,
-                "remove it for the default",
-            )])
-        });
-        problems.concat()
+            let help = "remove it for the default";
+            problems.extend(Problem::found(&[(is_invalid, &[key], &what, help)]));
+        }
+        problems
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
@@ -94,9 +96,24 @@ struct StallAction {
 impl StallAction {
     async fn observe(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         for node in ctx.victims {
-            self.stalls.extend(ctx.stall(*node).await?.map(|stall| (*node, stall)));
+            if let Some(stall) = ctx.stall(*node).await? {
+                self.stalls.insert(*node, stall);
+            }
         }
         Ok(())
+    }
+
+    fn evidence_for(&self, node: NodeId) -> Evidence {
+        let Some(stall) = self.stalls.get(&node) else {
+            let Stall { function, within, .. } = &self.fault;
+            return Err(format!("no thread of {node} entered {function} within {within}"));
+        };
+
+        let tracer::Stall { thread, function, others, stopped } = stall;
+        Ok(format!(
+            "thread {thread} of {node} stopped at the entry of {function}, and {stopped} of {others} \
+             other threads with it"
+        ))
     }
 }
 
@@ -124,17 +141,10 @@ impl Action for StallAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let of_victim = |node: &NodeId| {
-            let Some(tracer::Stall { thread, function, others, stopped }) = self.stalls.get(node)
-            else {
-                let Stall { function, within, .. } = &self.fault;
-                return Err(format!("no thread of {node} entered {function} within {within}"));
-            };
-            Ok(format!(
-                "thread {thread} of {node} stopped at the entry of {function}, and {stopped} of {others} \
-                 other threads with it"
-            ))
-        };
-        Ok(ctx.victims.iter().map(of_victim).collect::<Result<Vec<_>, _>>()?.join("; "))
+        let mut lines = Vec::new();
+        for &node in ctx.victims {
+            lines.push(self.evidence_for(node)?);
+        }
+        Ok(lines.join("; "))
     }
 }

@@ -31,7 +31,7 @@ impl Fault for Stop {
             blocks_clients: true,
             victims: VictimKinds::Processes,
             holds: Resource::Processes,
-            ..Needs::of(&[Feature::Supervision])
+            ..Needs::from_features(&[Feature::Supervision])
         }
     }
 
@@ -61,31 +61,44 @@ impl Action for StopAction {
         // Skip nodes that ignored SIGTERM: two processes must not share a data directory.
         let mut ended = Vec::new();
         for &node in ctx.victims {
-            ended.extend(ctx.exit(node).await.map(|_| node));
+            if ctx.exit(node).await.is_some() {
+                ended.push(node);
+            }
         }
         ctx.change_all(&ended, NodeChange::Restart).await
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        Ok(stopped(&self.ends, &self.before, ctx).await?.join(", "))
+        Ok(evidence_of_restarts(&self.ends, &self.before, ctx).await?.join(", "))
     }
 }
 
 /// Verifies that each node exited without SIGKILL and was restarted. Returns one line of evidence
 /// per node.
-pub(crate) async fn stopped(
+pub(crate) async fn evidence_of_restarts(
     ends: &[(NodeId, Option<ExitStatus>)],
     before: &ProcessSnapshot,
     ctx: &FaultContext<'_>,
 ) -> Result<Vec<String>, String> {
     const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
-    let mut seen = before.replacements(ctx).await?;
-    for ((node, end), seen) in ends.iter().zip(&mut seen) {
+
+    let mut lines = before.replacements(ctx).await?;
+    for ((node, end), line) in ends.iter().zip(&mut lines) {
         match end {
             None => return Err(format!("{node} did not end")),
             Some(ExitStatus::Signal(SIGKILL)) => return Err(format!("{node} was killed")),
-            Some(end) => seen.push_str(&format!(" ({end})")),
+            Some(end) => line.push_str(&format!(" ({end})")),
         }
     }
-    Ok(seen)
+    Ok(lines)
+}
+
+/// Verifies that a fault had the time to restart all of the `planned` number of nodes.
+pub(super) fn check_all_restarted(restarted: usize, planned: usize) -> Result<(), String> {
+    if restarted < planned {
+        return Err(format!(
+            "only {restarted} of {planned} nodes were restarted in time; `for` is too short"
+        ));
+    }
+    Ok(())
 }

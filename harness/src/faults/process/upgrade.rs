@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
-use super::stop::stopped;
+use super::stop::{check_all_restarted, evidence_of_restarts};
 use crate::config::units::Time;
 use crate::faults::support::process_snapshot::ProcessSnapshot;
 use crate::faults::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, InRandomPlans,
+    Needs, Problem, ResolvedFault, Resource, Selector, Skip,
 };
 use crate::store::program::program_of;
 use crate::testbed::{ExitStatus, NodeChange};
@@ -55,19 +55,22 @@ impl Upgrade {
     fn replacement(&self) -> Replacement {
         match self.to.as_str() {
             COPY => Replacement::Copy,
+            path if Path::new(path).exists() => Replacement::File(PathBuf::from(path)),
             // If no such file exists, search `PATH` and the directory of splitbrain.
-            program => Replacement::File(match Path::new(program).exists() {
-                true => PathBuf::from(program),
-                false => program_of(program).unwrap_or_else(|_| PathBuf::from(program)),
-            }),
+            name => Replacement::File(program_of(name).unwrap_or_else(|_| PathBuf::from(name))),
         }
     }
 }
 
 impl Fault for Upgrade {
     fn examples() -> Vec<Self> {
-        let (down, apart) = (Time::ZERO, Time::ZERO);
-        vec![Upgrade { node: Selector::Follower, to: COPY.to_string(), back: true, down, apart }]
+        vec![Upgrade {
+            node: Selector::Follower,
+            to: COPY.to_string(),
+            back: true,
+            down: Time::ZERO,
+            apart: Time::ZERO,
+        }]
     }
 
     fn needs(&self) -> Needs {
@@ -75,7 +78,9 @@ impl Fault for Upgrade {
             program: Some(self.replacement()),
             holds: Resource::ProcessesAndDisk,
             ends_early: true,
-            ..Needs::of(&[Feature::OwnProcesses])
+            // An upgrade to the same program, as in the example, is only a restart.
+            in_random_plans: InRandomPlans::Never,
+            ..Needs::from_features(&[Feature::OwnProcesses])
         }
     }
 
@@ -91,6 +96,7 @@ impl Fault for Upgrade {
         let long = format!(
             "to go back would take {each} for each of {nodes} nodes, more than {DOWNGRADE_MAX} in all"
         );
+
         let key = if self.down > self.apart { "down" } else { "apart" };
         let shorter = "the time to go back is limited; make `down` or `apart` shorter";
         let path = "give the path of an executable file, or `copy`";
@@ -118,8 +124,11 @@ struct UpgradeAction {
 /// The upgrade of one node.
 struct NodeUpgrade {
     node: NodeId,
+    /// Its process before the upgrade.
     process: ProcessSnapshot,
+    /// The exit status of that process, if it has exited.
     end: Option<ExitStatus>,
+    /// The program that ran before the upgrade.
     before: Option<Program>,
     /// The program that ran after the upgrade.
     other: Option<Program>,
@@ -137,12 +146,15 @@ impl UpgradeAction {
     ) -> anyhow::Result<()> {
         let before = ctx.program(node).await;
         let process = ProcessSnapshot::take(ctx, &[node]).await;
+
         ctx.change(node, NodeChange::Terminate).await?;
         let end = ctx.exit(node).await;
         self.upgrades.push(NodeUpgrade { node, process, end, before, other: None, after: None });
         if end.is_none() {
+            // The node ignored SIGTERM, and two processes must not share a data directory.
             return Ok(());
         }
+
         ctx.change(node, NodeChange::Install(Some(self.fault.replacement()))).await?;
         period.continues_after(self.fault.down.duration()).await;
         ctx.change(node, NodeChange::Restart).await?;
@@ -181,32 +193,31 @@ impl Action for UpgradeAction {
         if !self.fault.back {
             return Ok(());
         }
-        let mut back = Ok(());
+
+        let mut restarted = Ok(());
         for upgrade in self.upgrades.iter_mut().filter(|upgrade| upgrade.end.is_some()) {
             ctx.change(upgrade.node, NodeChange::Terminate).await?;
             ctx.change(upgrade.node, NodeChange::Install(None)).await?;
             tokio::time::sleep(self.fault.down.duration()).await;
+
             // Skip a node that ignored SIGTERM: two processes must not share a data directory.
             if ctx.exit(upgrade.node).await.is_some() {
                 // Downgrade the remaining nodes even if this one fails to start.
-                back = back.and(ctx.change(upgrade.node, NodeChange::Restart).await);
+                restarted = restarted.and(ctx.change(upgrade.node, NodeChange::Restart).await);
             }
+
             upgrade.after = ctx.program(upgrade.node).await;
             tokio::time::sleep(self.fault.apart.duration()).await;
         }
-        back
+        restarted
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        if self.upgrades.len() < self.order.len() {
-            let (seen, of) = (self.upgrades.len(), self.order.len());
-            return Err(format!(
-                "only {seen} of {of} nodes were restarted in time; `for` is too short"
-            ));
-        }
+        check_all_restarted(self.upgrades.len(), self.order.len())?;
+
         let mut seen = Vec::new();
         for upgrade in &self.upgrades {
-            seen.push(upgrade.seen(self.fault.back, ctx).await?);
+            seen.push(upgrade.evidence(self.fault.back, ctx).await?);
         }
         Ok(seen.join("; "))
     }
@@ -214,37 +225,40 @@ impl Action for UpgradeAction {
 
 impl NodeUpgrade {
     /// Returns the evidence for this node: the programs that the kernel reported for it.
-    async fn seen(&self, back: bool, ctx: &FaultContext<'_>) -> Evidence {
+    async fn evidence(&self, back: bool, ctx: &FaultContext<'_>) -> Evidence {
         let node = self.node;
-        let [process] = &stopped(&[(node, self.end)], &self.process, ctx).await?[..] else {
+        let restarts = evidence_of_restarts(&[(node, self.end)], &self.process, ctx).await?;
+        let [restart] = restarts.as_slice() else {
             return Err(format!("no process of {node} was found"));
         };
+
         let (Some(before), Some(other)) = (&self.before, &self.other) else {
             return Err(format!("the program of {node} could not be seen"));
         };
         if before.path == other.path {
             return Err(format!("{node} still runs {}", before.path));
         }
-        let contents = match before.sha256 == other.sha256 {
-            true => "the same contents".to_string(),
-            false => format!("sha256 {} -> {}", short(before), short(other)),
+
+        let contents = if before.sha256 == other.sha256 {
+            "the same contents".to_string()
+        } else {
+            format!("sha256 {} -> {}", short_hash(before), short_hash(other))
         };
-        let mut text = format!("{process}, {} -> {}, {contents}", before.path, other.path);
-        if back {
-            match &self.after {
-                Some(after) if after == before => text.push_str(", and back"),
-                Some(after) => {
-                    return Err(format!("{node} still runs {} after the downgrade", after.path));
-                }
-                None => return Err(format!("{node} did not start again")),
-            }
+        let upgraded = format!("{restart}, {} -> {}, {contents}", before.path, other.path);
+        if !back {
+            return Ok(upgraded);
         }
-        Ok(text)
+
+        match &self.after {
+            Some(after) if after == before => Ok(upgraded + ", and back"),
+            Some(after) => Err(format!("{node} still runs {} after the downgrade", after.path)),
+            None => Err(format!("{node} did not start again")),
+        }
     }
 }
 
 /// Returns a prefix of the program's hash that is long enough to tell builds apart.
-fn short(program: &Program) -> &str {
+fn short_hash(program: &Program) -> &str {
     program.sha256.get(..12).unwrap_or(&program.sha256)
 }
 

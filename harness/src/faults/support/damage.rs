@@ -43,7 +43,7 @@ pub(crate) fn needs(files: Option<&Files>) -> Needs {
         files,
         data: Some(OnData::Damaged),
         blocks_clients: true,
-        ..Needs::of(&[Feature::OwnProcesses])
+        ..Needs::from_features(&[Feature::OwnProcesses])
     }
 }
 
@@ -81,21 +81,50 @@ pub(crate) struct DamageAction {
 
 impl DamageAction {
     pub(crate) fn new(node: NodeId, damage: Damage, files: Option<Files>) -> DamageAction {
-        let (before, differences, reaction) = Default::default();
         DamageAction {
             node,
             damage,
             files,
             pattern: None,
-            before,
+            before: ProcessSnapshot::default(),
             byte: None,
-            differences,
-            reaction,
+            differences: Vec::new(),
+            reaction: None,
         }
     }
 
     async fn change_data(&self, ctx: &FaultContext<'_>, change: DataChange) -> anyhow::Result<()> {
         ctx.change(self.node, NodeChange::Data(change)).await
+    }
+
+    /// Returns the pattern of the files that may be damaged, or `None` for all files.
+    fn resolve_pattern(&self, ctx: &FaultContext<'_>) -> anyhow::Result<Option<FilePattern>> {
+        match self.files.clone() {
+            None => Ok(None),
+            Some(Files::Pattern(pattern)) => Ok(Some(pattern)),
+            Some(Files::Role(role)) => {
+                let missing = || format!("the target has no files for {}", role.name());
+                ctx.files_with(role).with_context(missing).map(Some)
+            }
+        }
+    }
+
+    /// Makes the copy that a rollback restores. The node is paused, so that its files do not change
+    /// meanwhile.
+    async fn copy_for_rollback(&self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        ctx.change(self.node, NodeChange::Pause).await?;
+        let copied = self.change_data(ctx, DataChange::Copy(DataDir::Older)).await;
+        ctx.change(self.node, NodeChange::Resume).await?;
+        copied
+    }
+
+    /// Damages the data of the node, which must be down, and records the differences.
+    async fn damage_data(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.change_data(ctx, DataChange::Copy(DataDir::Undamaged)).await?;
+        if let Some(change) = self.choose_change(ctx).await? {
+            self.change_data(ctx, change).await?;
+        }
+        self.compare(ctx).await
     }
 
     /// Chooses the change that realizes the damage; `None` if there is too little data.
@@ -113,11 +142,17 @@ impl DamageAction {
             Some(FileRole::Snapshot | FileRole::Metadata) => 1,
             _ => BYTES_MIN,
         };
-        let files = (self.pattern.as_ref(), minimum);
-        self.byte = StoredByte::choose(ctx, self.node, files, kind, u64::from(seed >> 3)).await?;
-        Ok(self.byte.clone().map(|StoredByte { file, offset, value }| match self.damage {
+
+        // The lowest three bits of the seed choose the bit, and the others choose the byte.
+        let bit = seed & 7;
+        let random = u64::from(seed >> 3);
+        let pattern = self.pattern.as_ref();
+        self.byte = StoredByte::choose(ctx, self.node, pattern, minimum, kind, random).await?;
+        let Some(StoredByte { file, offset, value }) = self.byte.clone() else { return Ok(None) };
+
+        Ok(Some(match self.damage {
             Damage::Flip(ByteKind::Any, _) => {
-                DataChange::WriteByte(file, offset, value ^ (1 << (seed & 7)))
+                DataChange::WriteByte(file, offset, value ^ (1 << bit))
             }
             // Flipping the lowest bit turns a digit into another digit.
             Damage::Flip(ByteKind::Digits, _) => DataChange::WriteByte(file, offset, value ^ 1),
@@ -168,11 +203,13 @@ impl DamageAction {
             && let Ok(Some(live)) = ctx.list_data(node, DataDir::Live).await
             && !live.files.iter().any(|file| file.matches(Some(pattern)))
         {
-            let others: Vec<String> =
+            let examples: Vec<String> =
                 live.files.iter().take(FILES_SHOWN).map(ToString::to_string).collect();
-            let (pattern, others) = (String::from(pattern.clone()), others.join(", "));
+            let others = examples.join(", ");
+            let pattern = String::from(pattern.clone());
             return format!("no file of {node} is called {pattern}, but there are {others}");
         }
+
         match self.damage {
             Damage::Rollback(age) => {
                 format!("the data of {node} was the same as {} s before", age.as_secs_f64())
@@ -187,32 +224,19 @@ impl Action for DamageAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let node = self.node;
         self.before = ProcessSnapshot::take(ctx, ctx.victims).await;
-        self.pattern = match self.files.clone() {
-            None => None,
-            Some(Files::Pattern(pattern)) => Some(pattern),
-            Some(Files::Role(role)) => {
-                let pattern = ctx.files_with(role);
-                Some(
-                    pattern
-                        .with_context(|| format!("the target has no files for {}", role.name()))?,
-                )
-            }
-        };
+        self.pattern = self.resolve_pattern(ctx)?;
+
         if let Damage::Rollback(age) = self.damage {
-            ctx.change(node, NodeChange::Pause).await?;
-            let copied = self.change_data(ctx, DataChange::Copy(DataDir::Older)).await;
-            ctx.change(node, NodeChange::Resume).await?;
-            copied?;
+            self.copy_for_rollback(ctx).await?;
             tokio::time::sleep(age).await;
         }
+
         ctx.change(node, NodeChange::Kill).await?;
         if ctx.list_data(node, DataDir::Live).await?.is_some() {
-            self.change_data(ctx, DataChange::Copy(DataDir::Undamaged)).await?;
-            if let Some(change) = self.choose_change(ctx).await? {
-                self.change_data(ctx, change).await?;
-            }
-            self.compare(ctx).await?;
+            self.damage_data(ctx).await?;
         }
+
+        // The node may refuse to start on the damaged data.
         ctx.change(node, NodeChange::ExpectExit).await?;
         ctx.change(node, NodeChange::Start).await
     }
@@ -252,8 +276,8 @@ impl Action for DamageAction {
             ));
         };
 
-        let (shown, more) = self.differences.split_at(self.differences.len().min(FILES_SHOWN));
-        let more = match more.len() {
+        let (shown, omitted) = self.differences.split_at(self.differences.len().min(FILES_SHOWN));
+        let more = match omitted.len() {
             0 => String::new(),
             count => format!(", and {} changed", units::counted(count as u64, "more file")),
         };
@@ -263,8 +287,11 @@ impl Action for DamageAction {
 
 /// Describes how a file has changed, if it has. `None` stands for a missing file.
 fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<String> {
+    if old == new {
+        return None;
+    }
+
     Some(match (old, new) {
-        _ if old == new => return None,
         (Some(_), None) => format!("{name} is gone"),
         (None, _) => format!("{name} is there again"),
         (Some(old), Some(new)) if old.starts_with(new) => {

@@ -96,7 +96,7 @@ impl<'a> LinkSelection<'a> {
             Some(_) => self.scope != Scope::Clients,
             None => self.links.iter().any(Link::is_between_nodes),
         };
-        Needs { victims, ..Needs::of_links(effect, has_peers) }
+        Needs { victims, ..Needs::for_links(effect, has_peers) }
     }
 
     pub(crate) fn describe(&self) -> String {
@@ -110,26 +110,42 @@ impl<'a> LinkSelection<'a> {
 
     /// Validates the keys for a cluster of `nodes` nodes, except the selector.
     pub(crate) fn problems(&self, nodes: u16) -> Vec<Problem> {
-        let (has_node, has_list) = (self.node.is_some(), !self.links.is_empty());
-        let is_alone = has_node && nodes < 2 && !self.scope.has_clients();
-        let alone = "a cluster of one node has no links between nodes";
-        let add_one = "add `node: leader`, or `links: [n1->n2]`";
-        let directed = "`links` already names a direction for every link";
-        let all = "`links` names every link, also those of clients";
-        let list_clients = "remove `scope`, and list links such as `client->n1`";
-        let keys = Problem::found(&[
-            (!has_node && !has_list, &[], "the fault has neither `node` nor `links`", add_one),
+        let has_node = self.node.is_some();
+        let has_list = !self.links.is_empty();
+
+        let of_keys = Problem::found(&[
+            (
+                !has_node && !has_list,
+                &[],
+                "the fault has neither `node` nor `links`",
+                "add `node: leader`, or `links: [n1->n2]`",
+            ),
             (
                 has_node && has_list,
                 &["links"],
                 "`node` and `links` cannot be combined",
                 "remove one",
             ),
-            (has_list && self.direction.is_some(), &["direction"], directed, "remove `direction`"),
-            (has_list && self.scope != Scope::Peers, &["scope"], all, list_clients),
-            (is_alone, &[], alone, "add `scope: clients`"),
+            (
+                has_list && self.direction.is_some(),
+                &["direction"],
+                "`links` already names a direction for every link",
+                "remove `direction`",
+            ),
+            (
+                has_list && self.scope != Scope::Peers,
+                &["scope"],
+                "`links` names every link, also those of clients",
+                "remove `scope`, and list links such as `client->n1`",
+            ),
+            (
+                has_node && nodes < 2 && !self.scope.has_clients(),
+                &[],
+                "a cluster of one node has no links between nodes",
+                "add `scope: clients`",
+            ),
         ]);
-        [keys, link_problems(self.links, nodes)].concat()
+        [of_keys, link_problems(self.links, nodes)].concat()
     }
 
     /// Returns the victims and their links, both sorted. The victims of a list are its ends.
@@ -143,15 +159,11 @@ impl<'a> LinkSelection<'a> {
             links.sort();
             return Ok((view.all_free(ends_of(self.links))?, links));
         };
+
         let victims = node.pick(view, rng)?;
+        let peers = self.scope.peers(view);
         let has_victim = |from, to| victims.contains(&from) || victims.contains(&to);
-        let links = select_links(
-            &self.scope.peers(view),
-            &victims,
-            self.direction,
-            self.scope,
-            &has_victim,
-        );
+        let links = select_links(&peers, &victims, self.direction, self.scope, &has_victim);
         Ok((victims, links))
     }
 }
@@ -194,15 +206,22 @@ pub(crate) fn select_links(
     if scope != Scope::Clients {
         // A victim that is not a node, such as a lock service, has links to all nodes.
         let all: BTreeSet<NodeId> = nodes.iter().chain(victims).copied().collect();
-        let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
-        let pairs = pairs.filter(|(from, to)| from != to && is_affected(*from, *to));
-        links.extend(pairs.map(|(from, to)| Link::peers(from, to)));
+        for &from in &all {
+            for &to in &all {
+                if from != to && is_affected(from, to) {
+                    links.insert(Link::peers(from, to));
+                }
+            }
+        }
     }
+
     if scope.has_clients() {
-        links.extend(
-            victims.iter().flat_map(|node| [Link::to_node(*node), Link::to_clients(*node)]),
-        );
+        for &victim in victims {
+            links.insert(Link::to_node(victim));
+            links.insert(Link::to_clients(victim));
+        }
     }
+
     let is_victim = |party| matches!(party, Party::Node(node) if victims.contains(&node));
     links.retain(|link| match direction {
         None => true,

@@ -36,10 +36,7 @@ pub(crate) fn default_down() -> Time {
 
 /// Describes the parameters that both faults share.
 pub(crate) fn describe(node: &Selector, down: Time) -> String {
-    match down == DOWN {
-        true => node.to_string(),
-        false => format!("{node}, down {down}"),
-    }
+    if down == DOWN { node.to_string() } else { format!("{node}, down {down}") }
 }
 
 /// Validates the parameters that both faults share.
@@ -64,21 +61,22 @@ pub(crate) struct PowerCutAction {
 
 impl PowerCutAction {
     pub(crate) fn new(down: Time, torn: Option<u64>) -> PowerCutAction {
-        let (before, counters) = (ProcessSnapshot::default(), DiskCounters::default());
         PowerCutAction {
             down: down.duration(),
             torn,
             only_contents: false,
-            before,
-            counters,
+            before: ProcessSnapshot::default(),
+            counters: DiskCounters::default(),
             is_triggered: false,
             call: None,
         }
     }
 
+    /// Kills the victims, and orders their file layers to lose the unsynced data at the next start.
     async fn cut(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         ctx.change_victims(NodeChange::Kill).await?;
         self.call = None;
+
         for node in ctx.victims {
             let done = ctx.disk_report(*node).await.unwrap_or_default().power_cuts;
             let cut = PowerCut {
@@ -92,12 +90,46 @@ impl PowerCutAction {
         }
         Ok(())
     }
+
+    /// Describes the data that the victims have lost. A cut without a trigger must have lost some.
+    async fn describe_losses(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
+        let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
+        let names = self.counters.total(ctx, |now| now.lost_names).await;
+        let kept = self.counters.total(ctx, |now| now.kept_sectors).await;
+
+        let mut parts = Vec::new();
+        if bytes + names + kept == 0 {
+            let nothing = "all data had been synced, so nothing was lost".to_string();
+            // At a chosen moment, that is an answer and not a miss.
+            if !self.is_triggered {
+                return Err(nothing);
+            }
+            parts.push(nothing);
+        }
+
+        let mut lost = Vec::new();
+        for (count, noun) in [(bytes, "byte"), (names, "file name")] {
+            if count > 0 {
+                lost.push(units::counted(count, noun));
+            }
+        }
+        if !lost.is_empty() {
+            parts.push(format!("{} lost that were not synced", lost.join(" and ")));
+        }
+
+        parts.extend(files_with_losses(ctx).await);
+        if self.torn.is_some() {
+            parts.push(format!("{kept} unsynced sectors had reached the disk"));
+        }
+        Ok(parts)
+    }
 }
 
 #[async_trait]
 impl Action for PowerCutAction {
     fn triggered(&mut self, call: Option<HeldCall>) {
-        (self.is_triggered, self.call) = (true, call);
+        self.is_triggered = true;
+        self.call = call;
     }
 
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
@@ -129,39 +161,17 @@ impl Action for PowerCutAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let replaced = self.before.replacements(ctx).await;
-        self.counters.growth_of_each(ctx, |now| now.power_cuts).await.map_err(|node| {
-            match &replaced {
-                Err(why) => why.clone(),
-                Ok(_) => {
-                    format!(
-                        "{node} was killed, but its file layer did not simulate a power failure"
-                    )
-                }
-            }
-        })?;
+        if let Err(node) = self.counters.growth_of_each(ctx, |now| now.power_cuts).await {
+            // The power failure is simulated at the next start, so a failed restart is the better reason.
+            replaced?;
+            return Err(format!(
+                "{node} was killed, but its file layer did not simulate a power failure"
+            ));
+        }
+
         // The fault also took effect if a node refuses to start on the remaining data.
         let mut seen = replaced.unwrap_or_else(|refused| vec![refused]);
-        let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
-        let names = self.counters.total(ctx, |now| now.lost_names).await;
-        let kept = self.counters.total(ctx, |now| now.kept_sectors).await;
-        if bytes + names + kept == 0 {
-            let nothing = "all data had been synced, so nothing was lost".to_string();
-            // At a chosen moment, that is an answer and not a miss.
-            if !self.is_triggered {
-                return Err(nothing);
-            }
-            seen.push(nothing);
-        }
-        let gone =
-            [(bytes, "byte"), (names, "file name")].into_iter().filter(|(count, _)| *count > 0);
-        let gone: Vec<String> = gone.map(|(count, what)| units::counted(count, what)).collect();
-        if !gone.is_empty() {
-            seen.push(format!("{} lost that were not synced", gone.join(" and ")));
-        }
-        seen.extend(files_with_losses(ctx).await);
-        if self.torn.is_some() {
-            seen.push(format!("{kept} unsynced sectors had reached the disk"));
-        }
+        seen.extend(self.describe_losses(ctx).await?);
         Ok(seen.join(", "))
     }
 }
@@ -177,5 +187,5 @@ async fn files_with_losses(ctx: &FaultContext<'_>) -> Option<String> {
     if files.len() > FILES_NAMED {
         names.push(format!("and {} more", files.len() - FILES_NAMED));
     }
-    (!names.is_empty()).then(|| format!("in {}", names.join(" ")))
+    if names.is_empty() { None } else { Some(format!("in {}", names.join(" "))) }
 }

@@ -32,22 +32,7 @@ impl ProcessSnapshot {
             let old = old.ok_or_else(|| format!("{node} had no process to end"))?;
             let new =
                 ctx.process(node).await.ok_or_else(|| format!("{node} did not start again"))?;
-            if old.is_from_command() {
-                if old.started == new.started {
-                    return Err(format!(
-                        "the command `process` reports the same process of {node}"
-                    ));
-                }
-                lines.push(format!("the command `process` reports that {node} was replaced"));
-                continue;
-            }
-            if (old.pid, old.started) == (new.pid, new.started) {
-                return Err(format!("{node} is still process {}", old.pid));
-            }
-            lines.push(format!(
-                "process {} of {node} ended, process {} replaced it",
-                old.pid, new.pid
-            ));
+            lines.push(evidence_of_replacement(node, old, new)?);
         }
         Ok(lines)
     }
@@ -56,4 +41,19 @@ impl ProcessSnapshot {
     pub(crate) async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         Ok(self.replacements(ctx).await?.join(", "))
     }
+}
+
+/// Verifies that `new` is another process than `old`.
+fn evidence_of_replacement(node: NodeId, old: ProcessInfo, new: ProcessInfo) -> Evidence {
+    if old.is_from_command() {
+        if old.started == new.started {
+            return Err(format!("the command `process` reports the same process of {node}"));
+        }
+        return Ok(format!("the command `process` reports that {node} was replaced"));
+    }
+
+    if (old.pid, old.started) == (new.pid, new.started) {
+        return Err(format!("{node} is still process {}", old.pid));
+    }
+    Ok(format!("process {} of {node} ended, process {} replaced it", old.pid, new.pid))
 }

@@ -3,6 +3,7 @@
 use splitbrain_workloads::operation::NodeId;
 use splitbrain_workloads::seed::Stream;
 
+use super::links::has_duplicates;
 use crate::faults::{ClusterView, Problem, Selector, Skip};
 
 /// Returns whether `order` depends on which node is the leader.
@@ -19,23 +20,40 @@ pub(crate) fn describe(order: &[Selector]) -> String {
 /// Validates `order` for a fault on `victims` in a cluster of `nodes` nodes.
 pub(crate) fn problems(order: &[Selector], victims: &Selector, nodes: u16) -> Vec<Problem> {
     let is_name = |entry: &Selector| matches!(entry, Selector::Node(_));
-    let is_invalid = order.iter().any(|entry| !is_name(entry) && !Selector::ROLES.contains(entry));
-    let is_repeated = |(index, entry): (usize, &Selector)| {
-        *entry != Selector::Follower && order[..index].contains(entry)
-    };
-    let followers = order.iter().filter(|entry| **entry == Selector::Follower).count();
-    let is_long = order.len().max(followers + 1) > usize::from(nodes);
-    let long = format!("`order` lists more nodes than a cluster of {nodes} has");
-    let one = format!("`order` needs several victims, but `{victims}` is one node");
-    let invalid = "an entry of `order` must be `leader`, `follower` or a name such as `n2`";
+    let is_valid = |entry: &Selector| is_name(entry) || Selector::ROLES.contains(entry);
+
+    // Only `follower` may be repeated, because it selects another node each time.
+    let fixed: Vec<&Selector> =
+        order.iter().filter(|entry| **entry != Selector::Follower).collect();
+    let followers = order.len() - fixed.len();
+    // The cluster also has a leader, even if `order` does not list it.
+    let nodes_needed = order.len().max(followers + 1);
+
     let mut problems = Problem::found(&[
-        (is_invalid, &["order"], invalid, ""),
-        (order.iter().enumerate().any(is_repeated), &["order"], "a node is named twice", ""),
-        (is_long, &["order"], &long, "remove some"),
-        (!order.is_empty() && !victims.is_many(), &["order"], &one, "write `node: all`"),
+        (
+            !order.iter().all(is_valid),
+            &["order"],
+            "an entry of `order` must be `leader`, `follower` or a name such as `n2`",
+            "",
+        ),
+        (has_duplicates(&fixed), &["order"], "a node is named twice", ""),
+        (
+            nodes_needed > usize::from(nodes),
+            &["order"],
+            &format!("`order` lists more nodes than a cluster of {nodes} has"),
+            "remove some",
+        ),
+        (
+            !order.is_empty() && !victims.is_many(),
+            &["order"],
+            &format!("`order` needs several victims, but `{victims}` is one node"),
+            "write `node: all`",
+        ),
     ]);
-    let names = order.iter().filter(|entry| is_name(entry));
-    problems.extend(names.flat_map(|name| name.problems(nodes, &["order"])));
+
+    for name in order.iter().filter(|entry| is_name(entry)) {
+        problems.extend(name.problems(nodes, &["order"]));
+    }
     problems
 }
 
@@ -52,14 +70,17 @@ pub(crate) fn resolve(
 ) -> Result<Vec<NodeId>, Skip> {
     let mut chosen: Vec<NodeId> = Vec::new();
     for entry in order {
-        let is_left = |node: &NodeId| {
-            let is_named_later =
-                *entry == Selector::Follower && order.contains(&Selector::Node(*node));
-            victims.contains(node) && !chosen.contains(node) && !is_named_later
-        };
-        let followers = view.followers.iter().copied().filter(is_left).collect();
-        let node = entry.pick_one(&ClusterView { followers, ..view.clone() }, rng)?;
-        if !is_left(&node) {
+        let mut candidates = victims.to_vec();
+        candidates.retain(|node| !chosen.contains(node));
+        if *entry == Selector::Follower {
+            // A node that `order` names is kept for its own entry.
+            candidates.retain(|node| !order.contains(&Selector::Node(*node)));
+        }
+
+        let mut narrowed = view.clone();
+        narrowed.followers.retain(|node| candidates.contains(node));
+        let node = entry.pick_one(&narrowed, rng)?;
+        if !candidates.contains(&node) {
             return Err(Skip::now(format!("{entry} of its `order` is no victim, or listed twice")));
         }
         chosen.push(node);

@@ -41,12 +41,20 @@ struct SlowLinksAction {
     evaluate: EvidenceFn,
     before: LinkCounters,
     began: Instant,
-    /// The delay statistics and the bytes passed, summed over all links, or the reason why they
-    /// prove nothing.
-    stats: Result<(DelayStats, u64), String>,
+    /// The traffic during the fault, or the reason why it proves nothing.
+    stats: Result<TotalTraffic, String>,
     /// The links on which traffic was delayed.
     hit: Vec<Link>,
     lasted: Duration,
+}
+
+/// The traffic during a fault, summed over all of its links.
+#[derive(Clone, Copy, Default)]
+struct TotalTraffic {
+    /// The statistics of the delayed chunks.
+    slowed: DelayStats,
+    /// The number of bytes that passed.
+    passed: u64,
 }
 
 /// The bytes by which a link may exceed its bandwidth limit: the proxy may have read one buffer
@@ -57,22 +65,28 @@ const IN_FLIGHT_BYTES: f64 = 256.0 * 1024.0;
 pub(crate) type EvidenceFn = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 
 impl SlowLinksAction {
-    fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<(DelayStats, u64), String> {
-        let mut all = DelayStats::default();
-        let mut passed = 0;
-        for (link, since) in self.before.since(ctx)? {
-            if let Some(limit) = self.profile.bytes_per_second
-                && since.passed as f64 > limit as f64 * self.lasted.as_secs_f64() + IN_FLIGHT_BYTES
-            {
-                return Err(format!("{} bytes passed on {link}, above the limit", since.passed));
+    /// Sums up the traffic since the injection, and records the links on which some was delayed. Fails
+    /// if a link exceeded the bandwidth limit.
+    fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<TotalTraffic, String> {
+        let mut total = TotalTraffic::default();
+        for (link, traffic) in self.before.since(ctx)? {
+            if self.exceeds_limit(traffic.passed) {
+                return Err(format!("{} bytes passed on {link}, above the limit", traffic.passed));
             }
-            if since.slowed.chunks > 0 {
+
+            if traffic.slowed.chunks > 0 {
                 self.hit.push(link);
             }
-            all += since.slowed;
-            passed += since.passed;
+            total.slowed += traffic.slowed;
+            total.passed += traffic.passed;
         }
-        Ok((all, passed))
+        Ok(total)
+    }
+
+    /// Returns whether `bytes` are more than one link may have carried during the fault.
+    fn exceeds_limit(&self, bytes: u64) -> bool {
+        let Some(limit) = self.profile.bytes_per_second else { return false };
+        bytes as f64 > limit as f64 * self.lasted.as_secs_f64() + IN_FLIGHT_BYTES
     }
 }
 
@@ -92,21 +106,16 @@ impl Action for SlowLinksAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        match self.stats.clone()? {
-            (DelayStats { chunks: 0, .. }, 0) => Err("no bytes were sent on the links".to_string()),
-            (DelayStats { chunks: 0, .. }, passed) => {
-                Err(format!("{passed} bytes passed, and none were delayed"))
-            }
-            (slowed, _) => {
-                let stats = (self.evaluate)(&self.profile, slowed, self.lasted)?;
-                check_every_part(
-                    ctx,
-                    ctx.links,
-                    |link| self.hit.contains(&link),
-                    "nothing was delayed",
-                )?;
-                Ok(stats)
-            }
+        let TotalTraffic { slowed, passed } = self.stats.clone()?;
+        if slowed.chunks == 0 {
+            return Err(match passed {
+                0 => "no bytes were sent on the links".to_string(),
+                _ => format!("{passed} bytes passed, and none were delayed"),
+            });
         }
+
+        let seen = (self.evaluate)(&self.profile, slowed, self.lasted)?;
+        check_every_part(ctx, ctx.links, |link| self.hit.contains(&link), "nothing was delayed")?;
+        Ok(seen)
     }
 }

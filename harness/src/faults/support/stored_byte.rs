@@ -47,7 +47,34 @@ impl ByteKind {
                 }
             }
         }
-        Some(offsets[random.checked_rem(offsets.len().div_ceil(2) as u64)? as usize])
+
+        let first_half = offsets.len().div_ceil(2);
+        let index = random.checked_rem(first_half as u64)?;
+        Some(offsets[index as usize])
+    }
+}
+
+/// A data file that has been read. Its methods take long, so they run on a blocking thread.
+struct DataFile {
+    name: FileName,
+    /// The contents, without blocks of zeros at the end.
+    contents: Vec<u8>,
+    non_zero_bytes: usize,
+}
+
+impl DataFile {
+    fn new(name: FileName, mut contents: Vec<u8>) -> DataFile {
+        // Stores preallocate many megabytes. Skip them by blocks, which is fast in any build.
+        while contents.ends_with(&[0; BLOCK]) {
+            contents.truncate(contents.len() - BLOCK);
+        }
+        let non_zero_bytes = contents.iter().filter(|byte| **byte != 0).count();
+        DataFile { name, contents, non_zero_bytes }
+    }
+
+    fn pick_byte(self, kind: ByteKind, random: u64) -> Option<StoredByte> {
+        let offset = kind.pick(&self.contents, random)?;
+        Some(StoredByte { file: self.name, offset: offset as u64, value: self.contents[offset] })
     }
 }
 
@@ -64,35 +91,28 @@ impl StoredByte {
     pub(crate) async fn choose(
         ctx: &FaultContext<'_>,
         node: NodeId,
-        (pattern, minimum): (Option<&FilePattern>, usize),
+        pattern: Option<&FilePattern>,
+        minimum: usize,
         kind: ByteKind,
         random: u64,
     ) -> anyhow::Result<Option<StoredByte>> {
-        let mut fullest: Option<(usize, FileName, Vec<u8>)> = None;
-        let files = ctx.list_data(node, DataDir::Live).await?.unwrap_or_default().files;
-        for file in files.into_iter().filter(|file| file.matches(pattern)) {
+        let names = ctx.list_data(node, DataDir::Live).await?.unwrap_or_default().files;
+
+        let mut fullest: Option<DataFile> = None;
+        for name in names.into_iter().filter(|name| name.matches(pattern)) {
             // If the kill had no effect, the node may have deleted the file.
-            let Some(mut contents) = ctx.read_data(node, DataDir::Live, &file).await? else {
+            let Some(contents) = ctx.read_data(node, DataDir::Live, &name).await? else {
                 continue;
             };
-            let count = move || {
-                // Stores preallocate many megabytes. Skip them by blocks, which is fast in any build.
-                while contents.ends_with(&[0; BLOCK]) {
-                    contents.truncate(contents.len() - BLOCK);
-                }
-                (contents.iter().filter(|byte| **byte != 0).count(), contents)
-            };
-            let (count, contents) = spawn_blocking(count).await?;
-            if count >= minimum && fullest.as_ref().is_none_or(|(most, ..)| count > *most) {
-                fullest = Some((count, file, contents));
+            let file = spawn_blocking(move || DataFile::new(name, contents)).await?;
+            let count = file.non_zero_bytes;
+            if count >= minimum && fullest.as_ref().is_none_or(|best| count > best.non_zero_bytes) {
+                fullest = Some(file);
             }
         }
-        let pick = move || {
-            let (_, file, contents) = fullest?;
-            let offset = kind.pick(&contents, random)?;
-            Some(StoredByte { file, offset: offset as u64, value: contents[offset] })
-        };
-        Ok(spawn_blocking(pick).await?)
+
+        let Some(file) = fullest else { return Ok(None) };
+        Ok(spawn_blocking(move || file.pick_byte(kind, random)).await?)
     }
 
     /// Returns whether the byte has its original value.

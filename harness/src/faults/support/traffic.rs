@@ -31,12 +31,14 @@ impl LinkCounters {
         &self,
         ctx: &FaultContext<'_>,
     ) -> Result<BTreeMap<Link, LinkEvidence>, String> {
-        let since = self.0.iter().map(|(link, before)| {
-            let (now, before) = ctx.links().traffic(*link).zip(*before).ok_or(link)?;
-            Ok((*link, now.since(before)))
-        });
-        let since: Result<_, &Link> = since.collect();
-        since.map_err(|link| format!("{link} has no counters"))
+        let mut growth = BTreeMap::new();
+        for (&link, &before) in &self.0 {
+            let Some((now, before)) = ctx.links().traffic(link).zip(before) else {
+                return Err(format!("{link} has no counters"));
+            };
+            growth.insert(link, now.since(before));
+        }
+        Ok(growth)
     }
 }
 
@@ -49,36 +51,49 @@ pub(crate) fn check_every_part(
     was_hit: impl Fn(Link) -> bool,
     nothing: &str,
 ) -> Result<(), String> {
-    let is_missed = |is_part: &dyn Fn(&Link) -> bool| {
-        let mut part = links.iter().filter(|link| is_part(link)).peekable();
-        part.peek().is_some() && !part.any(|link| was_hit(*link))
-    };
-    if is_missed(&Link::is_between_nodes) {
+    // A part is missed if it has links, and traffic was affected on none of them.
+    let is_missed = |part: &[Link]| !part.is_empty() && !part.iter().any(|link| was_hit(*link));
+
+    let (peer_links, client_links): (Vec<Link>, Vec<Link>) =
+        links.iter().copied().partition(Link::is_between_nodes);
+    if is_missed(&peer_links) {
         return Err(format!("{nothing} between nodes"));
     }
+
     for &victim in ctx.victims {
-        let is_own = |link: &Link| [link.from, link.to].contains(&Party::Node(victim));
-        if is_missed(&|link| is_own(link) && link.is_between_nodes())
-            && !uses_spared_link(ctx, links, victim)
-        {
+        if is_missed(&links_of(victim, &peer_links)) && !uses_spared_link(ctx, links, victim) {
             return Err(format!("{nothing} between {victim} and other nodes"));
         }
-        if is_missed(&|link| is_own(link) && !link.is_between_nodes()) {
+        if is_missed(&links_of(victim, &client_links)) {
             return Err(format!("{nothing} between {victim} and its clients"));
         }
     }
     Ok(())
 }
 
+/// Returns those of `links` that begin or end at `node`.
+fn links_of(node: NodeId, links: &[Link]) -> Vec<Link> {
+    let party = Party::Node(node);
+    links.iter().copied().filter(|link| link.from == party || link.to == party).collect()
+}
+
 /// Returns whether `node` uses a link to a node on its own side of the fault. A follower
 /// that is cut off together with its leader has no reason to contact the other side.
 fn uses_spared_link(ctx: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
-    let own = (1..).map(|other| Link::peers(node, NodeId(other)));
-    let mut own = own.map_while(|link| Some((link, ctx.links().traffic(link)?)));
-    own.any(|(link, seen)| {
+    // Nodes are numbered from one, so the first link without counters ends the search.
+    for other in 1.. {
+        let link = Link::peers(node, NodeId(other));
+        let Some(seen) = ctx.links().traffic(link) else { break };
+
         let is_spared = !links.contains(&link) && !links.contains(&link.reverse());
-        link.from != link.to && is_spared && (seen.passed > 0 || has_carried(ctx, link.reverse()))
-    })
+        if link.from != link.to
+            && is_spared
+            && (seen.passed > 0 || has_carried(ctx, link.reverse()))
+        {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns whether `link` has ever carried a byte.

@@ -21,10 +21,14 @@ struct Answer<'a> {
 }
 
 impl<'a> FinalAnswers<'a> {
-    pub(super) fn of(history: &'a History) -> Self {
+    pub(super) fn from_history(history: &'a History) -> Self {
         let mut answers = BTreeMap::<_, Vec<Answer>>::new();
-        for read in history.operations.iter().filter(|one| one.is_final && is_comparable(&one.op)) {
-            if let (Some(node), Some(reply)) = (read.node, read.reply()) {
+        for read in &history.operations {
+            if read.is_final
+                && is_comparable(&read.op)
+                && let Some(node) = read.node
+                && let Some(reply) = read.reply()
+            {
                 let of_read = answers.entry((read.op.kind(), read.op.key())).or_default();
                 of_read.retain(|earlier| earlier.node != node);
                 of_read.push(Answer { node, read: &read.op, reply });
@@ -66,24 +70,26 @@ impl<'a> FinalAnswers<'a> {
 
 /// Says how an answer differs from the one of the node `reference`.
 pub(super) fn describe(answer: &Reply, reference: NodeId, expected: &Reply) -> String {
-    let shown =
-        |held: &Option<Value>| held.map_or("nothing".to_string(), |value| value.to_string());
-    let first_missing =
-        |from: &[Value], all: &[Value]| all.iter().copied().find(|value| !from.contains(value));
-
     match (answer, expected) {
         (Reply::Read(held), Reply::Read(expected)) => {
-            format!("it returned {}, and {reference} returned {}", shown(held), shown(expected))
+            format!("it returned {}, and {reference} returned {}", shown(*held), shown(*expected))
         }
         (Reply::Listed(held), Reply::Listed(expected)) => {
-            match (first_missing(held, expected), first_missing(expected, held)) {
-                (Some(value), _) => format!("it lacked {value}, which {reference} returned"),
-                (_, Some(value)) => format!("it returned {value}, which {reference} lacked"),
-                _ => format!("{reference} returned its elements in another order or number"),
+            if let Some(value) = expected.iter().find(|value| !held.contains(value)) {
+                format!("it lacked {value}, which {reference} returned")
+            } else if let Some(value) = held.iter().find(|value| !expected.contains(value)) {
+                format!("it returned {value}, which {reference} lacked")
+            } else {
+                format!("{reference} returned its elements in another order or number")
             }
         }
         _ => format!("{reference} returned other values"),
     }
+}
+
+/// Returns the result of a read as a message shows it.
+pub(super) fn shown(held: Option<Value>) -> String {
+    held.map_or("nothing".to_string(), |value| value.to_string())
 }
 
 /// Streams arrive in batches, and siblings carry a context. Their own checkers compare the nodes.

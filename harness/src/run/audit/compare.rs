@@ -12,7 +12,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Consistency, Op, Outcome};
 
 use super::replicas::{Answers, Replicas};
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 use crate::store::Target;
 use crate::suite::plan::PlannedRun;
@@ -77,11 +77,13 @@ impl Comparison {
     }
 
     /// Returns whether the last round ends the comparison. Times count to the beginning of that round,
-    /// because what it read first may be outdated when it ends.
+    /// because what it read first may be outdated when it ends. `extended` adds to a timeout the time in
+    /// which the machine was starved.
     fn is_over(&self, extended: impl Fn(Duration) -> Duration) -> bool {
         let last = self.rounds.last().expect("a round was made");
         let since = |time: Micros| Duration::from_micros(last.began.0 - time.0);
-        if since(self.began) >= extended(self.silence_timeout) * TIMEOUTS_MAX {
+        let elapsed = since(self.began);
+        if elapsed >= extended(self.silence_timeout) * TIMEOUTS_MAX {
             return true;
         }
 
@@ -91,17 +93,17 @@ impl Comparison {
             return agreement.is_stable;
         }
         if !last.silent.is_empty() {
-            return since(self.began) >= extended(self.silence_timeout);
+            return elapsed >= extended(self.silence_timeout);
         }
 
         // A replica that is still catching up is late, and not divergent.
         let last_change = self.rounds.iter().rfind(|round| round.changed);
         let is_changing = last_change.is_some_and(|round| since(round.began) < self.timeout / 4);
-        last.differing == 0 || (since(self.began) >= extended(self.timeout) && !is_changing)
+        last.differing == 0 || (elapsed >= extended(self.timeout) && !is_changing)
     }
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Chooses the nodes to compare, and the time that they get.
     pub(super) async fn begin_comparison(
         &self,
@@ -112,22 +114,13 @@ impl Run<'_> {
 
         let mut nodes = self.running_nodes().await;
         let convergence = convergence_timeout(self.plan, &self.target);
-        if let (None, Settling::Never { behind, .. }) = (convergence, settling) {
+        if convergence.is_none()
+            && let Settling::Never { behind, .. } = settling
+        {
             // The gate `settled` is already broken, and what these nodes lack is no divergence.
             nodes.retain(|node| !behind.contains(node));
         }
-
-        let have_caught_up = match settling {
-            Settling::After(_) => true,
-            Settling::NoPositions => false,
-            Settling::Never { .. } => self.cluster.status().borrow().has_positions(),
-        };
-        let timeout = match convergence {
-            Some(timeout) => Duration::from_micros(timeout.0),
-            // A store may count an entry as applied shortly before a read can see it.
-            None if have_caught_up => self.settle_timeout() / 4,
-            None => self.settle_timeout(),
-        };
+        let timeout = self.comparison_timeout(convergence, settling);
 
         let reads = self.reads_of_all_data(Consistency::Local);
         let mut clients = Vec::new();
@@ -149,6 +142,22 @@ impl Run<'_> {
             healed,
             began: self.clock.now(),
         })
+    }
+
+    /// Returns the time for which replicas may differ. `convergence` is the [`convergence_timeout`].
+    fn comparison_timeout(&self, convergence: Option<Micros>, settling: &Settling) -> Duration {
+        let have_caught_up = match settling {
+            Settling::After(_) => true,
+            Settling::NoPositions => false,
+            Settling::Never { .. } => self.cluster.status().borrow().has_positions(),
+        };
+
+        match convergence {
+            Some(timeout) => Duration::from_micros(timeout.0),
+            // A store may count an entry as applied shortly before a read can see it.
+            None if have_caught_up => self.settle_timeout() / 4,
+            None => self.settle_timeout(),
+        }
     }
 
     /// Returns whether the time for which replicas may differ is over.
@@ -181,7 +190,8 @@ impl Run<'_> {
         let answers = join_all(reading).await;
         let round = replicas.update(answers, asked.len(), Window { from, to: self.clock.now() });
 
-        if comparison.has_events && clients.len() == self.target.client_nodes().len() {
+        let has_all_nodes = clients.len() == self.target.client_nodes().len();
+        if comparison.has_events && has_all_nodes {
             self.events.emit_own(Event::Compared(round.clone()));
         }
         comparison.rounds.push(round);

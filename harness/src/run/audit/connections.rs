@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use splitbrain_workloads::operation::{NodeId, Op};
 use tokio::sync::watch;
 
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 use crate::testbed::status::ClusterStatus;
 
@@ -16,7 +16,7 @@ pub(super) struct Connections {
     last_used: Option<NodeId>,
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Creates `count` clients, each with its own proxies to `nodes`.
     pub(super) async fn connect(
         &self,
@@ -41,6 +41,7 @@ impl Connections {
     pub(super) fn nodes_for(&self, op: &Op) -> Vec<NodeId> {
         let leader = self.status.borrow().leader_of(op.key());
         let mut nodes: Vec<NodeId> = self.workers.keys().copied().collect();
+        // `false` sorts first: the leader, then the node that was used last, then the others.
         nodes.sort_by_key(|node| (Some(*node) != leader, Some(*node) != self.last_used));
         nodes
     }

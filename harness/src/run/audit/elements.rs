@@ -15,7 +15,7 @@ use splitbrain_workloads::workload::WorkloadSpec;
 use tokio::time::Instant;
 
 use super::requirements::{Goal, Refusals, Requirement, refusal};
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The default of `key-reads`. It keeps the audit of a long run short.
 const LIMIT: u32 = 5_000;
@@ -38,24 +38,29 @@ pub(in crate::run) struct Readers {
     refusals: BTreeSet<Reason>,
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Finds out at which levels a key can be read, given the last write of the preflight.
     pub(in crate::run) async fn try_key_reads(&self, write: Option<(Key, Value)>) {
         let description = self.target.description();
         let may_read = description.client.driver.is_some()
             || description.client.http.contains_key(&OpKind::Read);
-        if !may_read || self.plan.workload.kind() != Kind::Set || self.plan.purpose != Purpose::Test
-        {
+        let is_set = self.plan.workload.kind() == Kind::Set;
+        if !may_read || !is_set || self.plan.purpose != Purpose::Test {
             return;
         }
 
         let mut levels = ReadableLevels::new();
         if let Some((key, value)) = write {
-            let local = self.target.reads_locally().then_some(Consistency::Local);
-            for consistency in [Consistency::Linearizable].into_iter().chain(local) {
+            let mut candidates = vec![Consistency::Linearizable];
+            if self.target.reads_locally() {
+                candidates.push(Consistency::Local);
+            }
+
+            for consistency in candidates {
                 let read = Op::Read { key: key.clone(), consistency };
-                let readers = self.await_value(&read, value).await;
-                levels.extend(readers.map(|readers| (consistency, readers)));
+                if let Some(readers) = self.await_value(&read, value).await {
+                    levels.insert(consistency, readers);
+                }
             }
         }
         *self.readable_levels.lock() = Some(levels);
@@ -81,6 +86,7 @@ impl Run<'_> {
                 return Some(readers);
             }
 
+            // A node that serves the read may still receive the value, so it gets more time than errors do.
             let may_be_late = !readers.nodes.is_empty();
             let patience = if may_be_late { self.settle_timeout() } else { ERROR_PATIENCE };
             if began.elapsed() >= patience {
@@ -113,10 +119,10 @@ impl Run<'_> {
             extent.is_unsupported |= places.iter().any(|(_, refusals)| !refusals.are_excluded());
 
             for &key in evenly_spaced(list.values, limit).filter_map(|value| keys.get(value)) {
-                requirements.extend(places.iter().cloned().map(|(scope, refusals)| {
+                for (scope, refusals) in places.iter().cloned() {
                     let example = Op::Read { key: key.clone(), consistency: list.consistency };
-                    Requirement { example, goal: Goal::Served(scope), refusals }
-                }));
+                    requirements.push(Requirement { example, goal: Goal::Served(scope), refusals });
+                }
             }
         }
         Some((requirements, extent))
@@ -138,7 +144,9 @@ impl Run<'_> {
 
         let mut places: Vec<_> = self.target.client_nodes().into_iter().map(at).collect();
         let may_all_refuse = !readers.refusals.is_empty();
-        places.extend(may_all_refuse.then_some(at_leader));
+        if may_all_refuse {
+            places.push(at_leader);
+        }
         places
     }
 
@@ -155,6 +163,7 @@ impl Run<'_> {
                 Some(node) if list.op.is_local() || !has_one_leader => ProbeScope::Node(node),
                 _ => ProbeScope::Key,
             };
+
             // An ordinary read can repair a replica, so the local ones come first.
             let order = (!list.op.is_local(), scope, prefix);
             let mut nodes = lists.remove(&order).map(|earlier| earlier.nodes).unwrap_or_default();
@@ -165,7 +174,9 @@ impl Run<'_> {
     }
 }
 
+/// The last answer to a final list of a set.
 struct FinalList<'a> {
+    /// The node whose own list it is, or [`ProbeScope::Key`] for the list of the whole cluster.
     scope: ProbeScope,
     consistency: Consistency,
     values: &'a [Value],

@@ -11,14 +11,14 @@ use splitbrain_workloads::operation::{NodeId, Op};
 use super::compare::is_answer;
 use super::connections::Connections;
 use super::retry::{self, Attempt};
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The number of clients that share the reads.
 const CLIENTS: usize = 4;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Sends these reads, each until it is answered or time is up.
-    pub(super) async fn final_reads(&self, reads: &[Op]) -> anyhow::Result<()> {
+    pub(super) async fn send_final_reads(&self, reads: &[Op]) -> anyhow::Result<()> {
         let nodes = self.running_nodes().await;
         let (watches, reads): (Vec<Op>, Vec<Op>) =
             reads.iter().cloned().partition(|read| matches!(read, Op::Watch { .. }));
@@ -33,17 +33,21 @@ impl Run<'_> {
         self.read_at_each(&nodes, &watches).await
     }
 
+    /// Sends each read to every one of `nodes`.
     async fn read_at_each(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
         try_join_all(nodes.chunks(1).map(|node| self.read_at_any(node, reads))).await.map(drop)
     }
 
+    /// Sends each read until one of `nodes` has answered it, or time is up.
     pub(super) async fn read_at_any(&self, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
-        if !nodes.is_empty() && !reads.is_empty() {
-            let mut clients = self.connect(CLIENTS.min(reads.len()), nodes).await?;
-            let began = self.clock.now();
-            let timeout = || self.extended(self.settle_timeout(), began);
-            retry::until_done(&mut clients, reads.to_vec(), timeout).await;
+        if nodes.is_empty() || reads.is_empty() {
+            return Ok(());
         }
+
+        let mut clients = self.connect(CLIENTS.min(reads.len()), nodes).await?;
+        let began = self.clock.now();
+        let timeout = || self.extended(self.settle_timeout(), began);
+        retry::until_done(&mut clients, reads.to_vec(), timeout).await;
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::compare::is_answer;
 use super::requirements;
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// A node that the load has not shown to serve reads gets at least this many attempts.
 const ATTEMPTS_MIN: usize = 3;
@@ -22,9 +22,9 @@ const ATTEMPTS_MIN: usize = 3;
 /// A node that refuses gets no further reads once its refusals have taken this long.
 const REFUSING_MAX: Duration = Duration::from_millis(500);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Sends these reads to each node that serves reads, until they are answered or time is up. That
-    /// includes the leader, which may be a follower by the time of [`Run::final_reads`].
+    /// includes the leader, which may be a follower by the time of [`ActiveRun::send_final_reads`].
     pub(super) async fn read_at_followers(&self, reads: &[Op]) -> anyhow::Result<()> {
         let description = self.target.description();
         let has_followers =
@@ -45,6 +45,8 @@ impl Run<'_> {
         try_join_all(reading).await.map(drop)
     }
 
+    /// Sends to `node` the reads of each group and kind that it serves. `readers` are known to serve; any
+    /// other node is tried first.
     async fn read_if_served(
         &self,
         node: NodeId,
@@ -54,7 +56,8 @@ impl Run<'_> {
         let status = self.cluster.status().borrow().clone();
         let mut batches = BTreeMap::<_, Vec<Op>>::new();
         for read in reads.iter().filter(|read| read.kind() != OpKind::Watch) {
-            batches.entry((status.owner(read.key()), read.kind())).or_default().push(read.clone());
+            let group = status.owner(read.key());
+            batches.entry((group, read.kind())).or_default().push(read.clone());
         }
 
         let mut served = Vec::new();
@@ -66,6 +69,7 @@ impl Run<'_> {
         self.read_at_any(&[node], &served).await
     }
 
+    /// Tries the reads at `node` in turn, and returns whether it answers one before the attempts run out.
     async fn answers_any(&self, node: NodeId, reads: &[Op]) -> anyhow::Result<bool> {
         let mut client = self.clients.auditor(node).await?;
         let began = Instant::now();

@@ -37,7 +37,7 @@ use tokio::task::spawn_blocking;
 
 pub(super) use self::compare::convergence_timeout;
 pub(super) use self::elements::ReadableLevels;
-use super::Run;
+use super::ActiveRun;
 use super::evaluate::read_history;
 use crate::testbed::status::ClusterStatus;
 
@@ -47,7 +47,7 @@ const REREAD_PAUSE: Duration = Duration::from_millis(250);
 /// A starved machine extends a timeout by at most this many times its length.
 const EXTENSIONS_MAX: u32 = 4;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Audits the healed cluster. `before` is its status before the load.
     pub(super) async fn audit(&self, before: &ClusterStatus) -> anyhow::Result<()> {
         let healed = self.clock.now();
@@ -90,9 +90,9 @@ impl Run<'_> {
         }
 
         loop {
-            let is_last = self.is_late(&comparison) || !self.may_read_old_data();
-            self.final_reads(&reads).await?;
-            if is_last || !self.final_state_fails().await? {
+            let is_last_round = self.is_late(&comparison) || !self.may_read_old_data();
+            self.send_final_reads(&reads).await?;
+            if is_last_round || !self.final_state_fails().await? {
                 return Ok(());
             }
 
@@ -116,6 +116,7 @@ impl Run<'_> {
             )
     }
 
+    /// Returns whether the final reads so far already show a violation.
     async fn final_state_fails(&self) -> anyhow::Result<bool> {
         let history = self.history_so_far().await?;
         Ok(spawn_blocking(move || final_state_fails(history)).await?)

@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use parking_lot::{Mutex, MutexGuard};
 use splitbrain_reports::record::{ProbeFailure, ProbeScope, Unserved};
 use splitbrain_workloads::history::Origin;
 use splitbrain_workloads::operation::{
@@ -42,7 +42,7 @@ pub(super) struct ProbeContext {
 
 impl ProbeContext {
     pub(super) fn written(&self) -> MutexGuard<'_, WrittenKeys> {
-        self.written.lock().expect("no holder of this lock panics")
+        self.written.lock()
     }
 }
 
@@ -69,32 +69,19 @@ impl Attempt<Requirement> for Prober<'_> {
     type Failure = Unserved;
 
     async fn attempt(&mut self, requirement: &Requirement) -> Result<(), Unserved> {
-        let nodes = match requirement.goal {
+        match requirement.goal {
+            Goal::Served(ProbeScope::Node(node)) => self.probe_any(&[node], requirement).await,
+            Goal::Served(_) => {
+                let nodes = self.connections.nodes_for(&requirement.example);
+                self.probe_any(&nodes, requirement).await
+            }
             Goal::SameAnswer { node, reference } => {
-                return self.compare(node, reference, requirement).await;
+                self.compare(node, reference, requirement).await
             }
             Goal::Shows { effect, node, ref write } => {
-                return self.read_back(effect, node, write, requirement).await;
+                self.read_back(effect, node, write, requirement).await
             }
-            Goal::Served(ProbeScope::Node(node)) => vec![node],
-            Goal::Served(_) => self.connections.nodes_for(&requirement.example),
-        };
-
-        // The first node is the leader, whose answer says more than the refusal of a follower.
-        let mut first_miss = None;
-        for node in nodes {
-            match self.probe(node, requirement).await {
-                // The right answer of another node does not make up for a wrong one.
-                Err(miss @ Miss { outcome: Outcome::Ok(Reply::Read(_)), .. }) => {
-                    return Err(miss.into_record(requirement));
-                }
-                Err(miss) if !requirement.refusals.allow(&miss.outcome) => {
-                    first_miss.get_or_insert(miss)
-                }
-                _ => return Ok(()),
-            };
         }
-        Err(first_miss.expect("a cluster has a node").into_record(requirement))
     }
 }
 
@@ -114,16 +101,42 @@ impl<'a> Prober<'a> {
         }
     }
 
+    /// Probes one node after the other, until one serves or gives a refusal that the requirement allows.
+    async fn probe_any(
+        &mut self,
+        nodes: &[NodeId],
+        requirement: &Requirement,
+    ) -> Result<(), Unserved> {
+        // The first node is the leader, whose answer says more than the refusal of a follower.
+        let mut first_miss = None;
+        for &node in nodes {
+            let Err(miss) = self.probe(node, requirement).await else { return Ok(()) };
+
+            // The right answer of another node does not make up for a wrong one.
+            if matches!(miss.outcome, Outcome::Ok(Reply::Read(_))) {
+                return Err(miss.into_record(requirement));
+            }
+            if requirement.refusals.allow(&miss.outcome) {
+                return Ok(());
+            }
+            first_miss.get_or_insert(miss);
+        }
+        Err(first_miss.expect("a cluster has a node").into_record(requirement))
+    }
+
+    /// Adapts the example of a requirement to the current data, so that it takes effect, and sends it.
     async fn probe(&mut self, node: NodeId, requirement: &Requirement) -> Result<(), Miss> {
         let consistency = Consistency::Linearizable;
         let mut op = requirement.example.clone();
         self.renew_values(&mut op);
 
         match &mut op {
+            // These operations are only prepared here, and sent below.
             Op::CompareAndSet { key, expect, value } => {
                 let must_create = expect.is_none() && requirement.scope() != ProbeScope::Key;
                 let read = Op::Read { key: key.clone(), consistency };
                 match self.prepare(node, read).await? {
+                    // The key exists by now, so the probe creates another one.
                     Reply::Read(Some(_)) if must_create => {
                         *key = Key::new(format!("{key}-{value}"));
                     }
@@ -141,6 +154,8 @@ impl<'a> Prober<'a> {
             Op::Transaction(transfer) if !transfer.conditions.is_empty() => {
                 **transfer = self.empty_transfer(node, transfer).await?;
             }
+
+            // These have a probe of their own.
             Op::Read { .. } if self.context.set.is_some() => {
                 return self.probe_element(node, op).await;
             }
@@ -216,9 +231,9 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
 
-        if self.context.has_conflicts
-            || self.context.written().shows_late_write(read.key(), &answer)
-        {
+        let may_be_replaced = self.context.has_conflicts
+            || self.context.written().shows_late_write(read.key(), &answer);
+        if may_be_replaced {
             self.attempt(write).await?;
         }
         Err(unserved_read(requirement, node, ProbeFailure::WriteNotShown))
@@ -296,18 +311,7 @@ impl<'a> Prober<'a> {
         let value = self.new_value();
         let write = Op::Write { key: Key::new(format!("{prefix}{value}")), value };
 
-        let mut watchers = self.watchers.take().expect("this client probes watches");
-        let (outcome, written) = {
-            let mut watch = Box::pin(watchers.at(node).call(&op, Origin::Probe));
-            match tokio::time::timeout(Duration::from_millis(wait_ms.into()) / 2, &mut watch).await
-            {
-                Ok(outcome) => (outcome, None),
-                Err(_) => tokio::join!(watch, async { Some(self.prepare(node, write).await) }),
-            }
-        };
-        self.watchers = Some(watchers);
-        let is_written = written.transpose()?.is_some();
-
+        let (outcome, is_written) = self.watch_during_write(node, &op, wait_ms, write).await?;
         let Outcome::Ok(reply @ Reply::Watched(watched)) = &outcome else {
             return Err(Miss { op, node, outcome });
         };
@@ -322,14 +326,42 @@ impl<'a> Prober<'a> {
             return Ok(());
         }
         if is_written {
+            // The event may only be late, so the next attempt waits longer.
             self.watch_ms = WATCH_MS_MAX.min(2 * wait_ms);
         }
         Err(Miss { op, node, outcome })
     }
 
+    /// Opens `watch`, and sends `write` if it is still open after half of its `wait_ms`. Returns the outcome
+    /// of the watch, and whether the write was made.
+    async fn watch_during_write(
+        &mut self,
+        node: NodeId,
+        watch: &Op,
+        wait_ms: u32,
+        write: Op,
+    ) -> Result<(Outcome, bool), Miss> {
+        let half_of_wait = Duration::from_millis(wait_ms.into()) / 2;
+
+        // The watchers are taken out of `self`, which the write borrows at the same time.
+        let mut watchers = self.watchers.take().expect("this client probes watches");
+        let (outcome, written) = {
+            let mut watching = Box::pin(watchers.at(node).call(watch, Origin::Probe));
+            match tokio::time::timeout(half_of_wait, &mut watching).await {
+                Ok(outcome) => (outcome, None),
+                Err(_) => tokio::join!(watching, async { Some(self.prepare(node, write).await) }),
+            }
+        };
+        self.watchers = Some(watchers);
+
+        let is_written = written.transpose()?.is_some();
+        Ok((outcome, is_written))
+    }
+
     /// Sends an operation that only prepares a probe at `node`, and so may go to other nodes too.
     async fn prepare(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
-        Ok(self.send_first_to(node, op).await?.1)
+        let (_, reply) = self.send_first_to(node, op).await?;
+        Ok(reply)
     }
 
     /// Sends an operation to `node`, and to the others if it refuses. Returns who served it, and the reply.
@@ -349,6 +381,7 @@ impl<'a> Prober<'a> {
         Err(miss)
     }
 
+    /// Sends an operation to one node. Anything but a reply that took effect is a miss.
     async fn send(&mut self, node: NodeId, op: Op) -> Result<Reply, Miss> {
         let outcome = self.connections.at(node).call(&op, Origin::Probe).await;
         self.context.written().record(node, &op, &outcome);
@@ -362,6 +395,7 @@ impl<'a> Prober<'a> {
     /// Replaces the values that an operation writes with new ones.
     fn renew_values(&self, op: &mut Op) {
         match op {
+            // An element of a set is never written twice, so it needs a new key too.
             Op::Write { key, value } if self.context.set.is_some() => {
                 *value = self.new_value();
                 *key = Key::new(format!("{key}-{value}"));
@@ -412,35 +446,35 @@ fn why_ineffective(reply: &Reply) -> Option<&'static str> {
 
 impl Miss {
     fn into_record(self, requirement: &Requirement) -> Unserved {
-        let may_refuse = !requirement.refusals.are_excluded();
-        let failure = match &self.outcome {
-            Outcome::Ok(Reply::Read(held)) => ProbeFailure::NotAtKey(
-                held.map_or("nothing".to_string(), |value| value.to_string()),
-            ),
-            Outcome::Ok(reply) => {
-                let why =
-                    why_ineffective(reply).unwrap_or("no event for a change while it was open");
-                ProbeFailure::Error(why.to_string())
-            }
-            Outcome::Info(reason) if self.outcome.as_invalid().is_some() => {
-                ProbeFailure::NotUnderstood(reason.to_string())
-            }
-            Outcome::Fail(reason) | Outcome::Info(reason)
-                if may_refuse && refusal(&self.outcome).is_some() =>
-            {
-                ProbeFailure::NewRefusal(reason.to_string())
-            }
-            Outcome::Fail(reason) | Outcome::Info(reason) => {
-                ProbeFailure::Error(reason.to_string())
-            }
-        };
-
         Unserved {
             scope: requirement.scope(),
             operation: self.op.to_string(),
             is_write: !self.op.is_read(),
             node: self.node,
-            failure,
+            failure: self.classify(requirement),
+        }
+    }
+
+    /// Says in which way the outcome fails the requirement.
+    fn classify(&self, requirement: &Requirement) -> ProbeFailure {
+        let reason = match &self.outcome {
+            Outcome::Ok(Reply::Read(held)) => return ProbeFailure::NotAtKey(answers::shown(*held)),
+            Outcome::Ok(reply) => {
+                let why =
+                    why_ineffective(reply).unwrap_or("no event for a change while it was open");
+                return ProbeFailure::Error(why.to_string());
+            }
+            Outcome::Info(reason) if self.outcome.as_invalid().is_some() => {
+                return ProbeFailure::NotUnderstood(reason.to_string());
+            }
+            Outcome::Fail(reason) | Outcome::Info(reason) => reason.to_string(),
+        };
+
+        let may_refuse = !requirement.refusals.are_excluded();
+        if may_refuse && refusal(&self.outcome).is_some() {
+            ProbeFailure::NewRefusal(reason)
+        } else {
+            ProbeFailure::Error(reason)
         }
     }
 }

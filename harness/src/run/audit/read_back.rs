@@ -24,14 +24,25 @@ struct WrittenKey {
     /// What writes of unknown outcome may still put there; `None` for a delete.
     late: BTreeSet<Option<Value>>,
     /// The last acknowledged write of a probe, unless it has been read back.
-    unread: Option<(OpKind, NodeId, Effect)>,
+    unread: Option<UnreadWrite>,
+}
+
+/// An acknowledged write of a probe.
+struct UnreadWrite {
+    kind: OpKind,
+    /// The node that acknowledged it.
+    node: NodeId,
+    /// What a read must show.
+    effect: Effect,
 }
 
 impl WrittenKeys {
-    pub(super) fn of(history: &History) -> Self {
+    pub(super) fn from_history(history: &History) -> Self {
         let mut keys = WrittenKeys::default();
-        for read in history.operations.iter().filter(|one| one.is_final && !one.op.is_local()) {
-            if let Some(reply) = read.reply() {
+        for read in history.operations.iter().filter(|operation| operation.is_final) {
+            if !read.op.is_local()
+                && let Some(reply) = read.reply()
+            {
                 keys.0.insert(read.op.key().clone(), WrittenKey::new(read.op.clone(), reply));
             }
         }
@@ -52,7 +63,8 @@ impl WrittenKeys {
         match outcome {
             Outcome::Info(_) => key.record_unknown(op),
             Outcome::Ok(reply) if op.is_acknowledged_write(outcome) => {
-                key.unread = key.apply(op, reply).map(|effect| (op.kind(), node, effect));
+                let effect = key.apply(op, reply);
+                key.unread = effect.map(|effect| UnreadWrite { kind: op.kind(), node, effect });
             }
             _ => {}
         }
@@ -62,9 +74,12 @@ impl WrittenKeys {
     /// met by a refusal, or changed nothing.
     pub(super) fn take_read_back(&mut self, probe: &Requirement) -> Option<Requirement> {
         let key = self.0.get_mut(probe.example.key())?;
-        let (kind, node, effect) = key.unread.take()?;
+        let UnreadWrite { kind, node, effect } = key.unread.take()?;
+        if kind != probe.example.kind() {
+            return None;
+        }
 
-        (kind == probe.example.kind()).then(|| Requirement {
+        Some(Requirement {
             example: key.read.clone(),
             goal: Goal::Shows { effect, node, write: Box::new(probe.clone()) },
             refusals: Refusals::Usual(BTreeSet::new()),
@@ -101,6 +116,7 @@ impl WrittenKey {
         WrittenKey { read, final_value, elements, sum, late: BTreeSet::new(), unread: None }
     }
 
+    /// Notes what an operation of unknown outcome may still do to the key.
     fn record_unknown(&mut self, op: &Op) {
         match *op {
             Op::Write { value, .. }

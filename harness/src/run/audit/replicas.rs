@@ -16,6 +16,14 @@ pub(super) struct Replicas {
     answers: BTreeMap<NodeId, Answers>,
 }
 
+/// How much the answers of the nodes to one read differ.
+struct Difference {
+    /// The number of keys or elements that the read covers.
+    compared: u64,
+    /// The number of those on which the nodes disagree.
+    differing: u64,
+}
+
 impl Replicas {
     pub(super) fn new(nodes: &[NodeId], reads: Vec<Op>) -> Replicas {
         Replicas { reads, answers: nodes.iter().map(|node| (*node, Answers::new())).collect() }
@@ -29,7 +37,8 @@ impl Replicas {
     /// Returns the indices of the reads that a node has not answered, or whose answers differ.
     pub(super) fn unsettled(&self) -> Vec<usize> {
         let is_missing = |index| self.answers.values().any(|answers| !answers.contains_key(&index));
-        let is_unsettled = |index: &usize| is_missing(*index) || self.difference(*index).1 > 0;
+        let is_unsettled =
+            |index: &usize| is_missing(*index) || self.difference(*index).differing > 0;
         (0..self.reads.len()).filter(is_unsettled).collect()
     }
 
@@ -49,30 +58,37 @@ impl Replicas {
         asked: usize,
         took: Window,
     ) -> ReplicaComparison {
-        let (mut round, mut silent, mut changed) = (round.into_iter(), Vec::new(), false);
+        let mut round = round.into_iter();
+        let mut silent = Vec::new();
+        let mut changed = false;
         for (node, known) in &mut self.answers {
             let answers = round.next().unwrap_or_default();
-            silent.extend((answers.len() < asked).then_some(*node));
+            if answers.len() < asked {
+                silent.push(*node);
+            }
             for (index, answer) in answers {
-                changed |= match (known.get(&index), &answer) {
-                    (Some(Outcome::Ok(old)), Outcome::Ok(new)) => {
-                        !old.has_same_data(new, &self.reads[index])
-                    }
-                    (Some(Outcome::Ok(_)), _) | (Some(_), Outcome::Ok(_)) => true,
-                    _ => false,
-                };
+                if let Some(earlier) = known.get(&index) {
+                    changed |= has_changed(earlier, &answer, &self.reads[index]);
+                }
                 known.insert(index, answer);
             }
         }
-        let differences = (0..self.reads.len()).map(|index| self.difference(index));
-        let (compared, differing) =
-            differences.fold((0, 0), |sum, (keys, differing)| (sum.0 + keys, sum.1 + differing));
+
+        let mut compared = 0;
+        let mut differing = 0;
+        for index in 0..self.reads.len() {
+            let difference = self.difference(index);
+            compared += difference.compared;
+            differing += difference.differing;
+        }
         ReplicaComparison { began: took.from, ended: took.to, compared, differing, silent, changed }
     }
 
-    /// Returns the number of keys or elements that a read covers, and of those that differ.
-    fn difference(&self, index: usize) -> (u64, u64) {
+    /// Compares the replies to one read. A list counts by its elements, and any other reply as one key.
+    fn difference(&self, index: usize) -> Difference {
         let replies: Vec<&Reply> = self.replies(index).map(|(_, reply)| reply).collect();
+
+        // For each element of a list, the number of nodes that have it.
         let mut holders = HashMap::<_, usize>::new();
         for reply in &replies {
             let Reply::Listed(elements) = reply else { continue };
@@ -80,10 +96,23 @@ impl Replicas {
                 *holders.entry(element).or_default() += 1;
             }
         }
-        let missing = holders.values().filter(|holders| **holders < replies.len()).count();
-        let differs =
-            replies.windows(2).any(|pair| !pair[0].has_same_data(pair[1], &self.reads[index]));
-        (holders.len().max(1) as u64, missing.max(differs.into()) as u64)
+        let missing_somewhere = holders.values().filter(|count| **count < replies.len()).count();
+
+        let read = &self.reads[index];
+        let differs = replies.windows(2).any(|pair| !pair[0].has_same_data(pair[1], read));
+        Difference {
+            compared: holders.len().max(1) as u64,
+            differing: missing_somewhere.max(usize::from(differs)) as u64,
+        }
+    }
+}
+
+/// Returns whether a node's copy has changed, appeared or disappeared between two answers to `read`.
+fn has_changed(earlier: &Outcome, later: &Outcome, read: &Op) -> bool {
+    match (earlier, later) {
+        (Outcome::Ok(old), Outcome::Ok(new)) => !old.has_same_data(new, read),
+        (Outcome::Ok(_), _) | (_, Outcome::Ok(_)) => true,
+        _ => false,
     }
 }
 

@@ -80,8 +80,10 @@ pub(super) fn of_kinds(history: &History) -> Vec<Requirement> {
 /// first fault to the end of the last.
 pub(super) fn of_nodes(history: &History, faults: Window) -> Vec<Requirement> {
     let baseline = Baseline::before(history, faults.from);
-    let answered = load(history).filter(|operation| is_answered(operation));
-    let answered: BTreeSet<_> = answered.map(|one| (one.first_node(), one.op.kind())).collect();
+    let answered: BTreeSet<_> = load(history)
+        .filter(|operation| is_answered(operation))
+        .map(|operation| (operation.first_node(), operation.op.kind()))
+        .collect();
 
     let mut requirements = Vec::new();
     for example in examples(history) {
@@ -119,8 +121,8 @@ pub(super) fn of_keys(history: &History) -> Vec<Requirement> {
 
     let step =
         if history.header.kind == Kind::Set { writes.len().div_ceil(NEW_ELEMENTS) } else { 1 };
-    let writes = writes.into_values().step_by(step.max(1));
-    writes.map(|write| Requirement::without_refusals(ProbeScope::Key, write)).collect()
+    let chosen = writes.into_values().step_by(step.max(1));
+    chosen.map(|write| Requirement::without_refusals(ProbeScope::Key, write)).collect()
 }
 
 /// Returns the requirements of [`of_keys`] for every node that has served such writes. Without one leader,
@@ -142,7 +144,11 @@ pub(super) fn of_keys_at_each_node(history: &History, faults: Window) -> Vec<Req
 pub(super) fn readers(history: &History, faults: Window) -> BTreeSet<(NodeId, OpKind)> {
     let Baseline { mut reads_strongly, mut served, .. } = Baseline::before(history, faults.from);
     reads_strongly.retain(|_, is_strong| *is_strong);
-    served.retain(|(node, _)| reads_strongly.len() >= 2 && reads_strongly.contains_key(node));
+    if reads_strongly.len() < 2 {
+        return BTreeSet::new();
+    }
+
+    served.retain(|(node, _)| reads_strongly.contains_key(node));
     served
 }
 
@@ -150,35 +156,43 @@ pub(super) fn readers(history: &History, faults: Window) -> BTreeSet<(NodeId, Op
 /// All combinations would be too many, and these are the ones that the history gives a reason to doubt.
 pub(super) fn of_last_failures(history: &History, faults: Window) -> Vec<Requirement> {
     let baseline = Baseline::before(history, faults.from);
-    let mut last = BTreeMap::new();
-    for operation in of_clients(history).filter(|operation| operation.invoked.at > faults.to) {
-        last.insert((operation.first_node(), operation.op.kind(), operation.op.key()), operation);
-    }
-
-    let final_reads = last.iter().filter(|(_, read)| read.is_final && read.reply().is_some());
-    let final_readers: BTreeSet<_> =
-        final_reads.map(|((node, kind, _), _)| (*node, *kind)).collect();
-    let must_serve = |node, op: &Op| {
-        let is_too_strong = is_strong_read(op) && baseline.reads_only_weakly(node);
-        (baseline.serves(node, op.kind()) && !is_too_strong)
-            || final_readers.contains(&(Some(node), op.kind()))
-    };
+    let last_operations = last_operations_after(history, faults.to);
+    let final_readers: BTreeSet<_> = last_operations
+        .iter()
+        .filter(|operation| operation.is_final && operation.reply().is_some())
+        .map(|read| (read.first_node(), read.op.kind()))
+        .collect();
 
     let mut requirements = Vec::new();
-    for ((node, kind, _), operation) in last {
-        if let Some(node) = node
-            && !is_served(operation)
-            && !operation.outcome.is_not_offered()
-            && !is_stream(kind)
-            && must_serve(node, &operation.op)
-        {
-            let requirement = baseline.requirement(node, &operation.op);
-            if !requirement.refusals.allow(&operation.outcome) {
-                requirements.push(requirement);
-            }
+    for operation in last_operations {
+        let Some(node) = operation.first_node() else { continue };
+        let kind = operation.op.kind();
+        if is_served(operation) || operation.outcome.is_not_offered() || is_stream(kind) {
+            continue;
+        }
+
+        // The node must serve the operation if it served its like before the faults, or in the audit.
+        let must_serve = baseline.served_like(node, &operation.op)
+            || final_readers.contains(&(Some(node), kind));
+        if !must_serve {
+            continue;
+        }
+
+        let requirement = baseline.requirement(node, &operation.op);
+        if !requirement.refusals.allow(&operation.outcome) {
+            requirements.push(requirement);
         }
     }
     requirements
+}
+
+/// Returns the last operation of each combination of node, kind and key, among those invoked after `time`.
+fn last_operations_after(history: &History, time: Micros) -> Vec<&Operation> {
+    let mut last = BTreeMap::new();
+    for operation in of_clients(history).filter(|operation| operation.invoked.at > time) {
+        last.insert((operation.first_node(), operation.op.kind(), operation.op.key()), operation);
+    }
+    last.into_values().collect()
 }
 
 impl Refusals {
@@ -214,49 +228,70 @@ pub(super) fn refusal(outcome: &Outcome) -> Option<&Reason> {
 /// How the nodes answered before the faults.
 #[derive(Default)]
 struct Baseline {
+    /// For each node and kind of operation, the number that were served or refused.
     answered: BTreeMap<(NodeId, OpKind), usize>,
+    /// The kinds of operation that each node served at least once.
     served: BTreeSet<(NodeId, OpKind)>,
     /// For each node that served reads, whether any of them was a strong one.
     reads_strongly: BTreeMap<NodeId, bool>,
-    /// The usual refusals, each with whether it is one of reads. Followers often refuse only writes.
-    refusals: BTreeSet<(bool, Reason)>,
+    /// The usual refusals of reads. They are kept apart, because followers often refuse only writes.
+    read_refusals: BTreeSet<Reason>,
+    /// The usual refusals of all other operations.
+    write_refusals: BTreeSet<Reason>,
     /// The refusals in the whole history, for each node and kind of operation with any answer.
     of_all_times: BTreeMap<(NodeId, OpKind), BTreeSet<Reason>>,
 }
 
 impl Baseline {
     fn before(history: &History, first_fault: Micros) -> Baseline {
-        let is_before = |one: &Operation| one.completed.is_some_and(|end| end.at < first_fault);
         let mut baseline = Baseline::default();
-        let mut refused = BTreeMap::<_, usize>::new();
-        for operation in of_clients(history).filter(|one| is_answered(one)) {
-            let Some(node) = operation.first_node() else { continue };
-            let place = (node, operation.op.kind());
+        let mut refusal_counts = BTreeMap::<_, usize>::new();
 
-            let reasons = baseline.of_all_times.entry(place).or_default();
-            reasons.extend(refusal(&operation.outcome).cloned());
-            if operation.is_final || !is_before(operation) {
+        for operation in of_clients(history).filter(|operation| is_answered(operation)) {
+            let Some(node) = operation.first_node() else { continue };
+            let node_and_kind = (node, operation.op.kind());
+            let reason = refusal(&operation.outcome);
+            baseline.of_all_times.entry(node_and_kind).or_default().extend(reason.cloned());
+
+            let is_before_faults = operation.completed.is_some_and(|end| end.at < first_fault);
+            if operation.is_final || !is_before_faults {
                 continue;
             }
 
-            *baseline.answered.entry(place).or_default() += 1;
+            *baseline.answered.entry(node_and_kind).or_default() += 1;
             if is_served(operation) {
-                baseline.served.insert(place);
-                if operation.op.is_read() {
-                    *baseline.reads_strongly.entry(node).or_default() |=
-                        is_strong_read(&operation.op);
-                }
-            } else if let Some(reason) = refusal(&operation.outcome) {
-                *refused.entry((place, operation.op.is_read(), reason)).or_default() += 1;
+                baseline.add_served(node, &operation.op);
+            } else if let Some(reason) = reason {
+                let is_read = operation.op.is_read();
+                *refusal_counts.entry((node_and_kind, is_read, reason)).or_default() += 1;
             }
         }
 
-        for ((place, is_read, reason), count) in refused {
-            if count * USUAL_ONE_IN >= baseline.answered[&place] {
-                baseline.refusals.insert((is_read, reason.clone()));
+        for ((node_and_kind, is_read, reason), count) in refusal_counts {
+            let is_usual = count * USUAL_ONE_IN >= baseline.answered[&node_and_kind];
+            if is_usual {
+                baseline.add_usual_refusal(is_read, reason.clone());
             }
         }
         baseline
+    }
+
+    fn add_served(&mut self, node: NodeId, op: &Op) {
+        self.served.insert((node, op.kind()));
+        if op.is_read() {
+            *self.reads_strongly.entry(node).or_default() |= is_strong_read(op);
+        }
+    }
+
+    fn add_usual_refusal(&mut self, is_read: bool, reason: Reason) {
+        let usual = if is_read { &mut self.read_refusals } else { &mut self.write_refusals };
+        usual.insert(reason);
+    }
+
+    /// Returns whether a healthy node served operations of the kind and the strength of `op`.
+    fn served_like(&self, node: NodeId, op: &Op) -> bool {
+        let is_too_strong = is_strong_read(op) && self.reads_only_weakly(node);
+        self.serves(node, op.kind()) && !is_too_strong
     }
 
     /// Returns whether a healthy node served a kind of operation. A set is read rarely or only at the end,
@@ -273,14 +308,18 @@ impl Baseline {
         self.reads_strongly.get(&node) == Some(&false)
     }
 
+    /// Returns the requirement that `node` serves `example`, or refuses it as a healthy node would.
     fn requirement(&self, node: NodeId, example: &Op) -> Requirement {
-        // Of two nodes, at least one was a follower.
-        let nodes = self.answered.keys().filter(|(_, kind)| *kind == example.kind()).count();
-        let usual = self.refusals.iter().filter(|(is_read, _)| *is_read == example.is_read());
-        let usual = usual.map(|(_, reason)| reason.clone()).collect();
+        let answering_nodes =
+            self.answered.keys().filter(|(_, kind)| *kind == example.kind()).count();
 
-        let refusals =
-            if nodes >= 2 { Refusals::Usual(usual) } else { self.of_others(node, example.kind()) };
+        // Of two nodes, at least one was a follower, so the usual refusals are known.
+        let refusals = if answering_nodes >= 2 {
+            let usual = if example.is_read() { &self.read_refusals } else { &self.write_refusals };
+            Refusals::Usual(usual.clone())
+        } else {
+            self.refusals_of_others(node, example.kind())
+        };
         Requirement {
             example: example.clone(),
             goal: Goal::Served(ProbeScope::Node(node)),
@@ -288,13 +327,18 @@ impl Baseline {
         }
     }
 
-    fn of_others(&self, node: NodeId, kind: OpKind) -> Refusals {
-        let others =
-            self.of_all_times.iter().filter(|(place, _)| place.0 != node && place.1 == kind);
-        if others.clone().count() < 2 {
-            return Refusals::Unknown;
+    /// Returns the refusals that the other nodes ever gave to a kind of operation.
+    fn refusals_of_others(&self, node: NodeId, kind: OpKind) -> Refusals {
+        let mut other_nodes = 0;
+        let mut reasons = BTreeSet::new();
+        for (&(other, other_kind), given) in &self.of_all_times {
+            if other != node && other_kind == kind {
+                other_nodes += 1;
+                reasons.extend(given.iter().cloned());
+            }
         }
-        Refusals::OfOthers(others.flat_map(|(_, reasons)| reasons).cloned().collect())
+
+        if other_nodes < 2 { Refusals::Unknown } else { Refusals::OfOthers(reasons) }
     }
 }
 
@@ -302,29 +346,31 @@ impl Baseline {
 /// of its own, since stores have other code for it. Streams continue where the final reads ended: a watch
 /// after the last event, and a poll of each log at its last message.
 fn examples(history: &History) -> Vec<Op> {
+    // The key is the kind and, for a poll, its log.
     let mut examples = BTreeMap::new();
     let mut creation = None;
+
     for operation in &history.operations {
+        let Some(reply) = operation.reply() else { continue };
         let kind = operation.op.kind();
-        match (&operation.op, operation.reply()) {
-            (
-                Op::CompareAndSet { expect: None, .. },
-                Some(Reply::Compared { swapped: true, .. }),
-            ) => {
+        // The example of a watch is a final read, and that of the other kinds is from the load.
+        let is_example =
+            if kind == OpKind::Watch { operation.is_final } else { !operation.is_final };
+
+        match (&operation.op, reply) {
+            (Op::CompareAndSet { expect: None, .. }, Reply::Compared { swapped: true, .. }) => {
                 creation = Some(operation.op.clone());
             }
             (Op::CompareAndSet { expect: None, .. }, _) => {}
-            (Op::Poll { log, .. }, Some(Reply::Polled(messages))) => {
+            (Op::Poll { log, .. }, Reply::Polled(messages)) => {
                 if operation.is_final
                     && let Some(last) = messages.last()
                 {
-                    examples.insert(
-                        (kind, Some(log)),
-                        Op::Poll { log: log.clone(), from: last.offset },
-                    );
+                    let poll = Op::Poll { log: log.clone(), from: last.offset };
+                    examples.insert((kind, Some(log)), poll);
                 }
             }
-            (op, Some(_)) if operation.is_final == (kind == OpKind::Watch) => {
+            (op, _) if is_example => {
                 examples.insert((kind, None), op.clone());
             }
             _ => {}
@@ -370,6 +416,7 @@ fn is_strong_read(op: &Op) -> bool {
     }
 }
 
+/// An unmet condition, and a local read at a node without a replica, are valid answers too.
 fn is_served(operation: &Operation) -> bool {
     let outcome = &operation.outcome;
     operation.reply().is_some() || outcome.is_unmet_condition() || outcome.is_no_replica()

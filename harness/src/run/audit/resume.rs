@@ -11,7 +11,7 @@ use splitbrain_reports::record::{Purpose, Settling};
 use splitbrain_workloads::history::{History, Micros};
 use tokio::sync::watch;
 
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The load has exercised the healed cluster if that acknowledged this many writes, and each node that
 /// serves clients served this many operations.
@@ -21,7 +21,7 @@ const OPERATIONS_AT_EACH_NODE: u64 = 10;
 /// The resumed load lasts at least this long, so that it also has the workload's rarer operations.
 const DURATION_MIN: Duration = Duration::from_secs(1);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Returns whether the load must be resumed. A violation in the final state is left as it is, because
     /// more writes might repair it.
     pub(super) async fn needs_more_load(&self, settling: &Settling) -> anyhow::Result<bool> {
@@ -55,11 +55,16 @@ impl Run<'_> {
     }
 }
 
+/// Returns whether the load has exercised the cluster since it was `healed`, as [`WRITES`] defines it.
 fn has_load_since(history: &History, healed: Micros) -> bool {
     let mut writes = 0;
     let mut served = BTreeMap::<_, u64>::new();
-    for operation in history.operations.iter().filter(|one| !one.is_final && one.reply().is_some())
-    {
+    for operation in &history.operations {
+        if operation.is_final || operation.reply().is_none() {
+            continue;
+        }
+
+        // A node that served only before the heal gets an entry too, which stays at zero.
         let at_node = served.entry(operation.first_node()).or_default();
         if operation.invoked.at > healed {
             *at_node += 1;

@@ -1,11 +1,11 @@
 //! Repeats requests until they succeed or time is up. Each attempt is a new operation in the history.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The pause after a request has failed again. A store may refuse at once during a whole election.
@@ -19,8 +19,14 @@ pub(super) trait Attempt<R>: Send {
     async fn attempt(&mut self, request: &R) -> Result<(), Self::Failure>;
 }
 
-/// The requests that no client is trying, each with the failure of its last attempt.
-type Pending<R, F> = Mutex<VecDeque<(R, Option<F>)>>;
+/// A request that has not succeeded yet, and that no client is trying.
+struct PendingRequest<R, F> {
+    request: R,
+    /// `None` before the first attempt.
+    last_failure: Option<F>,
+}
+
+type RequestQueue<R, F> = Mutex<VecDeque<PendingRequest<R, F>>>;
 
 /// Lets the clients share the requests. Returns the last failure of each one that was tried and never
 /// succeeded, the most recent first. If there is none, all have succeeded.
@@ -34,34 +40,37 @@ pub(super) async fn until_done<R: Send + Sync, C: Attempt<R>>(
 ) -> Vec<C::Failure> {
     assert!(!clients.is_empty(), "without a client, no failure would mean success");
 
-    let pending = Mutex::new(requests.into_iter().map(|request| (request, None)).collect());
-    join_all(clients.iter_mut().map(|client| work(client, &pending, &timeout))).await;
+    let untried =
+        requests.into_iter().map(|request| PendingRequest { request, last_failure: None });
+    let queue: RequestQueue<R, C::Failure> = Mutex::new(untried.collect());
+    join_all(clients.iter_mut().map(|client| work(client, &queue, &timeout))).await;
 
-    let pending = pending.into_inner().expect("no holder of this lock panics");
-    pending.into_iter().rev().filter_map(|(_, failure)| failure).collect()
+    queue.into_inner().into_iter().rev().filter_map(|pending| pending.last_failure).collect()
 }
 
+/// Lets one client take requests from the queue, until it is empty or the client gives up.
 async fn work<R, C: Attempt<R>>(
     client: &mut C,
-    pending: &Pending<R, C::Failure>,
+    queue: &RequestQueue<R, C::Failure>,
     timeout: &impl Fn() -> Duration,
 ) {
-    let pending = || pending.lock().expect("no holder of this lock panics");
+    let take_next = || queue.lock().pop_front();
+    // The time since this client's last success.
     let mut lost_time = Duration::ZERO;
 
-    while let Some((request, earlier_failure)) = { pending().pop_front() } {
+    while let Some(PendingRequest { request, last_failure }) = take_next() {
         let began = Instant::now();
         let Err(failure) = client.attempt(&request).await else {
             lost_time = Duration::ZERO;
             continue;
         };
-        pending().push_back((request, Some(failure)));
+        queue.lock().push_back(PendingRequest { request, last_failure: Some(failure) });
 
         // Only an attempt that began after the timeout shows that the store did not recover in time.
         if lost_time >= timeout() {
             return;
         }
-        if earlier_failure.is_some() {
+        if last_failure.is_some() {
             tokio::time::sleep(PAUSE).await;
         }
         lost_time += began.elapsed();

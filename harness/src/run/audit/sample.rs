@@ -10,7 +10,7 @@ use splitbrain_workloads::operation::{Consistency, NodeId, Op};
 
 use super::compare::{convergence_timeout, is_answer};
 use super::replicas::{Answers, Replicas};
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The shortest pause between two samples.
 const PAUSE_MIN: Duration = Duration::from_millis(400);
@@ -21,7 +21,7 @@ const SAMPLES_MAX: u32 = 100;
 /// The number of reads in a sample. Of more keys, evenly spaced ones are read.
 const READS: usize = 16;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Compares some keys again and again. A run at the maximum rate is a benchmark, and is not disturbed.
     pub(in crate::run) async fn sample_replicas(&self) -> Infallible {
         let is_benchmark = self.plan.rate.per_second().is_none();
@@ -40,9 +40,10 @@ impl Run<'_> {
             let from = self.clock.now();
             let answers = join_all(nodes.iter().map(|node| self.sample(*node, &reads))).await;
             let took = Window { from, to: self.clock.now() };
+
             let asked = reads.len();
-            self.events
-                .emit(Event::Compared(Replicas::new(&nodes, reads).update(answers, asked, took)));
+            let comparison = Replicas::new(&nodes, reads).update(answers, asked, took);
+            self.events.emit(Event::Compared(comparison));
 
             // Keep the store busy for at most a fifth of the time, but return soon after a timeout.
             let idle = Duration::from_micros(took.length().0 * 4);

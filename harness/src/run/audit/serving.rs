@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use splitbrain_reports::measure::Window;
 use splitbrain_reports::record::{
@@ -23,7 +23,7 @@ use super::read_back::WrittenKeys;
 use super::requirements::{self, Refusals, Requirement};
 use super::{elements, retry};
 use crate::faults::Resource;
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The number of clients that share the probes of keys.
 const CLIENTS: usize = 4;
@@ -35,19 +35,26 @@ const FAILURES_MAX: usize = 10;
 /// would make the narrower requirements fail too.
 #[derive(Default)]
 struct Stages {
-    /// First, because a write could repair the key.
+    /// The final reads that nodes answered differently. First, because a write could repair the key.
     differences: Vec<Requirement>,
+    /// Each kind of operation, at any node.
     kinds: Vec<Requirement>,
+    /// Each kind of operation at each node.
     nodes: Vec<Requirement>,
-    /// Before `keys`, whose writes could repair a key that a node cannot read.
+    /// The operations that last failed after the faults. Before `keys`, whose writes could repair a key
+    /// that a node cannot read.
     last_failures: Vec<Requirement>,
+    /// Reads of the elements of a set by their keys.
     elements: Vec<Requirement>,
+    /// How much of the set `elements` covers, for the report.
     key_reads: Option<KeyReads>,
+    /// Writes to each key, at any node.
     keys: Vec<Requirement>,
+    /// Writes to each key at each node, if the store has no single leader.
     keys_at_nodes: Vec<Requirement>,
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Repeats a probe for each requirement, until it is met or time is up.
     pub(super) async fn probe_serving(&self, settling: &Settling) -> anyhow::Result<Serving> {
         if let Settling::Never { .. } = settling {
@@ -72,8 +79,8 @@ impl Run<'_> {
         let probed = stages.summary();
         let context = self.probe_context(&history);
         let mut probers = self.probers(&context, &stages).await?;
-        if let ControlFlow::Break(failed) = self.probe_stages(&mut probers, stages, &context).await
-        {
+        let flow = self.probe_stages(&mut probers, stages, &context).await;
+        if let ControlFlow::Break(failed) = flow {
             return Ok(failed);
         }
 
@@ -83,22 +90,21 @@ impl Run<'_> {
         Ok(Serving::Served(probed))
     }
 
+    /// Probes one stage after the other, and breaks at the first that fails.
     async fn probe_stages(
         &self,
         probers: &mut [Prober<'_>],
         stages: Stages,
         context: &ProbeContext,
     ) -> ControlFlow<Serving> {
-        // The probes of kinds and nodes share keys, and would disturb each other.
-        for (requirements, clients) in [
-            (stages.differences, CLIENTS),
-            (stages.kinds, 1),
-            (stages.nodes, 1),
-            (stages.last_failures, CLIENTS),
-            (stages.elements, CLIENTS),
-        ] {
-            self.probe_all(&mut probers[..clients], requirements, context).await?;
-        }
+        self.probe_all(probers, stages.differences, context).await?;
+
+        // The probes of kinds and nodes share keys, so several clients would disturb each other.
+        self.probe_all(&mut probers[..1], stages.kinds, context).await?;
+        self.probe_all(&mut probers[..1], stages.nodes, context).await?;
+
+        self.probe_all(probers, stages.last_failures, context).await?;
+        self.probe_all(probers, stages.elements, context).await?;
 
         let seed = self.plan.seed;
         for writes in rounds(stages.keys, seed).chain(rounds(stages.keys_at_nodes, seed)) {
@@ -110,6 +116,8 @@ impl Run<'_> {
         ControlFlow::Continue(())
     }
 
+    /// Derives from the history what must be probed.
+    ///
     /// The expected anomaly of a canary may block its keys, and a control may take a node out of service
     /// to protect its data. Neither is asked for that.
     fn requirements(&self, history: &History) -> Stages {
@@ -117,23 +125,26 @@ impl Run<'_> {
         if self.plan.purpose != Purpose::Canary {
             stages.keys = requirements::of_keys(history);
         }
+        if self.plan.purpose != Purpose::Test {
+            return stages;
+        }
 
-        if self.plan.purpose == Purpose::Test {
-            let faults = self.time_of_faults_or_end(history);
-            stages.last_failures = requirements::of_last_failures(history, faults);
-            if self.must_answer_alike(history) {
-                stages.add_comparisons(&FinalAnswers::of(history));
-            }
-            if let Some((elements, extent)) = self.key_reads(history) {
-                stages.elements = elements;
-                stages.key_reads = Some(extent);
-            }
-            if !self.target.description().general.leaders.is_one() {
-                stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
-            }
-            if self.target.client_nodes().len() > 1 {
-                stages.nodes = requirements::of_nodes(history, faults);
-            }
+        let faults = self.time_of_faults_or_end(history);
+        stages.last_failures = requirements::of_last_failures(history, faults);
+        if self.must_answer_alike(history) {
+            stages.add_comparisons(&FinalAnswers::from_history(history));
+        }
+
+        if let Some((elements, extent)) = self.key_reads(history) {
+            stages.elements = elements;
+            stages.key_reads = Some(extent);
+        }
+
+        if !self.target.description().general.leaders.is_one() {
+            stages.keys_at_nodes = requirements::of_keys_at_each_node(history, faults);
+        }
+        if self.target.client_nodes().len() > 1 {
+            stages.nodes = requirements::of_nodes(history, faults);
         }
         stages
     }
@@ -186,7 +197,8 @@ impl Run<'_> {
 
         let is_weak = self.may_read_old_data() || history.header.kind == Kind::CounterWithoutSums;
         let reads_back = self.plan.purpose == Purpose::Test && !self.may_prefer_older_writes();
-        let written = if reads_back { WrittenKeys::of(history) } else { WrittenKeys::default() };
+        let written =
+            if reads_back { WrittenKeys::from_history(history) } else { WrittenKeys::default() };
         ProbeContext {
             next_value: AtomicI64::new(FIRST_VALUE),
             set: (history.header.kind == Kind::Set).then(|| elements::by_key(history)),
@@ -203,14 +215,14 @@ impl Run<'_> {
         stages: &Stages,
     ) -> anyhow::Result<Vec<Prober<'a>>> {
         let nodes = self.target.client_nodes();
-        let has_watches = stages.kinds.iter().any(|one| one.example.kind() == OpKind::Watch);
-        let mut watchers = self.connect(has_watches.into(), &nodes).await?;
+        let has_watches = stages.kinds.iter().any(|probe| probe.example.kind() == OpKind::Watch);
+        let mut watchers = self.connect(usize::from(has_watches), &nodes).await?;
 
         let clients = self.connect(CLIENTS, &nodes).await?.into_iter();
         Ok(clients.map(|connections| Prober::new(context, connections, watchers.pop())).collect())
     }
 
-    /// Breaks with [`Serving::Failed`] if a requirement is not met in time.
+    /// Lets the clients share the requirements. Breaks with [`Serving::Failed`] if one is not met in time.
     async fn probe_all(
         &self,
         probers: &mut [Prober<'_>],
@@ -220,10 +232,10 @@ impl Run<'_> {
         requirements.retain(|requirement| self.may_write() || !needs_write(requirement));
 
         // A new leader may restart the time to live of the locks that the load has left.
-        let locks = 2 * Duration::from_millis(context.ttl_ms.unwrap_or(0).into());
-        let timeout = self.plan.liveness.map_or(self.settle_timeout(), |bound| bound.duration());
+        let lock_expiry = 2 * Duration::from_millis(context.ttl_ms.unwrap_or(0).into());
+        let recovery = self.plan.liveness.map_or(self.settle_timeout(), |bound| bound.duration());
         let from = self.clock.now();
-        let timeout = || self.extended(timeout + locks, from);
+        let timeout = || self.extended(recovery + lock_expiry, from);
 
         let mut failures = retry::until_done(probers, requirements, timeout).await;
         if failures.is_empty() {
@@ -256,11 +268,14 @@ impl Stages {
         }
     }
 
+    /// Returns how much the stages cover, for the report.
     fn summary(&self) -> Probed {
-        let kinds: BTreeSet<OpKind> = self.kinds.iter().map(|one| one.example.kind()).collect();
-        let compared = self.nodes.iter().filter(|one| one.refusals != Refusals::Unknown);
+        let kinds: BTreeSet<OpKind> = self.kinds.iter().map(|probe| probe.example.kind()).collect();
+        let compared = self.nodes.iter().filter(|probe| probe.refusals != Refusals::Unknown);
         let nodes: BTreeSet<ProbeScope> = compared.map(Requirement::scope).collect();
-        let keys: BTreeSet<&Key> = self.keys.iter().flat_map(|one| one.example.keys()).collect();
+        let keys: BTreeSet<&Key> =
+            self.keys.iter().flat_map(|probe| probe.example.keys()).collect();
+
         Probed {
             kinds: kinds.len() as u64,
             nodes: nodes.len() as u64,

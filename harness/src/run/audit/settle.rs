@@ -11,11 +11,11 @@ use tokio::time::timeout;
 
 use super::convergence_timeout;
 use crate::results::secret;
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::store::GroupId;
 use crate::testbed::status::{ClusterStatus, CommitIndices};
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Waits for the cluster, and records the result. `before` is its status before the load.
     pub(super) async fn settle(&self, before: &ClusterStatus) -> Settling {
         let exited = self.cluster.exited_nodes().await;
@@ -39,13 +39,9 @@ impl Run<'_> {
     /// Waits until the nodes that answer have one leader.
     async fn await_primary(&self) -> Settling {
         let began = Instant::now();
-        let has_primary = |status: &ClusterStatus| {
-            let recent = status.since(began);
-            recent.nodes().any(|node| recent.answers(node))
-                && recent.is_group_ready(GroupId::DEFAULT)
-        };
+        let is_ready = |status: &ClusterStatus| has_primary(status, began);
 
-        match self.await_stable(self.settle_timeout(), has_primary).await {
+        match self.await_stable(self.settle_timeout(), is_ready).await {
             Some(_) => Settling::NoPositions,
             None => self.unsettled(&CommitIndices::default()).await,
         }
@@ -59,9 +55,8 @@ impl Run<'_> {
             status.since(began).silent_nodes().iter().all(|node| exited.contains(node))
         };
         let mut status = self.cluster.status();
-        timeout(self.target.description().timeouts().status, status.wait_for(others_answer))
-            .await
-            .ok();
+        let limit = self.target.description().timeouts().status;
+        timeout(limit, status.wait_for(others_answer)).await.ok();
 
         let recent = status.borrow().since(began);
         let lagging = recent.lagging_nodes(&recent.commit_indices());
@@ -72,32 +67,36 @@ impl Run<'_> {
         Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
     }
 
+    /// Waits for three things in turn: all replicas are open, the cluster is ready, and every node has
+    /// applied what was committed by then.
     async fn await_settled(&self, before: &ClusterStatus) -> Settling {
         let convergence = convergence_timeout(self.plan, &self.target).unwrap_or_default();
         let limit = self.settle_timeout().max(Duration::from_micros(convergence.0));
         let healed = self.clock.now();
         let began = Instant::now();
-        let after = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
+        let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
         // The judge reports replicas that stay away.
         let mut status = self.cluster.status();
         timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
+        let ready_since = self.await_stable(limit, |status| status.since(began).is_ready()).await;
+
         // The goals are fixed once, because stores keep committing entries of their own.
-        let ready = self.await_stable(limit, |status| status.since(began).is_ready()).await;
-        let first = status.borrow().clone();
-        let goals = first.commit_indices();
-        match ready {
-            None => return self.unsettled(&goals).await,
-            Some(_) if !first.has_positions() => return Settling::NoPositions,
-            Some(since) if first.is_settled(&goals) => return after(since),
-            Some(_) => {}
+        let when_ready = status.borrow().clone();
+        let goals = when_ready.commit_indices();
+        let Some(ready_since) = ready_since else { return self.unsettled(&goals).await };
+        if !when_ready.has_positions() {
+            return Settling::NoPositions;
+        }
+        if when_ready.is_settled(&goals) {
+            return settled_at(ready_since);
         }
 
         let caught_up = status.wait_for(|status| status.is_settled(&goals));
         let rest = limit.saturating_sub(began.elapsed());
         let is_settled = matches!(timeout(rest, caught_up).await, Ok(Ok(_)));
-        if is_settled { after(self.clock.now()) } else { self.unsettled(&goals).await }
+        if is_settled { settled_at(self.clock.now()) } else { self.unsettled(&goals).await }
     }
 
     /// Describes the nodes that are behind. A node can run and answer its status with an error, as when it
@@ -114,8 +113,14 @@ impl Run<'_> {
                 *why = format!("{why} ({})", secret::masked(&error));
             }
         }
-        never(lagging)
+        never_settled(lagging)
     }
+}
+
+/// Returns whether some nodes have answered since `began`, and follow one leader.
+fn has_primary(status: &ClusterStatus, began: Instant) -> bool {
+    let recent = status.since(began);
+    recent.nodes().any(|node| recent.answers(node)) && recent.is_group_ready(GroupId::DEFAULT)
 }
 
 /// Returns whether no group has fewer replicas than before. A restarted node may open them late.
@@ -125,7 +130,8 @@ fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
     groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
 }
 
-fn never(nodes: Vec<(NodeId, String)>) -> Settling {
+/// Builds the result from the nodes that are behind, each with the reason.
+fn never_settled(nodes: Vec<(NodeId, String)>) -> Settling {
     let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
     let why = if reasons.is_empty() {
         "the nodes did not agree on one leader".to_string()

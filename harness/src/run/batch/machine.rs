@@ -2,6 +2,7 @@
 
 use splitbrain_reports::Diagnostic;
 
+use crate::faults::AnyFault;
 use crate::store::description::Description;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Placement;
@@ -13,28 +14,39 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnosti
     if !placement.is_on_this_machine() {
         return None;
     }
+
     if let Some(subject) = run.needs_switch(description)
         && let Err(error) = placement.require_switch(&format!("{}: {subject}", run.name))
     {
         return Some(error);
     }
+
     if let Some(planned) = run.faults.iter().find(|planned| !planned.start.calls().is_empty())
         && let Some(why) = intercept::unavailable()
     {
         let what =
             format!("{}: cannot begin {} on a system call: {why}", run.name, planned.fault.kind());
         let help = "allow seccomp(2) in the container, or leave this run out with --only";
-        return Some(Diagnostic { message: what, help: help.to_string() });
+        return Some(Diagnostic::new(what, help));
     }
-    run.faults.iter().map(|planned| &planned.fault).find_map(|fault| {
-        let why = fault.needs().unavailable_here(description)?;
-        let what = format!("{}: cannot inject {}: {why}", run.name, fault.kind());
-        let remedy = if fault.needs().is_traced() {
-            "use an x86-64 machine that allows ptrace(2): a container may need `--cap-add SYS_PTRACE`, and \
-             kernel.yama.ptrace_scope must be 0 or 1"
-        } else {
-            "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`"
-        };
-        Some(Diagnostic { message: what, help: format!("{remedy}; or leave this run out with --only") })
-    })
+
+    run.faults.iter().find_map(|planned| obstacle_to_fault(run, &planned.fault, description))
+}
+
+/// Returns the reason why this machine cannot inject a fault of `run`, if there is one.
+fn obstacle_to_fault(
+    run: &PlannedRun,
+    fault: &AnyFault,
+    description: &Description,
+) -> Option<Diagnostic> {
+    let why = fault.needs().unavailable_here(description)?;
+
+    let what = format!("{}: cannot inject {}: {why}", run.name, fault.kind());
+    let remedy = if fault.needs().is_traced() {
+        "use an x86-64 machine that allows ptrace(2): a container may need `--cap-add SYS_PTRACE`, and \
+         kernel.yama.ptrace_scope must be 0 or 1"
+    } else {
+        "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`"
+    };
+    Some(Diagnostic::new(what, format!("{remedy}; or leave this run out with --only")))
 }

@@ -6,8 +6,11 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::{self, ExitCode};
-use splitbrain_reports::record::{PartRecord, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_reports::record::{
+    PartRecord, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord,
+};
 
 use crate::config::usage::usage;
 use crate::results::directory::SuiteDirectory;
@@ -19,6 +22,9 @@ const HASH_LENGTH: usize = 64;
 
 /// The maximum number of missing runs that the last line of the report names.
 const NAMED_MAX: usize = 8;
+
+/// The help for a part that is incomplete or damaged.
+const COPY_AGAIN: &str = "copy the part again from the machine that ran it";
 
 /// The results of one `run --part`.
 pub struct StoredPart {
@@ -42,7 +48,8 @@ pub fn merge(parts: &[StoredPart], directory: &SuiteDirectory) -> anyhow::Result
     for part in parts {
         let source = SuiteDirectory::at(Path::new(&part.path));
         for run in &part.summary.runs {
-            let (from, to) = (source.run(&run.directory), directory.run(&run.directory));
+            let from = source.run(&run.directory);
+            let to = directory.run(&run.directory);
             // The directory of a run that passed may have been left out to save space.
             if from.path().exists() {
                 std::fs::create_dir_all(to.path().parent().unwrap_or(directory.path()))
@@ -51,167 +58,241 @@ pub fn merge(parts: &[StoredPart], directory: &SuiteDirectory) -> anyhow::Result
             }
         }
     }
+
     let summary = merge_summaries(parts, directory.path());
     directory.write_summary(&summary)?;
     Ok(summary)
 }
 
+/// A property that must be equal in all parts.
+struct Property {
+    /// The name in messages.
+    name: String,
+    value: String,
+    /// What to do if it differs.
+    help: &'static str,
+}
+
+impl Property {
+    fn new(name: &str, value: &str, help: &'static str) -> Property {
+        Property { name: name.to_string(), value: value.to_string(), help }
+    }
+}
+
 impl StoredPart {
+    /// Reads a part that has ended, and that has the directories of all runs that did not pass.
     fn open(path: &Path) -> anyhow::Result<StoredPart> {
         let (directory, summary) = summary::open(path)?;
         if abandoned::writer(path).is_some_and(|writer| writer.alive) {
-            return Err(usage(format!(
-                "{} is still running\n  = help: merge the parts when all have ended",
-                path.display()
-            )));
+            let message = format!("{} is still running", path.display());
+            return Err(usage(Diagnostic::new(message, "merge the parts when all have ended")));
         }
+
         let part = StoredPart::new(path.display().to_string(), summary).map_err(usage)?;
-        let lacks_evidence = |run: &&RunRecord| {
-            run.result != RunResult::Pass && !directory.run(&run.directory).path().exists()
-        };
-        if let Some(run) = part.summary.runs.iter().find(lacks_evidence) {
-            return Err(usage(format!(
-                "{} lacks the directory {} of a run that did not pass\n  = help: copy the part again \
-                 from the machine that ran it",
-                part.path, run.directory
-            )));
+        for run in &part.summary.runs {
+            if run.result != RunResult::Pass && !directory.run(&run.directory).path().exists() {
+                let message = format!(
+                    "{} lacks the directory {} of a run that did not pass",
+                    part.path, run.directory
+                );
+                return Err(usage(Diagnostic::new(message, COPY_AGAIN)));
+            }
         }
         Ok(part)
     }
 
-    fn new(path: String, mut summary: SuiteRecord) -> Result<StoredPart, String> {
+    fn new(path: String, mut summary: SuiteRecord) -> Result<StoredPart, Diagnostic> {
         let Some(record) = summary.part.take() else {
-            return Err(format!(
-                "{path} is not a part of a suite: it is a sweep, or it was run without --part\n  = help: `splitbrain \
-                 run SUITE --part 1/3 --seed 7` runs the first of three parts"
+            return Err(Diagnostic::new(
+                format!(
+                    "{path} is not a part of a suite: it is a sweep, or it was run without --part"
+                ),
+                "`splitbrain run SUITE --part 1/3 --seed 7` runs the first of three parts",
             ));
         };
+
         // The summary is untrusted input, and these names become paths.
-        let stays_inside = |name: &str| {
-            let mut components = Path::new(name).components();
-            !name.is_empty() && components.all(|part| matches!(part, Component::Normal(_)))
-        };
-        let names = summary.runs.iter().map(|run| &run.directory).chain([&summary.suite]);
-        if let Some(name) = { names }.find(|name| !stays_inside(name)) {
-            return Err(format!(
-                "{path}: expected the name of a directory in summary.json, got `{name}`\n  = help: \
-                 copy the part again from the machine that ran it"
-            ));
+        for name in summary.runs.iter().map(|run| &run.directory).chain([&summary.suite]) {
+            if !stays_inside(name) {
+                let message = format!(
+                    "{path}: expected the name of a directory in summary.json, got `{name}`"
+                );
+                return Err(Diagnostic::new(message, COPY_AGAIN));
+            }
         }
         Ok(StoredPart { path, summary, record })
     }
 
-    /// Returns name, value and help text of each property that must be equal in all parts.
-    fn shared_properties(&self) -> [(&'static str, String, &'static str); 6] {
+    /// Returns the properties of the suite and of the harness.
+    fn shared_properties(&self) -> [Property; 6] {
         let StoredPart { summary, record, .. } = self;
+        let parts = record.of.to_string();
         let build = "build splitbrain once, and run all parts with that program";
         let plan = "run all parts with the same files, and the same --set, --only and --repeat";
         [
-            ("suite", summary.suite.clone(), "merge the parts of each suite by themselves"),
-            ("seed", summary.seed.clone(), "run all parts with the same --seed"),
-            ("number of parts", record.of.to_string(), "run all parts with the same N of --part"),
-            ("version of splitbrain", summary.version.clone(), build),
-            ("build of splitbrain", record.build.clone(), build),
-            ("plan of the whole", record.plans.clone(), plan),
+            Property::new("suite", &summary.suite, "merge the parts of each suite by themselves"),
+            Property::new("seed", &summary.seed, "run all parts with the same --seed"),
+            Property::new("number of parts", &parts, "run all parts with the same N of --part"),
+            Property::new("version of splitbrain", &summary.version, build),
+            Property::new("build of splitbrain", &record.build, build),
+            Property::new("plan of the whole", &record.plans, plan),
         ]
     }
 }
 
+/// Returns whether `name`, as a path, leads to something below the directory in which it begins.
+fn stays_inside(name: &str) -> bool {
+    let mut components = Path::new(name).components();
+    !name.is_empty() && components.all(|part| matches!(part, Component::Normal(_)))
+}
+
 /// Refuses duplicate parts, parts of different suites, and parts that tested different programs.
-fn check_compatible(parts: &[StoredPart]) -> Result<(), String> {
-    let mismatch = |property: &str, [one, other]: [&StoredPart; 2], [a, b]: [&str; 2], help| {
-        // Printing two hashes would not help the reader.
-        let difference = match a.len().min(b.len()) >= HASH_LENGTH {
-            true => "differs".to_string(),
-            false => format!("is {a} in the first, and {b} in the second"),
-        };
-        format!(
-            "{} and {} are not of one suite run: the {property} {difference}\n  = help: {help}",
-            one.path, other.path
-        )
-    };
+fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
     let first = &parts[0];
-    let (mut numbers, mut programs) = (BTreeMap::new(), BTreeMap::new());
+    let mut parts_by_number = BTreeMap::new();
+    // For each target and its settings, the first part that tested it, and the program there.
+    let mut programs = BTreeMap::new();
+
     for part in parts {
-        let properties = first.shared_properties().into_iter().zip(part.shared_properties());
-        for ((property, expected, help), (_, actual, _)) in properties {
-            if expected != actual {
-                return Err(mismatch(property, [first, part], [&expected, &actual], help));
-            }
+        for (expected, actual) in first.shared_properties().iter().zip(&part.shared_properties()) {
+            check_equal(first, expected, part, actual)?;
         }
+
         let PartRecord { number, of, .. } = part.record;
-        if let Some(duplicate) = numbers.insert(number, part) {
-            return Err(format!(
-                "{} and {} are both part {number}/{of}\n  = help: give each part once",
-                duplicate.path, part.path
-            ));
+        if let Some(duplicate) = parts_by_number.insert(number, part) {
+            let message =
+                format!("{} and {} are both part {number}/{of}", duplicate.path, part.path);
+            return Err(Diagnostic::new(message, "give each part once"));
         }
+
         for target in part.summary.runs.iter().map(|run| &run.target) {
-            let program = format!("{} {}", target.version, target.binary);
             let entry = programs.entry((&target.name, &target.settings));
-            let (earlier, expected) = entry.or_insert_with(|| (part, program.clone()));
-            if *expected != program {
-                let property = format!("program of {}", target.name);
-                let help = "install the same program on all machines";
-                return Err(mismatch(&property, [earlier, part], [expected, &program], help));
-            }
+            let (earlier, expected) = entry.or_insert_with(|| (part, program_of(target)));
+            check_equal(earlier, expected, part, &program_of(target))?;
         }
     }
     Ok(())
 }
 
+/// Returns the version and the hash of the program that a run tested.
+fn program_of(target: &TargetRecord) -> Property {
+    Property {
+        name: format!("program of {}", target.name),
+        value: format!("{} {}", target.version, target.binary),
+        help: "install the same program on all machines",
+    }
+}
+
+/// Refuses two parts that have different values of a property.
+fn check_equal(
+    first: &StoredPart,
+    in_first: &Property,
+    second: &StoredPart,
+    in_second: &Property,
+) -> Result<(), Diagnostic> {
+    if in_first.value == in_second.value {
+        return Ok(());
+    }
+
+    // Printing two hashes would not help the reader.
+    let are_hashes = in_first.value.len().min(in_second.value.len()) >= HASH_LENGTH;
+    let difference = if are_hashes {
+        "differs".to_string()
+    } else {
+        format!("is {} in the first, and {} in the second", in_first.value, in_second.value)
+    };
+    let message = format!(
+        "{} and {} are not of one suite run: the {} {difference}",
+        first.path, second.path, in_first.name
+    );
+    Err(Diagnostic::new(message, in_first.help))
+}
+
 /// Returns the summary of the whole suite. It is never a pass if a part or a run is missing.
 fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
-    let PartRecord { suite_runs, of, .. } = &parts[0].record;
+    let suite_runs = &parts[0].record.suite_runs;
     let mut runs: Vec<RunRecord> =
         parts.iter().flat_map(|part| part.summary.runs.clone()).collect();
-    runs.sort_by_key(|run| {
-        // Sort controls and fault-free runs by their canary. Their own name may not be in the list:
-        // canaries that share a fault-free run in the whole suite each get one in different parts.
-        let key = match &run.purpose {
-            Purpose::Control { of } | Purpose::FaultFree { of } => of,
-            Purpose::Test | Purpose::Canary => &run.name,
-        };
-        suite_runs.iter().position(|name| name == key)
-    });
+    runs.sort_by_key(|run| position_in_suite(run, suite_runs));
+
     let is_missing = |name: &&String| !runs.iter().any(|run| run.name == **name);
-    let missing: Vec<&str> = suite_runs.iter().filter(is_missing).map(String::as_str).collect();
-    let absent = (1..=*of).filter(|number| parts.iter().all(|part| part.record.number != *number));
-    let unfinished = parts.iter().filter(|part| part.summary.planned.is_some());
-    let unfinished = unfinished.map(|part| part.record.number);
-    let describe = |label: &str, numbers: Vec<u32>| {
-        let parts: Vec<_> = numbers.iter().map(|number| format!("part {number}/{of}")).collect();
-        if parts.is_empty() { String::new() } else { format!("; {label}: {}", parts.join(", ")) }
-    };
-    let gaps =
-        describe("missing", absent.collect()) + &describe("ended early", unfinished.collect());
+    let missing_runs: Vec<&str> =
+        suite_runs.iter().filter(is_missing).map(String::as_str).collect();
+    let planned = runs.len() + missing_runs.len();
+    let incomplete_parts = describe_incomplete_parts(parts);
 
     let part_results = parts.iter().map(|part| part.summary.result);
     let mut result = judge::worst(runs.iter().map(|run| run.result).chain(part_results));
-    if !missing.is_empty() || !gaps.is_empty() {
+    if !missing_runs.is_empty() || !incomplete_parts.is_empty() {
         result = result.max(RunResult::Undecided);
     }
-    let (code, planned) = (ExitCode::of(result), runs.len() + missing.len());
+
+    let code = ExitCode::of(result);
     let mut exit_reason = judge::exit_reason(code, &runs, planned);
-    if !missing.is_empty() {
-        let (named, more) = missing.split_at(missing.len().min(NAMED_MAX));
-        exit_reason.push_str(&format!(": {}", named.join(", ")));
-        if !more.is_empty() {
-            exit_reason.push_str(&format!(" and {} more", more.len()));
-        }
-    }
+    exit_reason += &describe_missing_runs(&missing_runs);
+    exit_reason += &incomplete_parts;
+
     let first = parts.iter().min_by_key(|part| part.record.number).unwrap_or(&parts[0]);
     SuiteRecord {
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
         command: without_part_option(&first.summary.command),
         directory: directory.display().to_string(),
-        planned: u32::try_from(planned).ok().filter(|_| !missing.is_empty()),
+        planned: if missing_runs.is_empty() { None } else { u32::try_from(planned).ok() },
         runs,
         result,
         exit_code: code as u8,
-        exit_reason: exit_reason + &gaps,
+        exit_reason,
         ..first.summary.clone()
     }
+}
+
+/// Returns the place of a run among the names of all runs of the suite.
+///
+/// Controls and fault-free runs take the place of their canary. Their own name may not be in the list:
+/// canaries that share a fault-free run in the whole suite each get one in different parts.
+fn position_in_suite(run: &RunRecord, suite_runs: &[String]) -> Option<usize> {
+    let key = match &run.purpose {
+        Purpose::Control { of } | Purpose::FaultFree { of } => of,
+        Purpose::Test | Purpose::Canary => &run.name,
+    };
+    suite_runs.iter().position(|name| name == key)
+}
+
+/// Returns the clause of the exit reason that names the missing runs; empty if there are none.
+fn describe_missing_runs(missing: &[&str]) -> String {
+    if missing.is_empty() {
+        return String::new();
+    }
+
+    let (named, more) = missing.split_at(missing.len().min(NAMED_MAX));
+    let mut text = format!(": {}", named.join(", "));
+    if !more.is_empty() {
+        text += &format!(" and {} more", more.len());
+    }
+    text
+}
+
+/// Returns the clauses of the exit reason that name the parts that are missing or ended early; empty if
+/// there are none.
+fn describe_incomplete_parts(parts: &[StoredPart]) -> String {
+    let of = parts[0].record.of;
+    let is_given = |number: u32| parts.iter().any(|part| part.record.number == number);
+    let absent: Vec<u32> = (1..=of).filter(|number| !is_given(*number)).collect();
+
+    // A summary has `planned` only if some of its runs are missing.
+    let unfinished: Vec<u32> = parts
+        .iter()
+        .filter(|part| part.summary.planned.is_some())
+        .map(|part| part.record.number)
+        .collect();
+
+    list_parts("missing", &absent, of) + &list_parts("ended early", &unfinished, of)
+}
+
+/// Returns a clause such as `; missing: part 1/3, part 2/3`; empty without `numbers`.
+fn list_parts(label: &str, numbers: &[u32], of: u32) -> String {
+    let parts: Vec<_> = numbers.iter().map(|number| format!("part {number}/{of}")).collect();
+    if parts.is_empty() { String::new() } else { format!("; {label}: {}", parts.join(", ")) }
 }
 
 /// Turns the command line of a part into the one that runs the whole suite, for display.
@@ -230,7 +311,6 @@ fn without_part_option(command: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::record::TargetRecord;
     use splitbrain_workloads::history::Micros;
 
     use super::*;
@@ -352,7 +432,7 @@ mod tests {
         for (expected, change) in changes {
             let mut parts = parts(2);
             change(&mut parts[1]);
-            let refusal = check_compatible(&parts).unwrap_err();
+            let refusal = check_compatible(&parts).unwrap_err().to_string();
             assert!(refusal.contains(expected) && refusal.contains("= help: "), "{refusal}");
         }
     }
@@ -360,7 +440,7 @@ mod tests {
     #[test]
     fn a_whole_suite_and_a_path_outside_of_the_part_are_refused() {
         let StoredPart { path, summary, record } = parts(2).remove(0);
-        let refusal = StoredPart::new(path.clone(), summary.clone()).err().unwrap();
+        let refusal = StoredPart::new(path.clone(), summary.clone()).err().unwrap().to_string();
         assert!(refusal.contains("run without --part"), "{refusal}");
         for outside in ["../runs", "/tmp", "", ".."] {
             let mut summary = SuiteRecord { part: Some(record.clone()), ..summary.clone() };

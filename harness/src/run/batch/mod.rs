@@ -104,16 +104,16 @@ impl Batch<'_> {
             format!("made by: {command}"),
             "this file is a suite: splitbrain run plan.yaml does the same again".to_string(),
         ];
-        let (directory, keep_data) = (parent.run(&plan.name), self.keep_data);
-        let listener = listener(Arc::new(()));
+        let directory = parent.run(&plan.name);
+
         Job {
             plan,
             target,
             target_record: record,
             directory,
             header,
-            listener,
-            keep_data,
+            listener: listener(Arc::new(())),
+            keep_data: self.keep_data,
             prompt: None,
         }
     }
@@ -137,32 +137,54 @@ impl Batch<'_> {
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
         progress.batch_begins(plans);
-        let (first, planned) = (earlier.len(), earlier.len() + plans.len());
+        let first_index = earlier.len();
+        let planned = earlier.len() + plans.len();
         self.save(earlier.clone(), planned)?;
+
         let mut waiting = (1..).zip(plans);
-        let mut source = || {
+        let mut next_job = || {
             let (number, plan) = waiting.next()?;
-            let job = self.job(plan.clone(), &self.directory);
-            progress.run_begins(number, plans.len(), plan, &job.target_record);
-            Some(Job { listener: listener(progress.clone()), ..job })
+            Some(self.announce_job(plan, number, plans.len(), &progress))
         };
+
+        // Jobs end in any order, so the records are keyed by their position in the summary.
         let mut records: BTreeMap<usize, RunRecord> = earlier.into_iter().enumerate().collect();
         let mut queue = self.pool.queue();
-        while let Some(FinishedJob { index, plan, record, took, .. }) = queue.next(&mut source)? {
+        while let Some(FinishedJob { index, plan, record, took, .. }) = queue.next(&mut next_job)? {
             let record = match record {
+                Ok(record) => record,
                 // An error of the environment must not hide a violation in an earlier run.
                 Err(error) if records.values().any(|run| run.result == RunResult::Fail) => {
-                    let (target, record) = self.targets.of(&plan);
-                    let setup = setup(&plan, target, record.clone());
-                    RunRecord::new(&setup, RunResult::Environment, format!("{error:#}"))
+                    self.record_of_error(&plan, &error)
                 }
-                record => record?,
+                Err(error) => return Err(error),
             };
+
             progress.run_ends(&record, took);
-            records.insert(first + index, record);
+            records.insert(first_index + index, record);
             self.save(records.values().cloned().collect(), planned)?;
         }
         self.conclude(records.into_values().collect(), planned)
+    }
+
+    /// Tells `progress` that run `number` of `total` begins, and returns a job that reports to it.
+    fn announce_job(
+        &self,
+        plan: &PlannedRun,
+        number: usize,
+        total: usize,
+        progress: &Arc<dyn Progress>,
+    ) -> Job {
+        let job = self.job(plan.clone(), &self.directory);
+        progress.run_begins(number, total, plan, &job.target_record);
+        Job { listener: listener(progress.clone()), ..job }
+    }
+
+    /// Returns the record of a run whose job ended with an error of the environment.
+    fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
+        let (target, target_record) = self.targets.of(plan);
+        let setup = setup(plan, target, target_record.clone());
+        RunRecord::new(&setup, RunResult::Environment, format!("{error:#}"))
     }
 
     /// Like [`Batch::save`], for the last summary of a command.
@@ -200,16 +222,20 @@ impl Batch<'_> {
         let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer, .. } =
             self.origin.clone();
         let runs = judge::with_controls(runs);
+        let is_incomplete = runs.len() < planned;
+
         let mut result = judge::worst(runs.iter().map(|run| run.result));
-        if runs.len() < planned {
+        if is_incomplete {
             // Missing runs prevent a pass, but do not mask a failure.
             result = result.max(RunResult::Undecided);
         }
+
         let code = ExitCode::of(result);
         let mut exit_reason = judge::exit_reason(code, &runs, planned);
         if let Some(PartRecord { number, of, .. }) = &part {
             exit_reason.push_str(&format!("; this is only part {number}/{of} of the suite"));
         }
+
         SuiteRecord {
             schema_version: SCHEMA_VERSION,
             suite: name,
@@ -221,7 +247,7 @@ impl Batch<'_> {
             command,
             directory: self.directory.path().display().to_string(),
             host: host(),
-            planned: u32::try_from(planned).ok().filter(|_| runs.len() < planned),
+            planned: if is_incomplete { u32::try_from(planned).ok() } else { None },
             runs,
             part,
             repeat,

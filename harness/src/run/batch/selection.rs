@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use anyhow::Context as _;
 use sha2::{Digest, Sha256};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::PartRecord;
 use splitbrain_workloads::seed::Seed;
 
@@ -58,13 +59,15 @@ impl Part {
     /// Refuses an empty part: a machine that runs nothing would look like one that passed.
     pub fn select(self, suite: &Suite) -> anyhow::Result<Suite> {
         if suite.runs.len() < self.number {
-            return Err(usage(format!(
-                "part {self} is empty: expected at least {} runs, got {}\n  = help: use at most as many \
-                 parts as there are runs",
+            let message = format!(
+                "part {self} is empty: expected at least {} runs, got {}",
                 self.number,
                 suite.runs.len()
-            )));
+            );
+            let help = "use at most as many parts as there are runs";
+            return Err(usage(Diagnostic::new(message, help)));
         }
+
         let runs = suite.runs.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
         Ok(Suite { runs, ..suite.clone() })
     }
@@ -75,10 +78,12 @@ impl Part {
         let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
         let mut plans = Sha256::new();
         for run in planned {
-            let (target, control) = (portable(&run.target), run.control.as_ref().map(portable));
+            let target = portable(&run.target);
+            let control = run.control.as_ref().map(portable);
             let run = PlannedRun { target, control, ..run.clone() };
             plans.update(suite::write(&run.to_suite(&run.name), &[]));
         }
+
         let build = hash(Path::new("/proc/self/exe"));
         Ok(PartRecord {
             number: self.number as u32,
@@ -104,15 +109,18 @@ pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
     if times == 1 {
         return Ok(suite.clone());
     }
+
     let most = limits::RUNS_MAX / suite.runs.len().max(1);
     if times as usize > most {
-        return Err(usage(format!(
-            "{times} times {} runs is more than {}, the maximum of a suite\n  = help: use \
-             --repeat with at most {most}, or choose fewer runs with --only",
+        let message = format!(
+            "{times} times {} runs is more than {}, the maximum of a suite",
             suite.runs.len(),
             limits::RUNS_MAX
-        )));
+        );
+        let help = format!("use --repeat with at most {most}, or choose fewer runs with --only");
+        return Err(usage(Diagnostic::new(message, help)));
     }
+
     let mut runs = Vec::new();
     for run in &suite.runs {
         for name in numbered_names(&run.name, times) {

@@ -8,8 +8,8 @@ use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetRecord;
 
 use super::{hosts, machine};
-use crate::faults::Refusal;
 use crate::faults::schedule::Schedule;
+use crate::faults::{AnyFault, Refusal};
 use crate::results::hash::hash;
 use crate::store::loading::spec::TargetSpec;
 use crate::store::{self, Target};
@@ -32,17 +32,29 @@ impl Targets {
     /// Fails if a target, a program that a fault needs, or enough file descriptors are not
     /// available.
     pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
-        for fault in runs.iter().flat_map(|run| &run.faults) {
-            let needs = fault.fault.needs();
-            if let Some(Replacement::File(program)) = &needs.program {
-                check_executable(program)?;
-            }
-            for (_, line) in &needs.commands {
-                let help = || "set it where splitbrain is started".to_string();
-                store::template::require_environment(line)
-                    .map_err(|what| Diagnostic { message: what, help: help() })?;
+        for planned in runs.iter().flat_map(|run| &run.faults) {
+            check_programs_and_variables(&planned.fault)?;
+        }
+
+        let targets = Targets::open_each_once(runs)?;
+        for run in runs {
+            let (target, _) = targets.of(run);
+            check_support(run, target)?;
+            if let Some(obstacle) = machine::obstacle(run, target.description()) {
+                return Err(obstacle);
             }
         }
+
+        for run in runs {
+            let (target, _) = targets.of(run);
+            check_file_limit(run, target, jobs)?;
+        }
+
+        hosts::check(runs, &targets)?;
+        Ok(targets)
+    }
+
+    fn open_each_once(runs: &[PlannedRun]) -> Result<Targets, Diagnostic> {
         let mut opened = Vec::new();
         let mut hashes = BTreeMap::new();
         for run in runs {
@@ -53,41 +65,16 @@ impl Targets {
             let record = target_record(&run.target, &target, &mut hashes)?;
             opened.push((run.target.clone(), (target, record)));
         }
-        let targets = Targets { opened };
-        for run in runs {
-            let (target, _) = targets.of(run);
-            for fault in run.faults.iter().map(|planned| &planned.fault) {
-                // The settings may have changed the description since the suite was validated.
-                if let Some(Refusal { reason: why, .. }) =
-                    fault.refusal(&Schedule::default(), target.description())
-                {
-                    return Err(Diagnostic {
-                        message: format!(
-                            "{}: the target does not support {}: {why}",
-                            run.name,
-                            fault.kind()
-                        ),
-                        help: format!("{} is set to: {}", target.name(), run.target),
-                    });
-                }
-            }
-            if let Some(refusal) = machine::obstacle(run, target.description()) {
-                return Err(refusal);
-            }
-        }
-        for run in runs {
-            let (target, _) = targets.of(run);
-            check_file_limit(run, target, jobs)?;
-        }
-        hosts::check(runs.iter().map(|run| (run, &*targets.of(run).0, &targets.of(run).1)))?;
-        Ok(targets)
+        Ok(Targets { opened })
     }
 
     /// Returns the name, the version and the hash of each program.
     pub fn programs(&self) -> BTreeSet<String> {
         let records = self.opened.iter().map(|(_, (_, record))| record);
         records
-            .map(|one| format!("{} {} (sha256 {:.12})", one.name, one.version, one.binary))
+            .map(|record| {
+                format!("{} {} (sha256 {:.12})", record.name, record.version, record.binary)
+            })
             .collect()
     }
 
@@ -98,36 +85,72 @@ impl Targets {
     }
 }
 
+/// Checks that the program of an upgrade, and the environment variables in a fault's commands, exist.
+fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
+    let needs = fault.needs();
+    if let Some(Replacement::File(program)) = &needs.program {
+        check_executable(program)?;
+    }
+
+    for (_, line) in &needs.commands {
+        store::template::require_environment(line)
+            .map_err(|what| Diagnostic::new(what, "set it where splitbrain is started"))?;
+    }
+    Ok(())
+}
+
+/// Refuses a run with a fault that the target does not support. The settings may have changed the
+/// description since the suite was validated.
+fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
+    for fault in run.faults.iter().map(|planned| &planned.fault) {
+        let refusal = fault.refusal(&Schedule::default(), target.description());
+        if let Some(Refusal { reason: why, .. }) = refusal {
+            return Err(Diagnostic {
+                message: format!(
+                    "{}: the target does not support {}: {why}",
+                    run.name,
+                    fault.kind()
+                ),
+                help: format!("{} is set to: {}", target.name(), run.target),
+            });
+        }
+    }
+    Ok(())
+}
+
 /// Refuses a run that may exceed the limit of open files. A client without a file descriptor would
 /// look as if the store had refused it.
 fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), Diagnostic> {
+    let needed = open_files_of(run, target) * u64::from(jobs);
+
+    let message = match limits::raise_open_files() {
+        Err(error) => format!("cannot raise the limit of open files: {error}"),
+        Ok(Some(limit)) if limit < needed => format!(
+            "{}: {} clients may need {needed} open files, and this process may have {limit}",
+            run.name, run.clients
+        ),
+        Ok(_) => return Ok(()),
+    };
+    let help = format!(
+        "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
+         LimitNOFILE={needed} of a service), or ask for fewer clients"
+    );
+    Err(Diagnostic { message, help })
+}
+
+/// Estimates the most file descriptors that a run has open.
+fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
     /// Two for the listener and three sockets, for each client proxy.
     const PER_PROXY: u64 = 5;
     /// A listener and a few sockets for each directed pair of nodes.
     const PER_PAIR: u64 = 8;
     /// Files, and sockets that are open briefly while a peer is identified.
     const PER_RUN: u64 = 128;
+
     let nodes = u64::from(target.nodes() + target.spares());
     let redirects = target.description().client.redirect.is_some();
     let proxies = u64::from(run.clients) * if redirects { nodes } else { 1 };
-    let per_run = PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR;
-    let needed = per_run * u64::from(jobs);
-    let refusal = |what| Diagnostic {
-        message: what,
-        help: format!(
-            "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
-             LimitNOFILE={needed} of a service), or ask for fewer clients"
-        ),
-    };
-    let limit = limits::raise_open_files()
-        .map_err(|error| refusal(format!("cannot raise the limit of open files: {error}")))?;
-    match limit {
-        Some(limit) if limit < needed => Err(refusal(format!(
-            "{}: {} clients may need {needed} open files, and this process may have {limit}",
-            run.name, run.clients
-        ))),
-        _ => Ok(()),
-    }
+    PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
 }
 
 /// Checks that the program of an upgrade can be executed.
@@ -144,28 +167,19 @@ fn check_executable(program: &Path) -> Result<(), Diagnostic> {
     Ok(())
 }
 
+/// Describes a target for the report. `hashes` has the programs that were already hashed.
 fn target_record(
     spec: &TargetSpec,
     target: &Target,
     hashes: &mut BTreeMap<PathBuf, String>,
 ) -> Result<TargetRecord, Diagnostic> {
-    let program = target.program();
-    if program == Path::new("") {
-        // An external cluster has no program to hash.
-        hashes.insert(program.to_path_buf(), String::new());
-    }
-    if !hashes.contains_key(program) {
-        let hash = hash(program).map_err(|error| Diagnostic {
-            message: format!("cannot read {}: {error}", program.display()),
-            help: "splitbrain reads the program of a target once, to identify its version"
-                .to_string(),
-        })?;
-        hashes.insert(program.to_path_buf(), hash);
-    }
+    let binary = hash_program(target.program(), hashes)?;
+
     let settings = target.settings();
     let declared = &target.description().general.set;
     let is_default =
         |name: &str| declared.get(name).is_some_and(|entry| entry.default == settings[name]);
+
     Ok(TargetRecord {
         name: target.name().to_string(),
         nodes: spec.nodes,
@@ -178,9 +192,30 @@ fn target_record(
             .map(|(node, entry)| (*node, entry.to_string()))
             .collect(),
         version: target.version().to_string(),
-        binary: hashes[program].clone(),
+        binary,
         hosts: Vec::new(),
     })
+}
+
+/// Returns the hash of a program, and reads each program only once.
+fn hash_program(
+    program: &Path,
+    hashes: &mut BTreeMap<PathBuf, String>,
+) -> Result<String, Diagnostic> {
+    // An external cluster has no program to hash.
+    if program == Path::new("") {
+        return Ok(String::new());
+    }
+    if let Some(known) = hashes.get(program) {
+        return Ok(known.clone());
+    }
+
+    let hash = hash(program).map_err(|error| Diagnostic {
+        message: format!("cannot read {}: {error}", program.display()),
+        help: "splitbrain reads the program of a target once, to identify its version".to_string(),
+    })?;
+    hashes.insert(program.to_path_buf(), hash.clone());
+    Ok(hash)
 }
 
 #[cfg(test)]

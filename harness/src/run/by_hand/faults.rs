@@ -11,10 +11,11 @@ use crate::config::units::Time;
 use crate::faults::schedule::{End, PlannedFault, Schedule, Start};
 use crate::faults::{AnyFault, Injection};
 use crate::results::directory::write;
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::suite;
 use crate::suite::plan::PlannedRun;
 use crate::testbed::Testbed as _;
+use crate::testbed::events::Subscription;
 
 /// A fault lasts until `heal`, or for this long.
 const LONGEST: Time = Time::from_secs(24 * 3600);
@@ -22,8 +23,9 @@ const LONGEST: Time = Time::from_secs(24 * 3600);
 /// In the saved plan, the load continues for this long after the last command.
 const RECOVERY: Time = Time::from_secs(3);
 
+/// The faults that the user has injected.
 pub(super) struct Faults<'a> {
-    run: &'a Run<'a>,
+    run: &'a ActiveRun<'a>,
     by_hand: &'a ByHand,
     injection: &'a mut Injection,
     began: Instant,
@@ -32,11 +34,15 @@ pub(super) struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(run: &'a Run<'a>, by_hand: &'a ByHand, injection: &'a mut Injection) -> Self {
+    pub(super) fn new(
+        run: &'a ActiveRun<'a>,
+        by_hand: &'a ByHand,
+        injection: &'a mut Injection,
+    ) -> Self {
         Faults { run, by_hand, injection, began: Instant::now(), planned: Vec::new() }
     }
 
-    /// Returns when the fault is active.
+    /// Injects a fault, and waits until it is active.
     pub(super) async fn inject(&mut self, fault: AnyFault) -> anyhow::Result<Reply> {
         if let Some(problem) = fault.problems(self.run.target.nodes()).into_iter().next() {
             return Ok(Err(problem.message));
@@ -45,6 +51,7 @@ impl<'a> Faults<'a> {
             return Ok(Err(format!("this store does not support it: {}", refusal.reason)));
         }
 
+        // The first fault on links starts the watch for traffic around the proxies.
         if fault.needs().links.is_some() && !self.by_hand.uses_links.swap(true, Ordering::Relaxed) {
             self.run.cluster.links().watch_bypasses()?;
         }
@@ -52,24 +59,11 @@ impl<'a> Faults<'a> {
         let id = FaultId(self.planned.len() as u32 + 1);
         let kind = fault.kind();
         let planned = PlannedFault::at(id, fault, self.elapsed(), LONGEST);
-        let mut events = self.run.events.subscribe();
+        let events = self.run.events.subscribe();
         self.injection.add(planned.clone(), self.run.plan.fault_plan().rng(id));
         self.planned.push(planned);
 
-        let mut hit = String::new();
-        while let Some(record) = events.recv().await {
-            let Event::Fault { fault, step } = &record.event else { continue };
-            match step {
-                _ if *fault != id => {}
-                FaultStep::Requested { victims, .. } => hit = names(victims),
-                FaultStep::InForce => break,
-                FaultStep::Skipped { reason } => return Ok(Err(format!("not injected: {reason}"))),
-                FaultStep::HealRequested | FaultStep::Healed => {
-                    return Ok(Ok(format!("fault {}: {kind} of {hit} has failed", id.0)));
-                }
-            }
-        }
-        Ok(Ok(format!("fault {}: {kind} of {hit}", id.0)))
+        Ok(await_in_force(events, id, kind).await)
     }
 
     /// Heals all faults, and says what each has done.
@@ -78,9 +72,7 @@ impl<'a> Faults<'a> {
         let (records, healed) = self.injection.heal_all().await;
 
         let lines: Vec<String> = records.iter().filter_map(describe).collect();
-        for record in records {
-            self.run.events.emit(Event::FaultEnded(Box::new(record)));
-        }
+        self.run.record_ended_faults(records);
         healed?;
 
         Ok(Ok(if lines.is_empty() { "no fault is active".to_string() } else { lines.join("\n") }))
@@ -96,6 +88,7 @@ impl<'a> Faults<'a> {
         write(&self.run.directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))
     }
 
+    /// Gives the faults that are still active the length that they have now.
     fn note_ends(&mut self) {
         let now = self.elapsed();
         for fault in self.planned.iter_mut().filter(|fault| fault.end == End::After(LONGEST)) {
@@ -107,6 +100,27 @@ impl<'a> Faults<'a> {
     fn elapsed(&self) -> Time {
         Time::from_millis(u32::try_from(self.began.elapsed().as_millis()).unwrap_or(u32::MAX))
     }
+}
+
+/// Follows the steps of the fault `id` until it is active, skipped or over, and says which.
+async fn await_in_force(mut events: Subscription, id: FaultId, kind: &str) -> Reply {
+    let mut hit = String::new();
+    while let Some(record) = events.recv().await {
+        let Event::Fault { fault, step } = &record.event else { continue };
+        if *fault != id {
+            continue;
+        }
+
+        match step {
+            FaultStep::Requested { victims, .. } => hit = names(victims),
+            FaultStep::InForce => break,
+            FaultStep::Skipped { reason } => return Err(format!("not injected: {reason}")),
+            FaultStep::HealRequested | FaultStep::Healed => {
+                return Ok(format!("fault {}: {kind} of {hit} has failed", id.0));
+            }
+        }
+    }
+    Ok(format!("fault {}: {kind} of {hit}", id.0))
 }
 
 fn names(nodes: &[NodeId]) -> String {

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_workloads::operation::{Consistency, Key, NodeId, Op, Value};
 
-use crate::run::{Run, RunContext, begin};
+use crate::results::secret;
+use crate::run::{ActiveRun, RunContext, begin};
 use crate::store::GroupId;
 use crate::store::{Endpoints, Topology};
 use crate::suite::plan::PlannedRun;
@@ -36,7 +38,9 @@ pub(crate) async fn serve(
 ) -> anyhow::Result<()> {
     let (recording, started) = begin(std::slice::from_ref(plan), None, context).await?;
     let run = started?;
+
     let result = run.until_interrupted(on_ready).await;
+
     let stopped = run.cluster.stop().await;
     recording.finish().await?;
     // This only saves space, and fails for a run without nodes.
@@ -44,7 +48,7 @@ pub(crate) async fn serve(
     result.and(stopped)
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     async fn until_interrupted(&self, on_ready: OnReady<'_>) -> anyhow::Result<()> {
         let mut interrupt = self.interrupt.clone();
         tokio::select! {
@@ -84,32 +88,44 @@ impl Run<'_> {
         Ok(endpoints)
     }
 
+    /// Returns commands with which the user can reach `node` through its proxy at `address`.
     fn examples(&self, node: NodeId, address: SocketAddr) -> Vec<String> {
+        let description = self.target.description();
+        let topology = self.cluster.topology();
+
         // The examples must also go through the proxy.
         let nodes = BTreeMap::from([(node, Endpoints::at(address, address))]);
-        let topology = self.cluster.topology();
         let proxied =
             Topology { nodes, password: topology.password.clone(), ..Topology::default() };
-        let line = |line: &Option<String>| {
-            let argv = self.target.argv(line.as_ref()?, node, &proxied).ok()?;
-            let argv: Vec<String> =
-                argv.iter().map(|argument| crate::results::secret::masked(argument)).collect();
-            shlex::try_join(argv.iter().map(String::as_str)).ok()
-        };
-        let console = &self.target.description().admin.console;
-        let driver = &self.target.description().client.driver;
-        let driver = line(driver);
-        let variables = topology.environment().into_iter();
-        let login: String = variables.map(|(name, value)| format!("{name}={value} ")).collect();
-        let driver =
-            driver.map(|line| format!("{login}splitbrain driver test --node {address} -- {line}"));
+        let expand = |line: &Option<String>| self.shell_command(line.as_ref()?, node, &proxied);
+
+        let mut examples = Vec::new();
+        examples.extend(expand(&description.admin.console));
+        examples.extend(self.curl_examples(&topology, address));
+        if let Some(line) = expand(&description.client.driver) {
+            let variables = topology.environment().into_iter();
+            let login: String = variables.map(|(name, value)| format!("{name}={value} ")).collect();
+            examples.push(format!("{login}splitbrain driver test --node {address} -- {line}"));
+        }
+        examples
+    }
+
+    /// Expands a command line of the description for `node`, masks its secrets, and quotes it for a shell.
+    fn shell_command(&self, line: &str, node: NodeId, topology: &Topology) -> Option<String> {
+        let argv = self.target.argv(line, node, topology).ok()?;
+        let masked: Vec<String> = argv.iter().map(|argument| secret::masked(argument)).collect();
+        shlex::try_join(masked.iter().map(String::as_str)).ok()
+    }
+
+    /// Returns a write and a read as curl commands, if the client of the target can express them so.
+    fn curl_examples(&self, topology: &Arc<Topology>, address: SocketAddr) -> Vec<String> {
         let client =
-            self.target.client(&topology, address, &BTreeMap::new(), Duration::from_secs(1));
+            self.target.client(topology, address, &BTreeMap::new(), Duration::from_secs(1));
+
         // `check` knows only the operations of the prompt, so the examples use a key of their own.
         let key = Key::new("example");
         let write = Op::Write { key: key.clone(), value: Value(7) };
         let read = Op::Read { key, consistency: Consistency::Linearizable };
-        let curl = [write, read].into_iter().filter_map(|op| client.as_curl(&op));
-        line(console).into_iter().chain(curl).chain(driver).collect()
+        [write, read].into_iter().filter_map(|op| client.as_curl(&op)).collect()
     }
 }

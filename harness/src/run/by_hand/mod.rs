@@ -18,7 +18,7 @@ use self::command::Command;
 use self::faults::Faults;
 use self::interactive::Endpoint;
 use self::operations::Operations;
-use super::{CleanupState, Run};
+use super::{ActiveRun, CleanupState};
 
 /// The text that answers a command, or why the command has changed nothing.
 pub type Reply = Result<String, String>;
@@ -57,7 +57,7 @@ pub(super) enum End {
     Quit,
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Executes commands until `check`, `quit` or a signal.
     pub(super) async fn execute_commands(
         &self,
@@ -69,45 +69,53 @@ impl Run<'_> {
         let endpoints = self.open_endpoints()?;
 
         self.events.emit(Event::Phase(Phase::Load));
-        unfinished.load = true;
-        let mut faults = Faults::new(self, by_hand, unfinished.injection.insert(self.inject()));
+        unfinished.is_under_load = true;
+        let injection = unfinished.injection.insert(self.inject());
+        let mut faults = Faults::new(self, by_hand, injection);
         let mut operations = Operations::new(self);
         ready.send(endpoints).ok();
 
-        let execute_all = async {
-            while let Some((command, reply)) = commands.recv().await {
-                let text = match command {
-                    Command::Status => Ok(status::describe(self).await),
-                    Command::Put { node, key, value } => operations.put(node, key, &value).await?,
-                    Command::Get { node, key, consistency } => {
-                        operations.get(node, key, consistency).await?
-                    }
-                    Command::Inject(fault) => faults.inject(fault).await?,
-                    Command::Heal => faults.heal().await?,
-                    Command::Wait(time) => {
-                        tokio::time::sleep(time.duration()).await;
-                        Ok(String::new())
-                    }
-                    Command::Help => Ok(help()),
-                    Command::Check => return anyhow::Ok(End::Check),
-                    Command::Quit => break,
-                };
-                reply.send(text).ok();
-            }
-            Ok(End::Quit)
-        };
         let end = tokio::select! {
-            end = execute_all => end?,
+            end = self.answer_commands(&mut commands, &mut operations, &mut faults) => end?,
             () = self.interrupted() => End::Quit,
         };
 
         faults.save_plan()?;
         self.events.emit_own(Event::LoadEnded { shed: 0, background_cpu: None });
-        unfinished.load = false;
+        unfinished.is_under_load = false;
         if end == End::Quit {
             self.events.emit(Event::Interrupted);
         }
         Ok(end)
+    }
+
+    /// Executes one command after the other and sends its reply, until `check`, `quit` or the end of input.
+    async fn answer_commands(
+        &self,
+        commands: &mut mpsc::Receiver<(Command, oneshot::Sender<Reply>)>,
+        operations: &mut Operations<'_>,
+        faults: &mut Faults<'_>,
+    ) -> anyhow::Result<End> {
+        while let Some((command, reply)) = commands.recv().await {
+            let text = match command {
+                Command::Status => Ok(status::describe(self).await),
+                Command::Put { node, key, value } => operations.put(node, key, &value).await?,
+                Command::Get { node, key, consistency } => {
+                    operations.get(node, key, consistency).await?
+                }
+                Command::Inject(fault) => faults.inject(fault).await?,
+                Command::Heal => faults.heal().await?,
+                Command::Wait(time) => {
+                    tokio::time::sleep(time.duration()).await;
+                    Ok(String::new())
+                }
+                Command::Help => Ok(help()),
+                Command::Check => return Ok(End::Check),
+                Command::Quit => break,
+            };
+            reply.send(text).ok();
+        }
+        Ok(End::Quit)
     }
 }
 

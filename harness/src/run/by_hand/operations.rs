@@ -8,21 +8,22 @@ use splitbrain_workloads::operation::{self, Consistency, Key, NodeId, Op, Outcom
 use splitbrain_workloads::workload::WorkloadSpec;
 
 use super::Reply;
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::run::load::clients::Worker;
 
 /// Histories hold numbers, so the words that the user writes are stored as numbers from here on.
 const FIRST_WORD: i64 = 1_000_001;
 
+/// The clients that send the user's reads and writes.
 pub(super) struct Operations<'a> {
-    run: &'a Run<'a>,
+    run: &'a ActiveRun<'a>,
     clients: BTreeMap<NodeId, Worker>,
     /// The words that were written, in the order of their numbers.
     words: Vec<String>,
 }
 
 impl<'a> Operations<'a> {
-    pub(super) fn new(run: &'a Run<'a>) -> Self {
+    pub(super) fn new(run: &'a ActiveRun<'a>) -> Self {
         Operations { run, clients: BTreeMap::new(), words: Vec::new() }
     }
 
@@ -71,17 +72,21 @@ impl<'a> Operations<'a> {
         Ok(Ok(self.describe_read(&outcome)))
     }
 
+    /// Returns why `put` and `get` cannot be sent to `node`, if they cannot.
     fn refusal(&self, node: NodeId) -> Option<String> {
         if !matches!(self.run.plan.workload, WorkloadSpec::Register(_)) {
             return Some("this store has no registers; use its own client".to_string());
         }
 
         let nodes = self.run.target.client_nodes();
+        if nodes.contains(&node) {
+            return None;
+        }
         let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-        (!nodes.contains(&node))
-            .then(|| format!("expected one of {}, got {node}", names.join(", ")))
+        Some(format!("expected one of {}, got {node}", names.join(", ")))
     }
 
+    /// Returns the number as which a word is stored. A new word gets the next one.
     fn number_of(&mut self, word: &str) -> i64 {
         let known = self.words.iter().position(|known| known == word);
         let index = known.unwrap_or_else(|| {

@@ -2,12 +2,12 @@
 
 use splitbrain_workloads::operation::NodeId;
 
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::store::Replica;
 use crate::testbed::Testbed as _;
 
 /// Returns a line for each replica, from a status that is newer than the command.
-pub(super) async fn describe(run: &Run<'_>) -> String {
+pub(super) async fn describe(run: &ActiveRun<'_>) -> String {
     let status = run.cluster.fresh_status().await;
     let groups = status.groups();
 
@@ -28,11 +28,13 @@ pub(super) async fn describe(run: &Run<'_>) -> String {
 }
 
 fn describe_replica(replica: &Replica) -> String {
-    let group = (!replica.group.is_default()).then(|| replica.group.to_string());
-    let role = format!("{:9}", format!("{:?}", replica.role).to_lowercase());
-    let epoch = replica.epoch.map(|epoch| format!("epoch {epoch}"));
-    let applied = replica.position.applied().map(|index| format!("applied {index}"));
+    let mut parts = Vec::new();
+    if !replica.group.is_default() {
+        parts.push(replica.group.to_string());
+    }
+    parts.push(format!("{:9}", format!("{:?}", replica.role).to_lowercase()));
+    parts.extend(replica.epoch.map(|epoch| format!("epoch {epoch}")));
+    parts.extend(replica.position.applied().map(|index| format!("applied {index}")));
 
-    let parts: Vec<String> = [group, Some(role), epoch, applied].into_iter().flatten().collect();
     parts.join("  ").trim_end().to_string()
 }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use splitbrain_reports::judge::successes_required;
 use splitbrain_reports::record::{Event, ExitCause, ProcessChange};
 
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The acknowledged writes after the last heal: more than the evidence of a run requires.
 const WRITES: u64 = 40;
@@ -14,7 +14,7 @@ const WRITES: u64 = 40;
 /// The longest wait for a kind of operation that has succeeded too seldom.
 const EVIDENCE_WAIT: Duration = Duration::from_secs(5);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Waits until the store has recovered from the faults that have `ended`, has had its time for that, has
     /// `failed` in one of them, or has crashed.
     pub(crate) async fn outcome_is_certain(
@@ -24,7 +24,7 @@ impl Run<'_> {
     ) {
         let recovery = async {
             ended.await;
-            join_all(self.workloads().map(Run::await_evidence)).await;
+            join_all(self.workloads().map(ActiveRun::await_evidence)).await;
         };
 
         tokio::select! {
@@ -34,6 +34,7 @@ impl Run<'_> {
         }
     }
 
+    /// Waits until the healed store has served enough of this workload, or has had its time for that.
     async fn await_evidence(&self) {
         // The final audit judges a store that does not serve.
         let limit = self.target.description().timeouts().settle;
@@ -42,6 +43,7 @@ impl Run<'_> {
         }
     }
 
+    /// Waits until each kind of operation has succeeded as often as the judge requires.
     async fn await_each_kind(&self) {
         for kind in self.plan.workload.kinds() {
             while self.clients.recorder.successes_of(kind) < successes_required(kind) {

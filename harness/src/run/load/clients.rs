@@ -6,10 +6,11 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use splitbrain_reports::record::Bypass;
 use splitbrain_workloads::history::Origin;
 use splitbrain_workloads::operation::{ClientId, NodeId, Op, Outcome, Reason};
@@ -38,6 +39,7 @@ pub(crate) struct ClientPool {
     pub owners: Option<Arc<Owners>>,
     /// The timeout of an operation.
     timeout: Duration,
+    /// The id of the next logical client.
     next: AtomicU32,
     /// The proxies of all clients so far.
     proxies: Mutex<Vec<ClientProxy>>,
@@ -69,13 +71,13 @@ impl ClientPool {
 
     /// Returns the nodes that the driver reached without using the proxies.
     pub(crate) fn bypasses(&self) -> Vec<Bypass> {
-        let bypassed = self.bypassed.lock().expect("no holder of this lock panics");
+        let bypassed = self.bypassed.lock();
         bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
     }
 
     /// Resets the connections of all clients, so that no held request can arrive later.
     pub(crate) async fn close_connections(&self) -> anyhow::Result<()> {
-        let proxies = self.proxies.lock().expect("no holder of this lock panics").clone();
+        let proxies = self.proxies.lock().clone();
         for proxy in proxies {
             proxy.abandon().await?;
         }
@@ -84,7 +86,7 @@ impl ClientPool {
 
     pub(crate) fn open_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
         let proxy = self.cluster.client_proxy(node)?;
-        self.proxies.lock().expect("no holder of this lock panics").push(proxy.clone());
+        self.proxies.lock().push(proxy.clone());
         Ok(proxy)
     }
 
@@ -112,7 +114,7 @@ impl ClientPool {
         Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
     }
 
-    /// Creates a client that bypasses the proxies. Its operations are recorded as probes.
+    /// Creates a client that connects directly, without a proxy. Its operations are recorded as probes.
     pub(crate) fn direct(&self, node: NodeId) -> Box<dyn Client> {
         let address = |node: NodeId| self.topology.nodes[&node].client;
         let routes = self.reachable_from(node).map(|node| (node, address(node))).collect();
@@ -177,11 +179,13 @@ impl Worker {
         if node == self.node {
             return Ok(());
         }
+
         if let Entry::Vacant(entry) = self.proxies.entry(node) {
             entry.insert(self.pool.open_proxy(node)?);
         }
         self.client = self.pool.connect(node, &self.proxies, self.timeout);
-        (self.node, self.id) = (node, self.pool.next_id());
+        self.id = self.pool.next_id();
+        self.node = node;
         Ok(())
     }
 
@@ -219,18 +223,21 @@ impl Worker {
         }
 
         self.pool.recorder.invoke(self.id, self.node, origin, op);
-        let forwarded: BTreeMap<NodeId, u64> =
-            self.proxies.iter().map(|(node, proxy)| (*node, proxy.forwarded())).collect();
+        let forwarded = self.forwarded_bytes();
         let began = Instant::now();
         let mut outcome = match origin {
             Origin::Final => self.client.call_final(op).await,
             Origin::Load(_) | Origin::Probe => self.client.call(op).await,
         };
 
+        // An unknown outcome becomes a definite failure if the request never reached the node.
         let route = self.route(&forwarded, &outcome);
         let is_connection_lost = matches!(outcome, Outcome::Info(_));
-        if is_connection_lost && !self.disconnect(route.node, forwarded[&route.node], began).await {
-            outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+        if is_connection_lost {
+            let may_have_arrived = self.disconnect(route.node, forwarded[&route.node], began).await;
+            if !may_have_arrived {
+                outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+            }
         }
         self.pool.recorder.complete(self.id, route, &outcome);
 
@@ -246,17 +253,23 @@ impl Worker {
         outcome
     }
 
+    /// Returns the number of bytes that the proxy to each node has forwarded so far.
+    fn forwarded_bytes(&self) -> BTreeMap<NodeId, u64> {
+        self.proxies.iter().map(|(node, proxy)| (*node, proxy.forwarded())).collect()
+    }
+
     /// Returns the route of the last operation, and notes if it bypassed the proxies. `forwarded` has
     /// their byte counts before it.
     fn route(&self, forwarded: &BTreeMap<NodeId, u64>, outcome: &Outcome) -> Route {
         let node = self.client.redirected_to().unwrap_or(self.node);
         let was_sent_to = |node: &NodeId| self.proxies[node].forwarded() > forwarded[node];
         if matches!(outcome, Outcome::Ok(_)) && !was_sent_to(&node) {
-            self.pool.bypassed.lock().expect("no holder of this lock panics").insert(node);
+            self.pool.bypassed.lock().insert(node);
         }
 
         // A driver that knows the right node may skip its own.
-        let via = Some(self.node).filter(|first| *first != node && was_sent_to(first));
+        let was_redirected = self.node != node && was_sent_to(&self.node);
+        let via = was_redirected.then_some(self.node);
         Route { invoked_at: self.node, node, via }
     }
 

@@ -1,4 +1,4 @@
-//! A client that bypasses the proxies, and records its operations as probes.
+//! A client that connects directly, without a proxy, and records its operations as probes.
 
 use std::sync::Arc;
 

@@ -10,16 +10,17 @@
 use std::fs;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, ensure};
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::setpriority_process;
 use splitbrain_reports::record::{EarlyViolation, Event, FaultStep};
 use splitbrain_workloads::history::{History, Micros, OperationId, Timestamp};
 use splitbrain_workloads::judge::{Options, judge};
-use splitbrain_workloads::verdict::{AnomalyKind, Judgement};
+use splitbrain_workloads::verdict::{Anomaly, AnomalyKind, Judgement};
 use tokio::sync::watch;
 
 use crate::run::evaluate::read_history;
@@ -51,7 +52,7 @@ struct EventSlot(Mutex<Option<Arc<EventLog>>>);
 
 impl EventSlot {
     fn lock(&self) -> MutexGuard<'_, Option<Arc<EventLog>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn emit(&self, event: Event) {
@@ -77,13 +78,9 @@ impl LiveCheck {
             proven: sender,
             has_reported: false,
         };
-        let thread = thread::Builder::new().name("live-check".to_string()).spawn(move || {
-            let result = panic::catch_unwind(AssertUnwindSafe(|| checker.run()));
-            let crashed = |_| Err(anyhow!("it crashed, which is a bug in Splitbrain"));
-            if let Err(error) = result.unwrap_or_else(crashed) {
-                checker.events.emit(Event::LiveCheckFailed(format!("{error:#}")));
-            }
-        });
+
+        let builder = thread::Builder::new().name("live-check".to_string());
+        let thread = builder.spawn(move || checker.run_and_report_failure());
         if let Err(error) = thread {
             events.emit(Event::LiveCheckFailed(format!("it got no thread: {error}")));
         }
@@ -107,18 +104,33 @@ impl Drop for LiveCheck {
     }
 }
 
+/// The state of the thread that checks.
 struct Checker {
     history: PathBuf,
     wanted: Option<StopTrigger>,
     events: Arc<EventSlot>,
     proven: watch::Sender<Option<AnomalyKind>>,
+    /// Whether the first violation has been emitted as an event.
     has_reported: bool,
 }
 
 impl Checker {
+    /// Runs the checks. If they end with an error or a panic, that becomes an event.
+    fn run_and_report_failure(&mut self) {
+        let result = match panic::catch_unwind(AssertUnwindSafe(|| self.run())) {
+            Ok(result) => result,
+            Err(_) => Err(anyhow!("it crashed, which is a bug in Splitbrain")),
+        };
+        if let Err(error) = result {
+            self.events.emit(Event::LiveCheckFailed(format!("{error:#}")));
+        }
+    }
+
+    /// Checks again and again, until the live check is dropped or there is nothing more to look for.
     fn run(&mut self) -> anyhow::Result<()> {
         // On Linux this sets the priority of the calling thread. If it fails, the sleeps must do.
         setpriority_process(None, NICEST).ok();
+
         let mut sleep = SLEEP_MIN;
         loop {
             thread::sleep(sleep);
@@ -142,12 +154,15 @@ impl Checker {
             "the history grew beyond {} MB, and to check more of it would take memory from the nodes",
             FILE_MAX >> 20
         );
+
         let history = read_history(&self.history)?;
         let judgements = judge(&history, Options::default()).judgements;
         let Some(violation) = first_violation(&judgements, &history) else { return Ok(false) };
-        if !std::mem::replace(&mut self.has_reported, true) {
+        if !self.has_reported {
+            self.has_reported = true;
             self.events.emit(Event::ViolationFound(violation));
         }
+
         let Some(wanted) = self.wanted else { return Ok(true) };
         let found = find_wanted(&judgements, &history, wanted, self.first_in_force());
         self.proven.send_replace(found);
@@ -167,19 +182,26 @@ impl Checker {
 
 /// Returns the violation whose proof was complete first.
 fn first_violation(judgements: &[Judgement], history: &History) -> Option<EarlyViolation> {
-    let stamps = |id: &OperationId| {
-        let operation = history.operation(*id);
-        operation.completed.unwrap_or(operation.invoked)
-    };
-    let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
-    let anomalies = anomalies.filter(|anomaly| is_provable_early(anomaly.kind));
-    let proven = anomalies.filter_map(|anomaly| {
-        let last = anomaly.operations.iter().map(stamps).max_by_key(|stamp| stamp.seq)?;
-        Some((last, anomaly))
-    });
-    let (Timestamp { at, .. }, anomaly) = proven.min_by_key(|(last, _)| last.seq)?;
-    let (kind, key, what) = (anomaly.kind, anomaly.key.clone(), anomaly.explanation.join(" "));
-    Some(EarlyViolation { kind, key, at, what })
+    let (proven, anomaly) = judgements
+        .iter()
+        .flat_map(|judgement| &judgement.anomalies)
+        .filter(|anomaly| is_provable_early(anomaly.kind))
+        .filter_map(|anomaly| Some((proven_at(anomaly, history)?, anomaly)))
+        .min_by_key(|(proven, _)| proven.seq)?;
+
+    Some(EarlyViolation {
+        kind: anomaly.kind,
+        key: anomaly.key.clone(),
+        at: proven.at,
+        what: anomaly.explanation.join(" "),
+    })
+}
+
+/// Returns the last invocation or completion among the operations that prove an anomaly.
+fn proven_at(anomaly: &Anomaly, history: &History) -> Option<Timestamp> {
+    let operations = anomaly.operations.iter().map(|id| history.operation(*id));
+    let stamps = operations.map(|operation| operation.completed.unwrap_or(operation.invoked));
+    stamps.max_by_key(|stamp| stamp.seq)
 }
 
 /// Returns the kind of a proven anomaly that matches `wanted`.
@@ -193,14 +215,14 @@ fn find_wanted(
         let began = history.operation(*culprit).invoked.at;
         !wanted.after_effect || first_in_force.is_some_and(|first| began >= first)
     };
-    let mut found = judgements.iter().flat_map(|judgement| &judgement.culprits);
-    found
-        .find(|(kind, culprits)| {
-            is_provable_early(**kind)
-                && wanted.kind.is_none_or(|wanted| wanted == **kind)
-                && culprits.last().is_some_and(is_late_enough)
-        })
-        .map(|(kind, _)| *kind)
+
+    for (&kind, culprits) in judgements.iter().flat_map(|judgement| &judgement.culprits) {
+        let is_wanted = wanted.kind.is_none_or(|wanted| wanted == kind);
+        if is_provable_early(kind) && is_wanted && culprits.last().is_some_and(is_late_enough) {
+            return Some(kind);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

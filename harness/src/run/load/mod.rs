@@ -1,4 +1,15 @@
-//! The load: decides when each client starts its next operation.
+//! The load: the clients of a run, the history that they write, and the reasons to stop them early.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`clients`] | send operations through the proxies, for the load and for the audit |
+//! | [`direct_client`] | sends the harness's own probes straight to a node |
+//! | [`routing`] | decides which node a client asks |
+//! | [`recorder`] | writes the history |
+//! | [`live_check`] | judges the history so far, and can end the load at a violation |
+//! | [`after_faults`] | ends the load when more of it would not change the result |
+//!
+//! This file decides when each client starts its next operation.
 //!
 //! With a rate the loop is open: arrivals follow a seeded Poisson process, whether or not the store
 //! keeps up. An arrival waits for a free client, and that wait counts towards its latency, as in wrk2.
@@ -13,13 +24,14 @@ pub(crate) mod recorder;
 pub(crate) mod routing;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use rand::RngExt;
 use splitbrain_workloads::history::{Micros, Origin};
-use splitbrain_workloads::operation::Outcome;
+use splitbrain_workloads::operation::{ClientId, Op, Outcome};
 use splitbrain_workloads::seed::Stream;
 use splitbrain_workloads::workload::Generator;
 use tokio::sync::{mpsc, watch};
@@ -30,6 +42,9 @@ use self::clients::Worker;
 use self::routing::Router;
 use crate::testbed::clock::micros;
 
+/// The source of a workload's operations, which all its clients share.
+pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator + Send>>>;
+
 /// The parameters and clients of the load.
 pub(super) struct Load {
     /// The clients. The index of a client is its slot.
@@ -37,7 +52,7 @@ pub(super) struct Load {
     /// Moves clients to the leader.
     pub router: Arc<Router>,
     /// The source of operations.
-    pub generator: Arc<Mutex<Box<dyn Generator + Send>>>,
+    pub generator: SharedGenerator,
     /// Arrivals per second over all clients; `None` for a closed loop.
     pub rate: Option<u32>,
     /// The longest time that an arrival waits for a free client.
@@ -69,6 +84,7 @@ impl Load {
         mut stop: watch::Receiver<bool>,
     ) -> anyhow::Result<u64> {
         let end = Instant::now() + duration;
+
         let (reports, mut states) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
         let mut turns = Vec::new();
@@ -76,15 +92,18 @@ impl Load {
             // A capacity of one is enough, because only a free client gets a turn.
             let (turn, receiver) = mpsc::channel(1);
             turns.push(turn);
-            let (router, generator) = (self.router.clone(), self.generator.clone());
+            let router = self.router.clone();
+            let generator = self.generator.clone();
             tasks.spawn(work(slot, worker, router, generator, receiver, reports.clone()));
         }
+
+        // The count is outside of `dispatch`, which is dropped if the load is stopped.
         let mut shed = 0;
         let dispatch = async {
             match self.rate {
                 Some(rate) => {
-                    let (random, queue_timeout) = (self.arrivals, self.queue_timeout);
-                    let arrivals = Arrivals { rate, random, queue_timeout, end };
+                    let queue_timeout = self.queue_timeout;
+                    let arrivals = Arrivals { rate, random: self.arrivals, queue_timeout, end };
                     open_loop(&turns, &mut states, arrivals, &mut shed).await;
                 }
                 None => closed_loop(&turns, &mut states, end).await,
@@ -95,6 +114,7 @@ impl Load {
             _ = stop.wait_for(|stop| *stop) => {}
             () = dispatch => {}
         }
+
         // Closing the channels makes the clients exit after their open operations.
         drop(turns);
         while let Some(ended) = tasks.join_next().await {
@@ -110,13 +130,14 @@ async fn work(
     slot: usize,
     mut worker: Worker,
     router: Arc<Router>,
-    generator: Arc<Mutex<Box<dyn Generator + Send>>>,
+    generator: SharedGenerator,
     mut turns: mpsc::Receiver<Micros>,
     reports: mpsc::UnboundedSender<WorkerState>,
 ) {
     // If the dispatcher is gone, `turns` is closed too and ends the loop.
     let report = |state| drop(reports.send(state));
     let mut has_failed = false;
+
     loop {
         report(WorkerState::Free(slot));
         let Some(waited) = turns.recv().await else { return };
@@ -125,15 +146,13 @@ async fn work(
         {
             tracing::warn!("a client cannot move to {leader}: {error:#}");
         }
+
         let id = worker.id();
-        let (next, pause) = {
-            let mut generator = generator.lock().expect("a generator does not panic");
-            let next = generator.next(id);
-            let pause = next.as_ref().and_then(|op| generator.pause(id, op));
-            (next, pause)
+        let Some((op, pause)) = next_operation(&generator, id) else {
+            // The workload has run out of operations, so the client pauses for the rest of the run.
+            report(WorkerState::Pausing);
+            return;
         };
-        // The workload has run out of operations.
-        let Some(op) = next else { return report(WorkerState::Pausing) };
         if let Some(pause) = pause {
             report(WorkerState::Pausing);
             // A pausing client gets no turn, so `recv` returns only when the load ends.
@@ -143,9 +162,11 @@ async fn work(
             }
             report(WorkerState::Resumed);
         }
+
         let outcome = worker.call(&op, Origin::Load(waited)).await;
-        generator.lock().expect("a generator does not panic").completed(id, &op, &outcome);
+        generator.lock().completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
+
         has_failed = matches!(outcome, Outcome::Fail(_)) && !outcome.is_unmet_condition();
         if has_failed {
             router.back_off(slot, worker.node()).await;
@@ -153,11 +174,22 @@ async fn work(
     }
 }
 
+/// Returns the next operation of a client, and the pause that the workload wants before it.
+fn next_operation(generator: &SharedGenerator, client: ClientId) -> Option<(Op, Option<Duration>)> {
+    let mut generator = generator.lock();
+    let op = generator.next(client)?;
+    let pause = generator.pause(client, &op);
+    Some((op, pause))
+}
+
 /// The arrival process of an open loop.
 struct Arrivals {
+    /// Arrivals per second.
     rate: u32,
     random: Stream,
+    /// The longest time that an arrival waits for a free client.
     queue_timeout: Duration,
+    /// The time from which nothing arrives.
     end: Instant,
 }
 
@@ -177,56 +209,103 @@ async fn open_loop(
     shed: &mut u64,
 ) {
     let Arrivals { queue_timeout, end, .. } = arrivals;
-    let mut free = VecDeque::new();
-    let mut pausing = 0_usize;
-    // Each arrival that finds no free client adds `pausing`; at `turns.len()` one arrival is
-    // dropped.
-    let mut excused = 0_usize;
-    let mut waiting: VecDeque<Instant> = VecDeque::new();
-    let mut due = Instant::now() + arrivals.gap();
-    while due < end || !waiting.is_empty() {
-        let expiry = waiting.front().map(|arrived| *arrived + queue_timeout);
-        let next = expiry.into_iter().chain((due < end).then_some(due)).min().unwrap_or(end);
-        let mut update = tokio::select! {
-            update = states.recv() => update,
-            () = tokio::time::sleep_until(next) => None,
+    let mut queue = ArrivalQueue::new(turns);
+    let mut next_arrival = Instant::now() + arrivals.gap();
+
+    while next_arrival < end || !queue.waiting.is_empty() {
+        // Sleep until a client reports, the next arrival is due, or the oldest one expires.
+        let wake_up = match queue.waiting.front() {
+            None => next_arrival,
+            Some(oldest) if next_arrival < end => next_arrival.min(*oldest + queue_timeout),
+            Some(oldest) => *oldest + queue_timeout,
         };
-        while let Some(state) = update {
-            match state {
-                WorkerState::Free(slot) => free.push_back(slot),
-                WorkerState::Pausing => pausing += 1,
-                WorkerState::Resumed => pausing -= 1,
-            }
-            update = states.try_recv().ok();
+        let mut report = tokio::select! {
+            report = states.recv() => report,
+            () = tokio::time::sleep_until(wake_up) => None,
+        };
+        while let Some(state) = report {
+            queue.update_client(state);
+            report = states.try_recv().ok();
         }
+
+        // The wait counts from `now`, because a late timer of the harness is no latency of the store.
         let now = Instant::now();
-        while due < end && due <= now {
-            due += arrivals.gap();
-            if free.len() <= waiting.len() {
-                // The pausing clients' share of these arrivals would wait for the workload, not for
-                // the store.
-                excused += pausing;
-                if excused >= turns.len() {
-                    excused -= turns.len();
-                    continue;
-                }
-            }
-            // The wait counts from `now`, because a late timer of the harness is no latency of the
-            // store.
-            waiting.push_back(now);
+        while next_arrival < end && next_arrival <= now {
+            next_arrival += arrivals.gap();
+            queue.add_arrival(now);
         }
-        let served = free.len().min(waiting.len());
-        for (slot, arrived) in free.drain(..served).zip(waiting.drain(..served)) {
-            dispatch_to(turns, slot, micros(now - arrived));
-        }
-        if pausing == turns.len() {
-            waiting.clear();
-        }
-        let expired = waiting.iter().take_while(|arrived| now - **arrived >= queue_timeout).count();
-        waiting.drain(..expired);
-        *shed += expired as u64;
+
+        queue.dispatch(now);
+        *shed += queue.shed_expired(now, queue_timeout);
     }
     tokio::time::sleep_until(end).await;
+}
+
+/// The arrivals of an open loop that wait for a client, and the clients that wait for an arrival.
+struct ArrivalQueue<'a> {
+    /// The channel to each client, by its slot.
+    turns: &'a [mpsc::Sender<Micros>],
+    /// The times of the arrivals that have no client yet, the oldest first.
+    waiting: VecDeque<Instant>,
+    /// The slots of the clients that can start an operation.
+    free: VecDeque<usize>,
+    /// The number of clients that the workload makes pause.
+    pausing: usize,
+    /// Each arrival that finds no free client adds `pausing`; at `turns.len()` one arrival is dropped.
+    excused: usize,
+}
+
+impl<'a> ArrivalQueue<'a> {
+    fn new(turns: &'a [mpsc::Sender<Micros>]) -> Self {
+        ArrivalQueue {
+            turns,
+            waiting: VecDeque::new(),
+            free: VecDeque::new(),
+            pausing: 0,
+            excused: 0,
+        }
+    }
+
+    fn update_client(&mut self, state: WorkerState) {
+        match state {
+            WorkerState::Free(slot) => self.free.push_back(slot),
+            WorkerState::Pausing => self.pausing += 1,
+            WorkerState::Resumed => self.pausing -= 1,
+        }
+    }
+
+    /// Queues an arrival. Of those that find no free client, the share of the pausing clients is dropped
+    /// and not counted as shed: it would wait for the workload, not for the store.
+    fn add_arrival(&mut self, now: Instant) {
+        let finds_no_client = self.free.len() <= self.waiting.len();
+        if finds_no_client {
+            self.excused += self.pausing;
+            if self.excused >= self.turns.len() {
+                self.excused -= self.turns.len();
+                return;
+            }
+        }
+        self.waiting.push_back(now);
+    }
+
+    /// Gives the oldest arrivals to the free clients. If all clients pause, the rest is dropped.
+    fn dispatch(&mut self, now: Instant) {
+        let served = self.free.len().min(self.waiting.len());
+        for (slot, arrived) in self.free.drain(..served).zip(self.waiting.drain(..served)) {
+            dispatch_to(self.turns, slot, micros(now - arrived));
+        }
+
+        if self.pausing == self.turns.len() {
+            self.waiting.clear();
+        }
+    }
+
+    /// Removes the arrivals that have waited for `timeout`, and returns their number.
+    fn shed_expired(&mut self, now: Instant, timeout: Duration) -> u64 {
+        let expired = self.waiting.iter().take_while(|arrived| now - **arrived >= timeout).count();
+        self.waiting.drain(..expired);
+        expired as u64
+    }
 }
 
 /// Gives a turn to every client as soon as it is free.

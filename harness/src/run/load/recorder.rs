@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard};
 
+use parking_lot::Mutex;
 use splitbrain_workloads::history::jsonl::Writer;
 use splitbrain_workloads::history::{Header, Micros, Origin, Timestamp};
 use splitbrain_workloads::operation::{ClientId, Key, NodeId, Op, OpKind, Outcome};
@@ -23,7 +23,7 @@ const FIRST_PROBE_ID: u32 = 1_000_000_000;
 /// The writer of a history, with counters for the progress display and the conditions of faults.
 pub(crate) struct Recorder {
     clock: Clock,
-    order: Mutex<Order>,
+    file: Mutex<HistoryFile>,
     load: Mutex<LoadCounts>,
     probes: AtomicU32,
 }
@@ -54,8 +54,9 @@ impl Route {
     }
 }
 
-struct Order {
-    next: u64,
+/// The file and its numbering. They share a lock, so that the lines are in the order of their numbers.
+struct HistoryFile {
+    next_seq: u64,
     /// `None` once the history is finished.
     writer: Option<Writer<WriteBehind>>,
 }
@@ -64,8 +65,8 @@ impl Recorder {
     /// Creates a history file.
     pub(crate) fn create(path: &Path, header: &Header, clock: Clock) -> io::Result<Recorder> {
         let writer = Writer::new(WriteBehind::create(path)?, header.clone())?;
-        let order = Mutex::new(Order { next: 0, writer: Some(writer) });
-        Ok(Recorder { clock, order, load: Mutex::default(), probes: AtomicU32::new(0) })
+        let file = Mutex::new(HistoryFile { next_seq: 0, writer: Some(writer) });
+        Ok(Recorder { clock, file, load: Mutex::default(), probes: AtomicU32::new(0) })
     }
 
     /// Allocates the client id of a probe.
@@ -83,7 +84,7 @@ impl Recorder {
         let Route { invoked_at, node, via } = route;
         // Take the time before waiting for the lock.
         let answered = self.clock.now();
-        let other = Some(node).filter(|node| *node != invoked_at);
+        let other = (node != invoked_at).then_some(node);
         self.write(Some(answered), |writer, stamp| {
             writer.complete_at(stamp, client, other, via, outcome)
         });
@@ -91,7 +92,7 @@ impl Recorder {
 
     /// Counts a completed operation of the load, which `node` answered.
     pub(crate) fn count(&self, node: NodeId, op: &Op, outcome: &Outcome) {
-        let mut load = self.load();
+        let mut load = self.load.lock();
         *load.succeeded.entry(op.kind()).or_default() +=
             u64::from(matches!(outcome, Outcome::Ok(_)));
         *load.acknowledged.entry(node).or_default() += u64::from(op.is_acknowledged_write(outcome));
@@ -100,12 +101,12 @@ impl Recorder {
 
     /// Returns the number of operations of the load with this kind that have succeeded.
     pub(super) fn successes_of(&self, kind: OpKind) -> u64 {
-        self.load().succeeded.get(&kind).copied().unwrap_or(0)
+        self.load.lock().succeeded.get(&kind).copied().unwrap_or(0)
     }
 
     /// Returns the number of writes of the load that one node, or any node, has acknowledged.
     pub(crate) fn acknowledged(&self, node: Option<NodeId>) -> u64 {
-        let acknowledged = &self.load().acknowledged;
+        let acknowledged = &self.load.lock().acknowledged;
         match node {
             Some(node) => acknowledged.get(&node).copied().unwrap_or(0),
             None => acknowledged.values().sum(),
@@ -114,28 +115,24 @@ impl Recorder {
 
     /// Returns the number of successful operations of the load.
     pub(crate) fn succeeded(&self) -> u64 {
-        self.load().succeeded.values().sum()
+        self.load.lock().succeeded.values().sum()
     }
 
     /// Returns the keys that the load has tried to change.
     pub(crate) fn written_keys(&self) -> BTreeSet<Key> {
-        self.load().written.clone()
-    }
-
-    fn load(&self) -> MutexGuard<'_, LoadCounts> {
-        self.load.lock().expect("no holder of this lock panics")
+        self.load.lock().written.clone()
     }
 
     /// Waits until the file has all operations so far.
     pub(crate) fn flush(&self) -> io::Result<()> {
-        let mut order = self.order.lock().expect("no holder of this lock panics");
-        order.writer.as_mut().map_or(Ok(()), Writer::flush)
+        let mut file = self.file.lock();
+        file.writer.as_mut().map_or(Ok(()), Writer::flush)
     }
 
     /// Writes the trailer, waits for the disk, and returns the first error of any write. Operations
     /// that are recorded afterwards are dropped.
     pub(crate) fn finish(&self) -> io::Result<()> {
-        let writer = self.order.lock().expect("no holder of this lock panics").writer.take();
+        let writer = self.file.lock().writer.take();
         writer.map_or(Ok(()), |writer| writer.finish().map(drop))
     }
 
@@ -145,10 +142,10 @@ impl Recorder {
         at: Option<Micros>,
         line: impl FnOnce(&mut Writer<WriteBehind>, Timestamp) -> io::Result<()>,
     ) {
-        let mut order = self.order.lock().expect("no holder of this lock panics");
-        let stamp = Timestamp { seq: order.next, at: at.unwrap_or_else(|| self.clock.now()) };
-        order.next += 1;
-        if let Some(writer) = &mut order.writer {
+        let mut file = self.file.lock();
+        let stamp = Timestamp { seq: file.next_seq, at: at.unwrap_or_else(|| self.clock.now()) };
+        file.next_seq += 1;
+        if let Some(writer) = &mut file.writer {
             // `finish` reports the first error.
             line(writer, stamp).ok();
         }

@@ -3,9 +3,9 @@
 //! Clients begin spread over the nodes, and stay there if every node serves. If followers refuse writes,
 //! most of the load would only be refused, so clients then move as their [`Policy`] says.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use tokio::sync::{Notify, watch};
 
@@ -70,9 +70,9 @@ impl Router {
     /// `has_failed` is whether its last operation failed.
     pub(super) fn destination(&self, slot: usize, has_failed: bool) -> Option<NodeId> {
         match self.policy(slot) {
-            Policy::Stay => None,
-            Policy::AfterFailure => self.leader().filter(|_| has_failed),
             Policy::Always => self.leader(),
+            Policy::AfterFailure if has_failed => self.leader(),
+            Policy::AfterFailure | Policy::Stay => None,
         }
     }
 
@@ -106,15 +106,20 @@ impl Router {
         if matches!(outcome, Outcome::Ok(_)) {
             self.successes.send_modify(|count| *count += 1);
         }
-        let mut followers = self.followers.lock().expect("no holder of this lock panics");
+
+        let mut followers = self.followers.lock();
         let Followers::Unknown(refusals) = *followers else { return };
         if op.is_read() || outcome.is_unmet_condition() {
             return;
         }
         let is_follower = self.leader().is_some_and(|leader| leader != node);
-        if is_follower && matches!(outcome, Outcome::Ok(_)) {
+        if !is_follower {
+            return;
+        }
+
+        if matches!(outcome, Outcome::Ok(_)) {
             *followers = Followers::Serve;
-        } else if is_follower && outcome.is_refusal() && self.status.borrow().is_ready() {
+        } else if outcome.is_refusal() && self.status.borrow().is_ready() {
             *followers = match refusals + 1 {
                 REFUSALS => Followers::Refuse,
                 refusals => Followers::Unknown(refusals),
@@ -122,11 +127,12 @@ impl Router {
         }
     }
 
+    /// Returns whether some clients move to the leader.
     fn is_mixed(&self) -> bool {
-        self.routing == Routing::Mixed
-            && *self.followers.lock().expect("no holder of this lock panics") == Followers::Refuse
+        self.routing == Routing::Mixed && *self.followers.lock() == Followers::Refuse
     }
 
+    /// The first client of each node stays. The others alternate between the two ways to move.
     fn policy(&self, slot: usize) -> Policy {
         match slot.checked_sub(self.nodes) {
             Some(extra) if self.is_mixed() => [Policy::AfterFailure, Policy::Always][extra % 2],
@@ -138,7 +144,10 @@ impl Router {
     fn leader(&self) -> Option<NodeId> {
         let status = self.status.borrow();
         let mut groups = status.groups().into_iter();
-        let (Some(group), None) = (groups.next(), groups.next()) else { return None };
+        let group = groups.next()?;
+        if groups.next().is_some() {
+            return None;
+        }
         status.leader(group)
     }
 }

@@ -10,7 +10,8 @@ use std::time::{Duration, SystemTime};
 use splitbrain_reports::record::{Event, OnData, Phase};
 use splitbrain_workloads::operation::NodeId;
 
-use crate::run::Run;
+use crate::results::directory::RunDirectory;
+use crate::run::ActiveRun;
 use crate::run::evaluate::read_history;
 use crate::testbed::Placement;
 use crate::testbed::{DataDir, Testbed as _};
@@ -24,7 +25,7 @@ const KEYS: usize = 4;
 /// The number of bytes that are searched at the start of each file. The keys are the first of the load.
 const SEARCHED_BYTES: u64 = 16 << 20;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     fn planned_effects_on_data(&self) -> impl Iterator<Item = OnData> {
         self.plan.faults.iter().filter_map(|planned| planned.fault.needs().data)
     }
@@ -44,11 +45,13 @@ impl Run<'_> {
             tokio::time::sleep(INTERVAL).await;
         }
 
+        // The times are kept for each process, so that the writes of a restart do not count.
         let mut modified = BTreeMap::new();
         loop {
             for node in NodeId::first(self.target.nodes()) {
-                let Some((pid, now)) = self.data_of_serving(node).await else { continue };
-                if modified.insert((node, pid), now).is_some_and(|before| before != now) {
+                let Some((pid, latest)) = self.data_of_serving(node).await else { continue };
+                let previous = modified.insert((node, pid), latest);
+                if previous.is_some_and(|previous| previous != latest) {
                     return node;
                 }
             }
@@ -79,27 +82,30 @@ impl Run<'_> {
 
         let directory = self.directory.clone();
         let nodes = self.target.nodes();
-        let search = tokio::task::spawn_blocking(move || {
-            let mut inside = Vec::new();
-            let mut outside = Vec::new();
-            for node in NodeId::first(nodes) {
-                for file in files_below(&directory.node(node)) {
-                    if file.starts_with(directory.data(node)) {
-                        inside.push(file);
-                    } else if !file.ends_with("stdout.log") && !file.ends_with("stderr.log") {
-                        outside.push(file);
-                    }
-                }
-            }
-
-            let keys = first_written_keys(&directory.history())?;
-            let file = only_outside(&keys, &inside, outside)?;
-            Some(file.strip_prefix(directory.path()).ok()?.display().to_string())
-        });
+        let search = tokio::task::spawn_blocking(move || find_keys_outside_data(&directory, nodes));
         if let Ok(Some(file)) = search.await {
             self.events.emit(Event::KeysOutsideData { file });
         }
     }
+}
+
+/// Returns a file with keys of the load that is in no data directory, relative to the run's directory.
+fn find_keys_outside_data(directory: &RunDirectory, nodes: u16) -> Option<String> {
+    let mut inside = Vec::new();
+    let mut outside = Vec::new();
+    for node in NodeId::first(nodes) {
+        for file in files_below(&directory.node(node)) {
+            if file.starts_with(directory.data(node)) {
+                inside.push(file);
+            } else if !file.ends_with("stdout.log") && !file.ends_with("stderr.log") {
+                outside.push(file);
+            }
+        }
+    }
+
+    let keys = first_written_keys(&directory.history())?;
+    let file = only_outside(&keys, &inside, outside)?;
+    Some(file.strip_prefix(directory.path()).ok()?.display().to_string())
 }
 
 /// Returns `None` if the history has too few keys to tell a store's file from any other.

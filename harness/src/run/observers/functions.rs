@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 
-use crate::run::Run;
+use crate::run::ActiveRun;
 
 /// The acknowledged writes after which the clients have connected, and the load is steady.
 const WRITES_BEFORE: u64 = 40;
@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_millis(1500);
 /// The most bytes of a name. The reader of events rejects very long lines.
 const NAME_MAX: usize = 1_000;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Emits an event for each function that a node enters again and again.
     pub(crate) async fn record_functions(&self) -> anyhow::Result<()> {
         self.await_writes(WRITES_BEFORE).await;

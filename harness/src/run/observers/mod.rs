@@ -1,4 +1,8 @@
-//! Tasks that observe a run while it is under load, and record what they see as events.
+//! Observers of the nodes and the machine. They send no operations, and record what they see as events.
+//!
+//! - [`data_location`] finds out whether the store keeps its data where disk faults reach it.
+//! - [`functions`] records which functions the nodes enter under load.
+//! - [`starvation`] notices when the harness gets no processor time.
 
 pub(crate) mod data_location;
 pub(crate) mod functions;

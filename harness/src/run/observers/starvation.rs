@@ -18,7 +18,8 @@ pub(crate) async fn watch(events: &EventLog) -> Infallible {
     let mut last = Instant::now();
     loop {
         tokio::time::sleep(TICK).await;
-        let since = std::mem::replace(&mut last, Instant::now()).elapsed();
+        let previous = std::mem::replace(&mut last, Instant::now());
+        let since = previous.elapsed();
         if since >= TICK + LATE {
             events.emit(Event::Starved(micros(since.saturating_sub(TICK))));
         }

@@ -42,6 +42,7 @@ impl Job {
     ) -> anyhow::Result<RunRecord> {
         let Job { plan, target, target_record, directory, header, listener, keep_data, prompt } =
             self;
+
         let path = directory.path().display();
         directory.create(0).with_context(|| format!("cannot create {path}"))?;
         write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
@@ -56,30 +57,55 @@ impl Job {
             prompt,
         };
         let executed = execute(&plan, setup.clone(), context).await;
-        let judged = directory.clone();
+
         // The checkers are CPU-bound and would stall the clients of other runs.
+        let judged = directory.clone();
         let mut record = tokio::task::spawn_blocking(move || evaluate(&setup, &judged, executed))
             .await
             .with_context(|| format!("the judgement of {path} crashed"))?;
-        if record.result == RunResult::Pass && !keep_data {
-            directory.remove_data().context("cannot remove the nodes' data")?;
-            if let Some(stop) = &mut record.live_check.stopped {
-                // The frozen copies were removed with the data.
-                stop.frozen.clear();
-            }
-        } else {
-            // This only saves space, and fails for a run without nodes.
-            directory.shrink_data().ok();
-        }
-        // A run without nodes has no history.
-        let histories = record.workloads().map(|one| directory.of_workload(one).history());
-        for history in histories.filter(|history| !keep_data && history.is_file()) {
-            let compressed = compressed::compress(&history);
-            // A full disk must not turn a proven violation into an error of the environment.
-            if record.result != RunResult::Fail {
-                compressed.context("cannot compress the history")?;
-            }
+
+        clean_up_data(&directory, &mut record, keep_data)?;
+        if !keep_data {
+            compress_histories(&directory, &record)?;
         }
         Ok(record)
     }
+}
+
+/// Removes the nodes' data of a run that passed, unless it is to be kept. Data that stays is shrunk.
+fn clean_up_data(
+    directory: &RunDirectory,
+    record: &mut RunRecord,
+    keep_data: bool,
+) -> anyhow::Result<()> {
+    if keep_data || record.result != RunResult::Pass {
+        // This only saves space, and fails for a run without nodes.
+        directory.shrink_data().ok();
+        return Ok(());
+    }
+
+    directory.remove_data().context("cannot remove the nodes' data")?;
+    if let Some(stop) = &mut record.live_check.stopped {
+        // The frozen copies were removed with the data.
+        stop.frozen.clear();
+    }
+    Ok(())
+}
+
+/// Compresses the history of each workload.
+fn compress_histories(directory: &RunDirectory, record: &RunRecord) -> anyhow::Result<()> {
+    for workload in record.workloads() {
+        let history = directory.of_workload(workload).history();
+        // A run without nodes has no history.
+        if !history.is_file() {
+            continue;
+        }
+
+        let compressed = compressed::compress(&history);
+        // A full disk must not turn a proven violation into an error of the environment.
+        if record.result != RunResult::Fail {
+            compressed.context("cannot compress the history")?;
+        }
+    }
+    Ok(())
 }

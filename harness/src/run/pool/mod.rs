@@ -1,5 +1,8 @@
 //! The worker pool, through which every command executes its runs.
 //!
+//! A [`job`] is one run, from its directory to its judgement. The pool also has what concerns all runs of
+//! the process: the [`signals`] that end them early, and the [`panics`] that keep them from passing.
+//!
 //! A worker executes one [`Job`] at a time. Each has its own reaper, because a reaper reports exits
 //! by node id and all clusters use the same ids. The pool owns the async runtime, so its callers
 //! are ordinary loops:
@@ -48,19 +51,25 @@ impl Pool {
     /// when a signal arrives.
     pub fn start(workers: u32, notify: fn(&str)) -> anyhow::Result<Pool> {
         // However this process ends, the reapers outlive it until they have killed all nodes.
-        let reapers: Result<Vec<Reaper>, _> = (0..workers).map(|_| Reaper::start()).collect();
-        let reapers = reapers.context("cannot start the process that supervises the nodes")?;
+        let reapers = (0..workers)
+            .map(|_| Reaper::start())
+            .collect::<Result<Vec<Reaper>, _>>()
+            .context("cannot start the process that supervises the nodes")?;
+
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(processors.min(workers as usize).max(2))
             .enable_all()
             .build()
             .context("cannot start the runtime")?;
+
         let _context = runtime.enter();
         let signals = Signals::listen(notify).context("cannot listen for signals")?;
-        let workers: Result<_, _> =
-            reapers.into_iter().map(|reaper| reaper.into_async().map(Arc::new)).collect();
-        let workers = workers.context("cannot connect to the process that supervises the nodes")?;
+        let workers = reapers
+            .into_iter()
+            .map(|reaper| reaper.into_async().map(Arc::new))
+            .collect::<Result<Vec<_>, _>>()
+            .context("cannot connect to the process that supervises the nodes")?;
         Ok(Pool { runtime, workers, signals })
     }
 
@@ -97,8 +106,13 @@ impl Pool {
 
     /// Returns a queue that uses all workers. Only one queue may have running jobs at a time.
     pub fn queue(&self) -> Queue<'_> {
-        let (idle, running) = (self.workers.clone(), JoinSet::new());
-        Queue { pool: self, idle, running, started: 0, stop: watch::Sender::new(false) }
+        Queue {
+            pool: self,
+            idle: self.workers.clone(),
+            running: JoinSet::new(),
+            started: 0,
+            stop: watch::Sender::new(false),
+        }
     }
 }
 
@@ -146,6 +160,7 @@ impl Queue<'_> {
     pub fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
         let mut interrupt = self.pool.signals.interrupt.subscribe();
         let join = async {
+            // A signal is passed on to the jobs, and the wait goes on.
             tokio::select! {
                 joined = self.running.join_next() => return joined,
                 _ = interrupt.wait_for(|interrupt| *interrupt) => self.stop.send_replace(true),
@@ -184,11 +199,14 @@ impl Queue<'_> {
     /// Starts a job. Panics unless a worker is idle.
     pub fn start(&mut self, job: Job) {
         let worker = self.idle.pop().expect("a worker is idle");
-        let (index, stop) = (self.started, self.stop.subscribe());
+        let stop = self.stop.subscribe();
+        let index = self.started;
         self.started += 1;
+
         let task = async move {
-            let (plan, directory, began) =
-                (job.plan.clone(), job.directory.clone(), Instant::now());
+            let plan = job.plan.clone();
+            let directory = job.directory.clone();
+            let began = Instant::now();
             let record = job.execute(worker.clone(), stop).await;
             (worker, FinishedJob { index, plan, directory, record, took: micros(began.elapsed()) })
         };

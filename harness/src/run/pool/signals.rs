@@ -4,10 +4,11 @@
 //! signal *interrupts*: runs heal their faults and are judged, and a report is printed. The second
 //! one *aborts*: runs are dropped and their processes are killed.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use splitbrain_reports::judge::ExitCode;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -17,13 +18,15 @@ use crate::testbed::local::process_table::ProcessTable;
 /// The signals that the process has received.
 #[derive(Clone, Default)]
 pub struct Signals {
+    /// Becomes true at the first signal.
     pub(crate) interrupt: watch::Sender<bool>,
+    /// Becomes true at the second signal.
     pub(super) abort: watch::Sender<bool>,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<SignalState>>,
 }
 
 #[derive(Default)]
-struct State {
+struct SignalState {
     /// Whether there may be faults to heal and results to report.
     is_graceful: bool,
     /// The exit code for the latest signal.
@@ -36,6 +39,7 @@ impl Signals {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let mut hang_up = signal(SignalKind::hangup())?;
+
         let signals = Signals::default();
         let handler = signals.clone();
         tokio::spawn(async move {
@@ -52,7 +56,7 @@ impl Signals {
     }
 
     fn handle(&self, code: ExitCode, notify: fn(&str)) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !state.is_graceful {
             // The only children so far are idle reapers and the version checks of targets.
             for child in ProcessTable::read().children(std::process::id()) {
@@ -61,7 +65,9 @@ impl Signals {
             notify("stopped before anything was started");
             std::process::exit(code as i32);
         }
-        if state.code.replace(code).is_none() {
+
+        let is_first_signal = state.code.replace(code).is_none();
+        if is_first_signal {
             notify("stopping: healing and checking what was recorded; Ctrl-C again stops at once");
             self.interrupt.send_replace(true);
         } else {
@@ -71,7 +77,7 @@ impl Signals {
 
     /// Ends the preparation: from now on a signal no longer ends the process at once.
     pub fn make_graceful(&self) {
-        self.state().is_graceful = true;
+        self.state.lock().is_graceful = true;
     }
 
     /// Returns whether a signal has arrived.
@@ -81,10 +87,9 @@ impl Signals {
 
     /// Returns the exit code of the signal if one arrived, else `code`. A signal never masks a failure.
     pub fn exit_code(&self, code: ExitCode) -> ExitCode {
-        self.state().code.filter(|_| code != ExitCode::Fail).unwrap_or(code)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder of this lock panics")
+        match self.state.lock().code {
+            Some(of_signal) if code != ExitCode::Fail => of_signal,
+            _ => code,
+        }
     }
 }

@@ -1,5 +1,6 @@
-//! Checks the description of the target before the load: parses the status, and runs the
-//! [trials](self::trials) of the workload's operations.
+//! The preflight, which checks before the load that the harness and the healthy cluster understand each
+//! other. It parses the status, runs the [trials](self::trials) of the workload's operations, and waits
+//! for the [replication] of their writes.
 //!
 //! A mistake in the description makes any store look broken. While all nodes are healthy, it can
 //! still be distinguished from a bug of the store.
@@ -9,11 +10,12 @@ pub(crate) mod trials;
 
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::bail;
+use splitbrain_reports::Diagnostic;
 use splitbrain_workloads::operation::{NodeId, Op};
 
 use self::trials::{Expect, Probe, Rejection, Runner, Scratch, TRIALS, Trial, Usage};
-use super::Run;
+use super::ActiveRun;
 use crate::results::secret;
 use crate::store::client::omissions;
 use crate::testbed::Testbed as _;
@@ -21,7 +23,7 @@ use crate::testbed::Testbed as _;
 /// The time between two looks at the health of the driver.
 const DRIVER_POLL: Duration = Duration::from_millis(100);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Tries every kind of operation of the run.
     ///
     /// # Errors
@@ -31,8 +33,9 @@ impl Run<'_> {
         let topology = self.cluster.topology();
         let limit = self.target.description().timeouts().settle;
         if let Some(diagnosis) = self.target.diagnose_status(&topology, false, limit).await {
-            bail!("{diagnosis}\n  = help: docs/targets.md explains the keys of a description");
+            bail!(Diagnostic::new(diagnosis, "docs/targets.md explains the keys of a description"));
         }
+
         self.try_process_command().await?;
         for workload in self.workloads() {
             workload.await_owners().await?;
@@ -51,12 +54,12 @@ impl Run<'_> {
         }
     }
 
+    /// Runs the trials that this workload needs.
     async fn try_operations(&self) -> anyhow::Result<()> {
         let target = &self.target;
-        let replicas: Vec<NodeId> =
-            NodeId::first(target.nodes()).filter(|node| target.holds_data(*node)).collect();
+        let replicas = self.replicas();
         let reads_locally = target.reads_locally() && !replicas.is_empty();
-        let mut usage = Usage::of(&self.plan.workload, self.plan.seed, reads_locally);
+        let mut usage = Usage::for_workload(&self.plan.workload, self.plan.seed, reads_locally);
         usage.is_shipped = self.plan.target.own.is_none();
 
         let connect = |node| self.clients.direct(node);
@@ -81,6 +84,11 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Returns the nodes that hold data.
+    fn replicas(&self) -> Vec<NodeId> {
+        NodeId::first(self.target.nodes()).filter(|node| self.target.holds_data(*node)).collect()
+    }
+
     /// Returns the time for all attempts at one trial.
     fn trial_limit(&self) -> Duration {
         let settle = self.target.description().timeouts().settle;
@@ -93,12 +101,6 @@ impl Run<'_> {
     /// Returns whether the workload would see the updates of a trial, because the store has only
     /// one set, counter, lock or log. Registers always need a key, which their trial verifies.
     fn would_be_visible(&self, probes: &[Probe]) -> bool {
-        let is_of_register = |op: &Op| {
-            matches!(
-                op,
-                Op::Read { .. } | Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. }
-            )
-        };
         let description = self.target.description();
         probes.iter().any(|(op, _)| !is_of_register(op) && omissions::ignores_key(description, op))
     }
@@ -111,18 +113,20 @@ impl Run<'_> {
 
         for (op, _) in probes {
             if op.is_local() && omissions::ignores_local_level(self.target.description(), op) {
-                bail!(
+                let message = format!(
                     "the description has `consistency.local`, but its request for `{}` lacks \
-                     `{{consistency}}`, so the leader would be compared with itself\n  \
-                     = help: add `{{consistency}}` to that request, or remove `local`",
+                     `{{consistency}}`, so the leader would be compared with itself",
                     op.kind()
                 );
+                let help = "add `{consistency}` to that request, or remove `local`";
+                bail!(Diagnostic::new(message, help));
             }
         }
         Ok(())
     }
 
-    fn explain(&self, trial: &Trial, rejection: &Rejection) -> anyhow::Error {
+    /// Returns the error for a trial that never succeeded.
+    fn explain(&self, trial: &Trial, rejection: &Rejection) -> Diagnostic {
         let node = rejection.node;
         let (subject, help) = match self.target.description().client.driver {
             Some(_) => (format!("for {node}, the driver"), "docs/drivers.md explains the answers"),
@@ -135,13 +139,13 @@ impl Run<'_> {
             }
         };
 
-        anyhow!(
+        let message = format!(
             "the store or its description is wrong, before any fault: {}\n  \
-             = note: the run needs {}, which never worked\n  \
-             = help: {help}; a slow store needs a longer `timeouts.settle`",
+             = note: the run needs {}, which never worked",
             rejection.describe(&subject),
             trial.name
-        )
+        );
+        Diagnostic::new(message, format!("{help}; a slow store needs a longer `timeouts.settle`"))
     }
 
     /// Waits until the driver has exited or violated the protocol, and says how.
@@ -163,15 +167,20 @@ impl Run<'_> {
             if self.cluster.process(node).await.is_none() {
                 let limit = self.target.description().timeouts().command;
                 let (code, output) = self.cluster.run_for(node, line, limit).await?;
-                bail!(
-                    "`process: {line}` printed no ID for {node}, which is running (exit code {code}): {}\n  \
-                     = help: docs/targets.md explains the commands of an external cluster",
+                let message = format!(
+                    "`process: {line}` printed no ID for {node}, which is running (exit code {code}): {}",
                     secret::masked(&output)
                 );
+                let help = "docs/targets.md explains the commands of an external cluster";
+                bail!(Diagnostic::new(message, help));
             }
         }
         Ok(())
     }
+}
+
+fn is_of_register(op: &Op) -> bool {
+    matches!(op, Op::Read { .. } | Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. })
 }
 
 /// Returns the reads of a trial whose updates are left out. Their object may not exist yet.

@@ -9,12 +9,12 @@ use splitbrain_reports::record::{Event, Link, NetworkFinding};
 use splitbrain_workloads::operation::{NodeId, Op, Outcome};
 use tokio::time::{sleep, timeout};
 
-use crate::run::Run;
+use crate::run::ActiveRun;
 use crate::testbed::Testbed as _;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Records a finding if the nodes talk, but the writes of the preflight stay on one of them for the whole
     /// `timeouts.settle`. `local_reads` have shown these writes.
     pub(super) async fn await_replication(&self, local_reads: &[(NodeId, Op)]) {
@@ -27,9 +27,9 @@ impl Run<'_> {
         let replicated = async {
             loop {
                 let status = self.cluster.status().borrow().clone();
-                let all_lag = status.has_positions()
+                let all_but_one_lag = status.has_positions()
                     && status.lagging_nodes(&goals).len() + 1 >= self.replicas().len();
-                if !all_lag && !self.has_single_copy(local_reads).await {
+                if !all_but_one_lag && !self.has_single_copy(local_reads).await {
                     return;
                 }
                 sleep(POLL_INTERVAL).await;
@@ -41,10 +41,7 @@ impl Run<'_> {
         }
     }
 
-    fn replicas(&self) -> Vec<NodeId> {
-        NodeId::first(self.target.nodes()).filter(|node| self.target.holds_data(*node)).collect()
-    }
-
+    /// Returns whether any traffic has passed between two replicas.
     fn nodes_talk(&self) -> bool {
         let nodes = self.replicas();
         let links = nodes.iter().flat_map(|from| nodes.iter().map(|to| Link::peers(*from, *to)));

@@ -37,28 +37,35 @@ pub fn probe(
     command: &[String],
     node: Option<SocketAddr>,
 ) -> anyhow::Result<Result<Vec<String>, Defect>> {
-    let directory = tempfile::TempDir::with_prefix("splitbrain-driver-");
-    let directory = directory.context("cannot create a temporary directory")?;
+    let directory = tempfile::TempDir::with_prefix("splitbrain-driver-")
+        .context("cannot create a temporary directory")?;
     // The driver runs in the temporary directory, so paths must be absolute.
-    let absolute = |argument: &String| match file_named(argument, Path::new("")) {
-        Some(file) => file.display().to_string(),
-        None => argument.clone(),
-    };
-    let argv: Vec<String> = command.iter().map(absolute).collect();
+    let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
+
     pool.block_on(async {
         let commands =
             Commands::new(pool.worker().clone(), directory.path().into(), Default::default());
         let driver = Driver::start(&commands, directory.path(), &argv).await?;
+
         let checks = match node {
             Some(node) => with_node(&driver, node).await,
             None => without_node(&driver).await,
         };
         // A malformed response explains a failed check better than the check does.
         let checks = driver.fault().map_or(checks, Err);
+
         driver.stop().await;
         let log = std::fs::read_to_string(directory.path().join("driver.log")).unwrap_or_default();
         Ok(checks.map_err(|problem| Defect { problem, log }))
     })?
+}
+
+/// Returns the absolute path if an argument names a file, and otherwise the argument itself.
+fn absolute_if_file(argument: &str) -> String {
+    match file_named(argument, Path::new("")) {
+        Some(file) => file.display().to_string(),
+        None => argument.to_string(),
+    }
 }
 
 fn read(key: &str) -> Op {
@@ -81,27 +88,40 @@ async fn call(driver: &Driver, node: SocketAddr, op: &Op) -> Result<Outcome, Str
 
 /// Checks that the driver responds to concurrent requests for a closed port, and never with success.
 async fn without_node(driver: &Driver) -> Result<Vec<String>, String> {
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-    let closed = closed.map_err(|error| error.to_string())?;
-    let calls = (0..CONCURRENT).map(|number| async move {
-        let op = if number % 2 == 0 { read("r0") } else { write("r0", number as i64) };
-        match call(driver, closed, &op).await? {
-            Outcome::Ok(_) => {
-                Err(format!("it answered ok to `{op}`, although no node can be reached"))
-            }
-            outcome => match outcome.as_invalid() {
-                Some((_, text)) => Err(format!("it answered {text} to `{op}`")),
-                None => Ok(()),
-            },
-        }
-    });
-    futures_util::future::join_all(calls).await.into_iter().collect::<Result<(), _>>()?;
+    // The listener is dropped at once, which leaves its port closed.
+    let closed = std::net::TcpListener::bind("127.0.0.1:0")
+        .and_then(|socket| socket.local_addr())
+        .map_err(|error| error.to_string())?;
+
+    let calls = (0..CONCURRENT).map(|number| call_closed_port(driver, closed, number));
+    for result in futures_util::future::join_all(calls).await {
+        result?;
+    }
+
     Ok(vec![
         format!(
             "ok: it answered {CONCURRENT} requests at once, and claimed no success without a node"
         ),
         "next: give the address of a running node with --node".to_string(),
     ])
+}
+
+/// Sends a read or a write, depending on `number`. The driver must answer with a valid error.
+async fn call_closed_port(
+    driver: &Driver,
+    closed: SocketAddr,
+    number: usize,
+) -> Result<(), String> {
+    let op = if number.is_multiple_of(2) { read("r0") } else { write("r0", number as i64) };
+    let outcome = call(driver, closed, &op).await?;
+
+    if matches!(outcome, Outcome::Ok(_)) {
+        return Err(format!("it answered ok to `{op}`, although no node can be reached"));
+    }
+    match outcome.as_invalid() {
+        Some((_, text)) => Err(format!("it answered {text} to `{op}`")),
+        None => Ok(()),
+    }
 }
 
 /// Runs every trial once, and measures the latency. A driver need not support every operation, so

@@ -47,13 +47,11 @@ pub type Pointers = Vec<(&'static str, Option<String>)>;
 
 /// Starts the store that `target` describes, and adds the JSON pointers that it finds to `target`.
 pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
-    let kinds = store::kinds()?;
-    let suite = suite::parse("suite.yaml", &first_suite(target), &kinds)?;
-    let plan = plan::expand(&suite, &kinds, Seed(1), None).map_err(usage)?.swap_remove(0);
-    let plan = PlannedRun { faults: Vec::new(), ..plan };
+    let plan = plan_without_faults(target)?;
     let targets = Targets::open(std::slice::from_ref(&plan), 1)?;
-    let directory = tempfile::TempDir::with_prefix("splitbrain-init-");
-    let mut directory = directory.context("cannot create a temporary directory")?;
+    let mut directory = tempfile::TempDir::with_prefix("splitbrain-init-")
+        .context("cannot create a temporary directory")?;
+
     let (stop, interrupt) = watch::channel(false);
     let context = RunContext {
         target: targets.of(&plan).0.clone(),
@@ -63,46 +61,93 @@ pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Pointers> {
         interrupt,
         prompt: None,
     };
+
+    // The cluster runs until the inspection, however it ends, interrupts it.
     let (ready, endpoints) = oneshot::channel();
     let cluster = serve(&plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
     let inspection = async {
-        let pointers = async { inspect(target, &endpoints.await?).await }.await;
+        let pointers = match endpoints.await {
+            Ok(nodes) => inspect(target, &nodes).await,
+            Err(never_ready) => Err(never_ready.into()),
+        };
         stop.send_replace(true);
         pointers
     };
     let (served, pointers) = pool.block_on(async { tokio::join!(cluster, inspection) })?;
+
     // The error refers to logs in the directory.
     directory.disable_cleanup(served.is_err());
     served.context("the store did not start")?;
     pointers
 }
 
+/// Returns the first run of the [`first_suite`] for `target`.
+fn plan_without_faults(target: &Json) -> anyhow::Result<PlannedRun> {
+    let kinds = store::kinds()?;
+    let suite = suite::parse("suite.yaml", &first_suite(target), &kinds)?;
+    let plan = plan::expand(&suite, &kinds, Seed(1), None).map_err(usage)?.swap_remove(0);
+    Ok(PlannedRun { faults: Vec::new(), ..plan })
+}
+
+/// Searches the responses of the running `nodes` for pointers, and adds them to `target`.
 async fn inspect(target: &mut Json, nodes: &[Endpoint]) -> anyhow::Result<Pointers> {
     if target.get("like").is_some() {
         return Ok(Pointers::new());
     }
+
     let client = http::client(TIMEOUT, &Description::default())?;
-    let node = nodes.iter().find(|node| node.is_leader).or(nodes.first());
-    let node = node.context("there is no node")?;
-    let call = async |node: &Endpoint, request: &Json, key: &str| -> anyhow::Result<Response> {
-        let base = format!("http://{}", node.address);
-        let request: Request = crate::config::from_json(request).map_err(anyhow::Error::msg)?;
-        let values =
-            |name: &str| Some(if name == "key" { json!(key) } else { json!(MARKER.to_string()) });
-        let built = request.build(&client, (&base, &Default::default()), &values, TIMEOUT);
-        let response = send(built.context("there is no request")?).await;
-        response.map_err(|outcome| anyhow::anyhow!("{} got no answer: {outcome:?}", node.name))
-    };
+    let leader = nodes.iter().find(|node| node.is_leader);
+    let node = leader.or(nodes.first()).context("there is no node")?;
+
+    let mut pointers = inspect_reads(&client, node, target).await?;
+    if target["status"].is_object() {
+        pointers.extend(inspect_status(&client, node, nodes, target).await?);
+    }
+    Ok(pointers)
+}
+
+/// Finds out where a read has its value, and how it says that a key is absent.
+async fn inspect_reads(
+    client: &reqwest::Client,
+    node: &Endpoint,
+    target: &mut Json,
+) -> anyhow::Result<Pointers> {
+    let value = find_value_pointer(client, node, target).await?;
+    let missing = call(client, node, &target["http"]["read"], "splitbrain-none").await?;
+    target["http"]["read"]["value"] = json!(value);
+    let mut pointers = vec![("value", Some(value))];
+
+    let error = find(&missing.json, &|key, value| value.is_string() && key.contains("err"));
+    if missing.status != 404
+        && let Some(pointer) = error
+    {
+        let message = template::plain(&missing.find(&pointer));
+        pointers.push(("absent", Some(format!("{pointer}: {message}"))));
+        target["http"]["read"]["absent"] = json!({ pointer: message });
+    }
+    Ok(pointers)
+}
+
+/// Writes the [`MARKER`] and reads it, until the response has it. Returns its pointer, which is empty if
+/// it is the whole body.
+async fn find_value_pointer(
+    client: &reqwest::Client,
+    node: &Endpoint,
+    target: &Json,
+) -> anyhow::Result<String> {
     let is_marker = |value: &Json| template::plain(value).trim() == MARKER.to_string();
     let deadline = Instant::now() + READY_WITHIN;
-    let value = loop {
-        let write = call(node, &target["http"]["write"], "splitbrain").await?;
-        let read = call(node, &target["http"]["read"], "splitbrain").await?;
-        let whole_body = is_marker(&read.find("")).then(String::new);
-        if let Some(pointer) = whole_body.or_else(|| find(&read.json, &|_, value| is_marker(value)))
-        {
-            break pointer;
+
+    loop {
+        let write = call(client, node, &target["http"]["write"], "splitbrain").await?;
+        let read = call(client, node, &target["http"]["read"], "splitbrain").await?;
+        if is_marker(&read.find("")) {
+            return Ok(String::new());
         }
+        if let Some(pointer) = find(&read.json, &|_, value| is_marker(value)) {
+            return Ok(pointer);
+        }
+
         anyhow::ensure!(
             Instant::now() < deadline,
             "{MARKER} was written, and this was read: {:.300}\nThe answer to the write was {}: {:.300}",
@@ -111,42 +156,70 @@ async fn inspect(target: &mut Json, nodes: &[Endpoint]) -> anyhow::Result<Pointe
             write.text
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
-    };
-    let missing = call(node, &target["http"]["read"], "splitbrain-none").await?;
-    target["http"]["read"]["value"] = json!(value);
-    let mut pointers = vec![("value", Some(value))];
-    let error = find(&missing.json, &|key, value| value.is_string() && key.contains("err"));
-    if let Some(pointer) = error.filter(|_| missing.status != 404) {
-        let message = template::plain(&missing.find(&pointer));
-        pointers.push(("absent", Some(format!("{pointer}: {message}"))));
-        target["http"]["read"]["absent"] = json!({ pointer: message });
     }
-    if target["status"].is_object() {
-        let status = call(node, &target["status"], "").await?.json;
-        let fields = STATUS_FIELDS.map(|(field, names)| {
-            let is_named = |key: &str| names.iter().any(|name| key.to_lowercase().contains(name));
-            (field, find(&status, &|key, value| !value.is_object() && is_named(key)))
-        });
-        let mut all_lead = nodes.len() > 1;
-        for node in nodes {
-            let status = call(node, &target["status"], "").await.unwrap_or_default();
-            let roles = fields.iter().filter(|(field, _)| ["leader", "role"].contains(field));
-            let mut roles =
-                roles.filter_map(|(_, at)| Some(template::plain(&status.find(at.as_ref()?))));
-            all_lead &= roles.any(|text| text == node.name || role::of(&text, &[]) == Role::Leader);
-        }
-        if all_lead {
-            target["leaders"] = json!("many");
-            return Ok(pointers);
-        }
-        for (field, pointer) in fields {
-            if let Some(pointer) = &pointer {
-                target[field] = json!(pointer);
-            }
-            pointers.push((field, pointer));
+}
+
+/// Searches the status of `node` for the [`STATUS_FIELDS`]. If all `nodes` claim to lead, the description
+/// gets `leaders: many` instead of these fields.
+async fn inspect_status(
+    client: &reqwest::Client,
+    node: &Endpoint,
+    nodes: &[Endpoint],
+    target: &mut Json,
+) -> anyhow::Result<Pointers> {
+    let status = call(client, node, &target["status"], "").await?.json;
+    let mut fields = Pointers::new();
+    for (field, names) in STATUS_FIELDS {
+        let is_named = |key: &str| names.iter().any(|name| key.to_lowercase().contains(name));
+        let pointer = find(&status, &|key, value| !value.is_object() && is_named(key));
+        fields.push((field, pointer));
+    }
+
+    let mut all_lead = nodes.len() > 1;
+    for node in nodes {
+        let status = call(client, node, &target["status"], "").await.unwrap_or_default();
+        all_lead &= claims_to_lead(node, &status, &fields);
+    }
+    if all_lead {
+        target["leaders"] = json!("many");
+        return Ok(Pointers::new());
+    }
+
+    for (field, pointer) in &fields {
+        if let Some(pointer) = pointer {
+            target[*field] = json!(pointer);
         }
     }
-    Ok(pointers)
+    Ok(fields)
+}
+
+/// Returns whether the field `leader` or `role` in the status of a node has its own name, or the role
+/// of a leader.
+fn claims_to_lead(node: &Endpoint, status: &Response, fields: &Pointers) -> bool {
+    fields
+        .iter()
+        .filter(|(field, _)| ["leader", "role"].contains(field))
+        .filter_map(|(_, pointer)| pointer.as_ref())
+        .map(|pointer| template::plain(&status.find(pointer)))
+        .any(|text| text == node.name || role::of(&text, &[]) == Role::Leader)
+}
+
+/// Sends a request of the description to a node. `{key}` becomes `key`, and any other placeholder the
+/// [`MARKER`].
+async fn call(
+    client: &reqwest::Client,
+    node: &Endpoint,
+    request: &Json,
+    key: &str,
+) -> anyhow::Result<Response> {
+    let base = format!("http://{}", node.address);
+    let request: Request = crate::config::from_json(request).map_err(anyhow::Error::msg)?;
+    let values =
+        |name: &str| Some(if name == "key" { json!(key) } else { json!(MARKER.to_string()) });
+    let built = request.build(client, (&base, &Default::default()), &values, TIMEOUT);
+
+    let response = send(built.context("there is no request")?).await;
+    response.map_err(|outcome| anyhow::anyhow!("{} got no answer: {outcome:?}", node.name))
 }
 
 /// Returns the JSON pointer of the first entry whose key and value match. Direct children win over
@@ -157,36 +230,25 @@ fn find(json: &Json, matches: &dyn Fn(&str, &Json) -> bool) -> Option<String> {
         Json::Array(items) => (0..).zip(items).map(|(i, item)| (format!("{i}"), item)).collect(),
         _ => return None,
     };
-    let direct = children.iter().find(|(key, value)| matches(key, value));
-    direct.map(|(key, _)| format!("/{key}")).or_else(|| {
-        children.iter().find_map(|(key, value)| Some(format!("/{key}{}", find(value, matches)?)))
-    })
+
+    if let Some((key, _)) = children.iter().find(|(key, value)| matches(key, value)) {
+        return Some(format!("/{key}"));
+    }
+    children.iter().find_map(|(key, value)| Some(format!("/{key}{}", find(value, matches)?)))
 }
 
 /// Returns a suite for `target` with a run without faults, one with kills and one with a partition.
 pub fn first_suite(target: &Json) -> String {
-    let keys = "like compose services client-port run nodes leaders status leader role epoch applied committed";
-    let line = |key: &str| Some(format!("  {key}: {}\n", target.get(key)?));
-    let requests = target["http"].as_object().into_iter().flatten();
-    let requests = requests.map(|(op, request)| format!("    {op}: {request}\n"));
-    let lines = keys
-        .split(' ')
-        .filter_map(line)
-        .chain(target.get("http").map(|_| "  http:\n".to_string()))
-        .chain(requests);
-    let partition = match target["nodes"] == 1 {
+    let partition = if target["nodes"] == 1 {
         // One node has no links to cut.
-        true => "",
-        false => {
-            "  - name: node-cut-off\n    \
-             workload: { register: { compare-and-sets: 0 } }\n    \
-             faults: [{ partition: { isolate: random, at: 3s, for: 4s } }]\n"
-        }
+        ""
+    } else {
+        "  - name: node-cut-off\n    \
+         workload: { register: { compare-and-sets: 0 } }\n    \
+         faults: [{ partition: { isolate: random, at: 3s, for: 4s } }]\n"
     };
-    let consistency = match target["leaders"] == "many" {
-        true => "consistency: eventual\n",
-        false => "",
-    };
+    let consistency = if target["leaders"] == "many" { "consistency: eventual\n" } else { "" };
+
     format!(
         "# Written by `splitbrain init`. docs/targets.md explains every key of `target`.\n\
          # `splitbrain schema --help` says how an editor completes and checks them.\n\
@@ -201,6 +263,26 @@ pub fn first_suite(target: &Json) -> String {
          - name: nodes-killed\n    \
          workload: {{ register: {{ compare-and-sets: 0 }} }}\n    \
          faults: [{{ kill: {{ node: random, every: 3s, for: 1s }} }}]\n{partition}",
-        lines.collect::<String>()
+        target_as_yaml(target)
     )
+}
+
+/// Returns the lines below `target:` in a suite. The values are written as JSON, which is valid YAML.
+fn target_as_yaml(target: &Json) -> String {
+    let keys = "like compose services client-port run nodes leaders status leader role epoch applied committed";
+
+    let mut yaml = String::new();
+    for key in keys.split(' ') {
+        if let Some(value) = target.get(key) {
+            yaml += &format!("  {key}: {value}\n");
+        }
+    }
+
+    if let Some(http) = target.get("http") {
+        yaml += "  http:\n";
+        for (op, request) in http.as_object().into_iter().flatten() {
+            yaml += &format!("    {op}: {request}\n");
+        }
+    }
+    yaml
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::text::Offer;
 use splitbrain_workloads::seed::Seed;
 
@@ -91,9 +92,8 @@ impl Header {
     /// say nothing about them.
     pub(super) fn set_programs(&mut self, programs: BTreeSet<String>) -> anyhow::Result<()> {
         if let Some(why) = self.why_other_programs(&programs) {
-            return Err(usage(format!(
-                "this search {why}\n  = help: start a new one, without --resume"
-            )));
+            let message = format!("this search {why}");
+            return Err(usage(Diagnostic::new(message, "start a new one, without --resume")));
         }
         self.programs = programs;
         Ok(())
@@ -104,6 +104,12 @@ impl Header {
         let tested = self.programs.difference(programs).next()?;
         let now = programs.difference(&self.programs).next()?;
         Some(format!("has tested {tested}, and not {now}"))
+    }
+
+    /// Returns whether it has the current version, and names a part that exists.
+    fn is_valid(&self) -> bool {
+        let (number, of) = self.part;
+        self.version == VERSION && (1..=of).contains(&number)
     }
 
     /// Returns whether both are parts of the same campaign.
@@ -134,11 +140,13 @@ impl Log {
         }
 
         let Header { subject, part: (number, of), command, .. } = &log.header;
-        Err(usage(format!(
-            "{} holds another search: part {number}/{of} of {subject}\n  = help: add --resume to {}, and do not change the files that it names",
-            directory.display(),
-            command.as_deref().unwrap_or("the same arguments as before")
-        )))
+        let message = format!(
+            "{} holds another search: part {number}/{of} of {subject}",
+            directory.display()
+        );
+        let command = command.as_deref().unwrap_or("the same arguments as before");
+        let help = format!("add --resume to {command}, and do not change the files that it names");
+        Err(usage(Diagnostic::new(message, help)))
     }
 
     /// Reads the log in `directory`.
@@ -147,10 +155,8 @@ impl Log {
         let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
 
         text.and_then(|text| Log::parse(&text)).map_err(|problem| {
-            usage(format!(
-                "{}: {problem}\n  = help: give a directory that this release has written",
-                path.display()
-            ))
+            let message = format!("{}: {problem}", path.display());
+            usage(Diagnostic::new(message, "give a directory that this release has written"))
         })
     }
 
@@ -158,11 +164,9 @@ impl Log {
     fn parse(text: &str) -> Result<Log, String> {
         let mut lines = text[..text.rfind('\n').unwrap_or(0)].lines();
         let header = serde_json::from_str::<Header>(lines.next().unwrap_or_default()).ok();
-        let header = header
-            .filter(|header| {
-                header.version == VERSION && (1..=header.part.1).contains(&header.part.0)
-            })
-            .ok_or_else(|| format!("expected version {VERSION}"))?;
+        let Some(header) = header.filter(Header::is_valid) else {
+            return Err(format!("expected version {VERSION}"));
+        };
 
         let mut trials = Vec::new();
         for (number, line) in (2..).zip(lines) {

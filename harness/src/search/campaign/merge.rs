@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{RunRecord, RunResult, SuiteRecord};
 
@@ -36,9 +37,9 @@ pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
         let part = Results { directory, summary, log: Log::read(path)? };
 
         if let Some(problem) = why_unfit(&part, &parts) {
-            return Err(usage(format!(
-                "{} {problem}\n  = help: give each part of one `explore --part` once, when it has ended",
-                path.display()
+            return Err(usage(Diagnostic::new(
+                format!("{} {problem}", path.display()),
+                "give each part of one `explore --part` once, when it has ended",
             )));
         }
         parts.push(part);
@@ -46,6 +47,7 @@ pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
     Ok(parts)
 }
 
+/// Returns why a part cannot be merged with the `earlier` ones, if it cannot.
 fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
     let header = &part.log.header;
     for other in earlier {
@@ -70,17 +72,11 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
     let worst = parts.iter().max_by_key(|part| part.summary.result).expect("there is a part");
     let (number, of) = worst.log.header.part;
 
-    let mut whole = Results { directory, ..worst.clone() };
-    whole.log.header.part = (1, 1);
-    whole.log.header.command = None;
-    whole.log.trials.clear();
-    whole.summary.runs.clear();
-    whole.summary.planned = None;
-    whole.summary.directory = whole.directory.path().display().to_string();
+    let mut whole = worst.without_runs(directory);
     for part in parts {
         whole.add(part)?;
     }
-    whole.log.trials.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
+    whole.log.trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
 
     let summary = &mut whole.summary;
     if summary.result != RunResult::Pass {
@@ -97,6 +93,21 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
 }
 
 impl Results {
+    /// Returns the header and the result of this part as those of a whole campaign in `directory`, which has
+    /// no runs yet.
+    fn without_runs(&self, directory: SuiteDirectory) -> Results {
+        let mut whole = Results { directory, ..self.clone() };
+        whole.log.header.part = (1, 1);
+        whole.log.header.command = None;
+        whole.log.trials.clear();
+
+        whole.summary.runs.clear();
+        whole.summary.planned = None;
+        whole.summary.directory = whole.directory.path().display().to_string();
+        whole
+    }
+
+    /// Adds the trials and the records of a part, and copies its kept runs.
     fn add(&mut self, part: &Results) -> anyhow::Result<()> {
         // Each part of a sweep makes its own recordings, and numbers the points by them.
         let rename = |name: &str| match part.log.header.kind {

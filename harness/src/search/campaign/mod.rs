@@ -9,6 +9,7 @@ pub mod merge;
 mod parallelism;
 pub mod trial;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splitbrain_reports::record::{EventRecord, RunRecord, RunResult};
@@ -64,6 +65,13 @@ pub(super) struct Proposal {
     pub parts: Vec<String>,
 }
 
+/// A run in progress.
+struct StartedRun {
+    /// The name of its directory. For a repetition, it differs from the name of the plan.
+    name: String,
+    proposal: Proposal,
+}
+
 /// A run that has ended, and is not logged yet.
 pub(super) struct FinishedRun {
     pub trial: Trial,
@@ -83,8 +91,7 @@ pub struct Campaign<'a> {
     pub(super) runs: SuiteDirectory,
     /// The number of runs that the budget or a signal has cut short, and that are not in the log.
     pub(super) cut_short: usize,
-    /// The runs in progress, by the names of their directories.
-    running: Vec<(String, Proposal)>,
+    running: Vec<StartedRun>,
     parallelism: Parallelism,
     /// The duration of earlier sessions.
     earlier_seconds: f64,
@@ -160,14 +167,30 @@ impl<'a> Campaign<'a> {
         self.earlier_seconds + self.elapsed().as_secs_f64()
     }
 
-    /// Returns the runs in progress.
-    pub(super) fn running(&self) -> impl Iterator<Item = &Proposal> {
-        self.running.iter().map(|(_, proposal)| proposal)
+    /// Returns the names of the plans in progress.
+    pub(super) fn running_plans(&self) -> BTreeSet<&str> {
+        self.running.iter().map(|run| run.proposal.plan.name.as_str()).collect()
+    }
+
+    /// Returns the names of the parts of all plans in progress.
+    pub(super) fn running_parts(&self) -> BTreeSet<&str> {
+        self.running.iter().flat_map(|run| &run.proposal.parts).map(String::as_str).collect()
     }
 
     /// Returns whether a run of this plan is in progress.
     pub(super) fn is_running(&self, plan: &str) -> bool {
-        self.running().any(|proposal| proposal.plan.name == plan)
+        self.running.iter().any(|run| run.proposal.plan.name == plan)
+    }
+
+    /// Returns whether no run of this plan is in the log or in progress.
+    pub(super) fn is_untried(&self, plan: &str) -> bool {
+        self.log.runs_of(plan).next().is_none() && !self.is_running(plan)
+    }
+
+    /// Saves a summary in which one run is missing, so that it does not pass if this process is killed.
+    pub(super) fn save_unfinished_summary(&self) -> anyhow::Result<()> {
+        self.batch.save(self.records.clone(), self.records.len() + 1)?;
+        Ok(())
     }
 
     fn has_results(&self) -> bool {
@@ -192,14 +215,14 @@ impl<'a> Campaign<'a> {
 
         let plan = PlannedRun { name: name.clone(), ..proposal.plan.clone() };
         queue.start(self.batch.job(plan, &self.runs));
-        self.running.push((name, proposal));
+        self.running.push(StartedRun { name, proposal });
         Ok(())
     }
 
     fn unused_name(&self, plan: &str) -> String {
         let is_used = |name: &String| {
             self.log.runs_of(plan).any(|trial| trial.name == *name)
-                || self.running.iter().any(|(running, _)| running == name)
+                || self.running.iter().any(|run| run.name == *name)
         };
 
         let repetitions = (1..).map(|number| format!("{plan}-again-{number}"));
@@ -207,14 +230,16 @@ impl<'a> Campaign<'a> {
         names.find(|name| !is_used(name)).expect("the names never end")
     }
 
+    /// Lets the strategy assess a job that has ended, logs its trial, and lets the strategy react to that.
     fn finish(
         &mut self,
         job: FinishedJob,
         is_cut_short: bool,
         strategy: &mut dyn Strategy,
     ) -> anyhow::Result<Next> {
-        let index = self.running.iter().position(|(name, _)| *name == job.plan.name);
-        let (_, proposal) = self.running.remove(index.expect("the campaign has started this job"));
+        let index = self.running.iter().position(|run| run.name == job.plan.name);
+        let index = index.expect("the campaign has started this job");
+        let proposal = self.running.remove(index).proposal;
         let record = job.record?;
 
         // A part of a run can prove a violation or a crash, or show that a node did not come back.
@@ -233,10 +258,11 @@ impl<'a> Campaign<'a> {
             parts: proposal.parts,
             seconds: self.seconds(),
             took: job.took,
-            ..Trial::of(&record, proposal.plan.name)
+            ..Trial::from_record(&record, proposal.plan.name)
         };
         let mut run =
             FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
+
         match strategy.assess(&self.log, &mut run) {
             Files::Keep => self.records.push(run.record),
             Files::Remove => run.directory.remove()?,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{Effect, FaultRecord, RunRecord, RunResult, Symptom};
+use splitbrain_reports::text::ExploreStep;
 use splitbrain_workloads::history::Micros;
 
 use crate::config::units::Time;
@@ -110,7 +111,7 @@ impl Trial {
         }
     }
 
-    pub(super) fn of(record: &RunRecord, plan: String) -> Trial {
+    pub(super) fn from_record(record: &RunRecord, plan: String) -> Trial {
         let faults = &record.faults;
         let has_effect = faults.is_empty() || faults.iter().any(FaultRecord::took_effect);
         let has_skipped = faults.iter().any(|fault| matches!(fault.effect, Effect::Skipped(_)));
@@ -120,6 +121,19 @@ impl Trial {
             is_complete: record.load > Micros(0) && has_effect && !has_skipped,
             latency: record.latency.p50,
             ..Trial::new(plan, record.result, record.why.clone())
+        }
+    }
+
+    /// Returns its line of progress.
+    pub(in crate::search) fn to_step(&self) -> ExploreStep<'_> {
+        ExploreStep {
+            name: &self.name,
+            parts: &self.parts,
+            result: self.result,
+            is_known: self.failure.is_none() && !self.known.is_empty(),
+            is_complete: self.is_complete,
+            why: &self.why,
+            seconds: self.seconds,
         }
     }
 

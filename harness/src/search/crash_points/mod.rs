@@ -12,16 +12,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::ValueEnum as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::record::{EventRecord, RunResult};
 use splitbrain_reports::text::{PointRow, SweepReport, Trial, TrialOutcome, Waiver};
 use splitbrain_workloads::seed::Seed;
 
 pub use self::phases::Phase;
+use self::phases::Traits;
 use self::plans::{Crash, Planner};
 use self::runs::{Planned, Runs};
-use self::sites::{Call, Point};
-use super::campaign::log::{Header, Kind};
+use self::sites::Point;
+use super::campaign::log::{Header, Kind, Log};
 use super::campaign::{Campaign, Proposal};
 use super::findings;
 use super::subject::Subject;
@@ -68,14 +70,24 @@ struct Row {
 impl Row {
     /// Returns the name of its trial with this crash, if there is one.
     fn trial_name(&self, crash: Crash) -> Option<String> {
-        let name = format!("{}-{}-{}", self.number, self.phase.name(), crash.legend().0);
+        let name = format!("{}-{}-{}", self.number, self.phase.name(), crash.name());
         crash.fits(self.phase, &self.point).then_some(name)
+    }
+
+    /// Returns its row in the report, with a column for each of the `crashes`.
+    fn to_report(&self, crashes: &[Crash], log: &Log) -> PointRow {
+        let outcome = |crash: &Crash| Some(runs::outcome(log, &self.trial_name(*crash)?));
+        PointRow {
+            number: self.number,
+            phase: self.phase.name(),
+            call: self.point.title.clone(),
+            trials: crashes.iter().map(outcome).collect(),
+        }
     }
 
     /// The call after a site differs between recordings, so it belongs to the part of that site.
     fn is_in(&self, part: Part) -> bool {
-        let site = self.point.title.rsplit(" after ").next().unwrap_or_default();
-        part.has_name(&format!("{} {site}", self.phase.name()))
+        part.has_name(&format!("{} {}", self.phase.name(), self.point.first_title))
     }
 }
 
@@ -95,22 +107,14 @@ impl<'a> Sweep<'a> {
             anyhow::bail!("cannot intercept system calls: {why}");
         }
 
-        let mut phases = Phase::value_variants().to_vec();
-        phases.retain(|phase| phase.exists_in(&planner.traits));
-        if let Some(missing) = scope.phases.iter().find(|phase| !phases.contains(phase)) {
-            let names: Vec<&str> = phases.iter().map(|phase| phase.name()).collect();
-            return Err(usage(format!(
-                "--phase: this target has no phase `{}`\n  = help: expected one of {}",
-                missing.name(),
-                names.join(", ")
-            )));
-        }
-        phases.retain(|phase| scope.phases.is_empty() || scope.phases.contains(phase));
-
+        let phases = select_phases(&scope.phases, &planner.traits)?;
         let needed = phases.iter().flat_map(|phase| phase.includes().iter().chain([phase]));
         let recorded: BTreeSet<Phase> = needed.map(|phase| phase.recorded_with()).collect();
-        let recording = |phase| Ok((phase, planner.recording(phase)?));
-        let recordings = recorded.into_iter().map(recording).collect::<anyhow::Result<_>>()?;
+
+        let mut recordings = Vec::new();
+        for phase in recorded {
+            recordings.push((phase, planner.recording(phase)?));
+        }
         Ok(Sweep { subject, planner, scope, phases, recordings })
     }
 
@@ -136,13 +140,13 @@ impl<'a> Sweep<'a> {
     ) -> anyhow::Result<SweepReport> {
         let Scope { budget, until_failure, .. } = self.scope;
         let known = &self.subject.known;
-        let batch = campaign.batch;
+
         // `report` needs a summary even if this process is killed.
-        batch.save(campaign.records.clone(), campaign.records.len() + 1)?;
+        campaign.save_unfinished_summary()?;
 
         let recordings = self.planned_recordings();
-        campaign
-            .run(&mut Runs { all: &recordings, known, until_failure: false, progress }, budget)?;
+        let mut recording_runs = Runs { all: &recordings, known, until_failure: false, progress };
+        campaign.run(&mut recording_runs, budget)?;
 
         let mut gaps = Gaps::default();
         let crashes = self.crashes(&mut gaps);
@@ -150,28 +154,33 @@ impl<'a> Sweep<'a> {
         let trials = self.planned_trials(&rows, &crashes)?;
         campaign.run(&mut Runs { all: &trials, known, until_failure, progress }, budget)?;
 
-        let outcome = |name: &str| runs::outcome(&campaign.log, name);
-        let is_known =
-            |trial: &Planned| outcome(&trial.proposal.plan.name).outcome == TrialOutcome::Known;
-        gaps.note_known(trials.iter().filter(|trial| is_known(trial)).count(), trials.len());
+        gaps.note_known(&trials, &campaign.log);
+        self.conclude(&campaign, &rows, &crashes, trials.len(), gaps)
+    }
+
+    /// Writes the summary and the pages of the findings. `trials` is the number of planned trials.
+    fn conclude(
+        &self,
+        campaign: &Campaign<'_>,
+        rows: &[Row],
+        crashes: &[Crash],
+        trials: usize,
+        gaps: Gaps,
+    ) -> anyhow::Result<SweepReport> {
+        let Campaign { batch, log, .. } = campaign;
 
         // A serious gap counts as one run that is missing.
-        let planned = recordings.len() + trials.len() + usize::from(gaps.is_serious);
+        let planned = self.recordings.len() + trials + usize::from(gaps.is_serious);
         let summary = batch.conclude(campaign.records.clone(), planned)?;
-        let findings = findings::of(&campaign.log, &batch.directory);
+        let findings = findings::from_log(log, &batch.directory);
         findings::write_pages(&findings, &summary.runs, &batch.directory);
 
-        let point = |row: &Row| PointRow {
-            number: row.number,
-            phase: row.phase.name(),
-            call: row.point.title.clone(),
-            trials: crashes.iter().map(|crash| Some(outcome(&row.trial_name(*crash)?))).collect(),
-        };
+        let recordings = self.recordings.iter().map(|(_, plan)| runs::outcome(log, &plan.name));
         Ok(SweepReport {
             target: self.base().target.to_string(),
             crashes: crashes.iter().map(|crash| crash.legend()).collect(),
-            recordings: self.recordings.iter().map(|(_, plan)| outcome(&plan.name)).collect(),
-            points: rows.iter().map(point).collect(),
+            recordings: recordings.collect(),
+            points: rows.iter().map(|row| row.to_report(crashes, log)).collect(),
             notes: gaps.notes,
             findings,
             took: summary.took,
@@ -199,8 +208,8 @@ impl<'a> Sweep<'a> {
         let mut trials = Vec::new();
         for (row, crash) in pairs {
             let Some(name) = row.trial_name(crash) else { continue };
-            let plan = self.planner.trial(name, (row.phase, &row.point), crash)?;
-            let parts = vec![format!("{} before the {}", crash.legend().0, row.point.title)];
+            let plan = self.planner.trial(name, row.phase, &row.point, crash)?;
+            let parts = vec![format!("{} before the {}", crash.name(), row.point.title)];
             trials.push(Planned {
                 proposal: Proposal { plan, parts },
                 site: Some(row.point.site.clone()),
@@ -213,27 +222,34 @@ impl<'a> Sweep<'a> {
     fn crashes(&self, gaps: &mut Gaps) -> Vec<Crash> {
         let variant = &self.subject.variants[0];
         let description = &variant.description;
-        let mut crashes = Crash::ALL.to_vec();
 
         let refused = ["disk-loss", "disk-torn"]
             .into_iter()
             .find_map(|kind| description.general.refuses.get(kind));
         if let Some(why) = refused {
             gaps.notes.push(format!("Loss of power was not tried: {why}."));
-            crashes.retain(|crash| !crash.needs_file_layer());
         }
 
-        crashes.retain(|crash| {
-            let Err(why) = crash.check_promised(variant) else { return true };
-            gaps.notes
-                .push(format!("The crash `{}` was not tried, as it is {why}.", crash.legend().0));
-            false
-        });
+        let mut crashes = Vec::new();
+        for crash in Crash::ALL {
+            if refused.is_some() && crash.needs_file_layer() {
+                continue;
+            }
+            let name = crash.name();
+            match crash.check_promised(variant) {
+                Ok(()) => crashes.push(crash),
+                Err(why) => {
+                    gaps.notes.push(format!("The crash `{name}` was not tried, as it is {why}."))
+                }
+            }
+        }
 
         let needs_mount = description.launch.disk.is_none()
             && crashes.iter().any(|crash| crash.needs_file_layer());
         if needs_mount && let Some(why) = disk::cannot_mount() {
-            gaps.notes.push(format!("Loss of power is not possible on this machine: {why}. `--waive machine` accepts that."));
+            gaps.notes.push(format!(
+                "Loss of power is not possible on this machine: {why}. `--waive machine` accepts that."
+            ));
             gaps.is_serious |= !self.scope.waived.contains(&Waiver::Machine);
             crashes.retain(|crash| !crash.needs_file_layer());
         }
@@ -245,14 +261,7 @@ impl<'a> Sweep<'a> {
     /// Returns the points of all phases whose recording passed. After any other recording, a trial could
     /// not tell what its crash has caused.
     fn rows(&self, campaign: &Campaign<'_>, gaps: &mut Gaps) -> anyhow::Result<Vec<Row>> {
-        let mut recorded: BTreeMap<Phase, Vec<EventRecord>> = BTreeMap::new();
-        for (phase, plan) in &self.recordings {
-            if let Some(run) =
-                campaign.log.runs_of(&plan.name).find(|run| run.result == RunResult::Pass)
-            {
-                recorded.insert(*phase, read_events(&campaign.runs.run(&run.name).events())?);
-            }
-        }
+        let recorded = self.read_passed_recordings(campaign)?;
         let calls = |phase: &Phase| {
             Some(phase.calls(&self.planner.traits, recorded.get(&phase.recorded_with())?))
         };
@@ -264,11 +273,13 @@ impl<'a> Sweep<'a> {
                     .push(format!("{} was not swept: its recording did not pass.", phase.name()));
                 continue;
             };
-            let included: Vec<Call> = phase.includes().iter().filter_map(calls).flatten().collect();
+
+            let included = phase.includes().iter().filter_map(calls).flatten();
+            let known_sites = included.map(|call| call.site()).collect();
             // In an election the candidate writes first, and then a voter.
             let depth = self.scope.depth * if phase == Phase::Election { 2 } else { 1 };
 
-            let points = sites::points(&own, depth, &included.iter().map(Call::site).collect());
+            let points = sites::points(&own, depth, &known_sites);
             gaps.note_points(phase, &points);
             for point in points {
                 rows.push(Row { number: rows.len() as u32 + 1, phase, point });
@@ -282,10 +293,47 @@ impl<'a> Sweep<'a> {
         }
         Ok(rows)
     }
+
+    /// Returns the events of each recording that has passed, by its phase.
+    fn read_passed_recordings(
+        &self,
+        campaign: &Campaign<'_>,
+    ) -> anyhow::Result<BTreeMap<Phase, Vec<EventRecord>>> {
+        let mut recorded = BTreeMap::new();
+        for (phase, plan) in &self.recordings {
+            let passed = campaign.log.runs_of(&plan.name).find(|run| run.result == RunResult::Pass);
+            if let Some(run) = passed {
+                recorded.insert(*phase, read_events(&campaign.runs.run(&run.name).events())?);
+            }
+        }
+        Ok(recorded)
+    }
+}
+
+/// Returns the `wanted` phases in their natural order, or all that the target has if none is named.
+fn select_phases(wanted: &[Phase], traits: &Traits) -> anyhow::Result<Vec<Phase>> {
+    let mut phases = Phase::value_variants().to_vec();
+    phases.retain(|phase| phase.exists_in(traits));
+
+    if let Some(missing) = wanted.iter().find(|phase| !phases.contains(phase)) {
+        let names: Vec<&str> = phases.iter().map(|phase| phase.name()).collect();
+        return Err(usage(Diagnostic::new(
+            format!("--phase: this target has no phase `{}`", missing.name()),
+            format!("expected one of {}", names.join(", ")),
+        )));
+    }
+
+    phases.retain(|phase| wanted.is_empty() || wanted.contains(phase));
+    Ok(phases)
 }
 
 impl Gaps {
-    fn note_known(&mut self, known: usize, trials: usize) {
+    /// Notes how many of the planned trials have shown known bugs.
+    fn note_known(&mut self, planned: &[Planned], log: &Log) {
+        let outcomes = planned.iter().map(|trial| runs::outcome(log, &trial.proposal.plan.name));
+        let known = outcomes.filter(|trial| trial.outcome == TrialOutcome::Known).count();
+        let trials = planned.len();
+
         if known > 0 {
             self.notes.push(format!(
                 "Known bugs showed in {known} of {trials} crashes, and may hide other damage there."

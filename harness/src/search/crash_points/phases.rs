@@ -8,7 +8,7 @@ use splitbrain_reports::record::{Event, EventRecord, FaultId, FaultStep, Phase a
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
-use super::sites::Call;
+use super::sites::RecordedCall;
 use crate::config::units::Time;
 use crate::faults::Selector;
 use crate::faults::trigger::{Awaited, During, EventKind, Trigger};
@@ -79,16 +79,16 @@ impl Traits {
 impl Phase {
     /// Returns the name in reports and on the command line.
     pub(super) fn name(self) -> &'static str {
-        [
-            "first-start",
-            "first-writes",
-            "load",
-            "follower",
-            "restart",
-            "catch-up",
-            "election",
-            "task",
-        ][self as usize]
+        match self {
+            Phase::FirstStart => "first-start",
+            Phase::FirstWrites => "first-writes",
+            Phase::Load => "load",
+            Phase::Follower => "follower",
+            Phase::Restart => "restart",
+            Phase::CatchUp => "catch-up",
+            Phase::Election => "election",
+            Phase::Task => "task",
+        }
     }
 
     pub(super) fn exists_in(self, traits: &Traits) -> bool {
@@ -122,112 +122,181 @@ impl Phase {
     /// Returns the faults that bring the phase about, as in a suite. The first one kills the node that then
     /// restarts or catches up, or the leader. `limit` is the length of the load.
     pub(super) fn causes(self, traits: &Traits, limit: Time) -> Vec<Json> {
-        let kill = |node: Selector, writes: u32, (key, end): (&str, Json)| {
-            let when = json!({ "acknowledged": writes });
-            let at = Time::ZERO;
-            json!({ "kill": { "node": node, "at": at, "when": when, key: end, "at_most": limit } })
-        };
-        let briefly = || ("for", json!(DOWN));
-        let behind = ("until", json!({ "acknowledged": traits.behind }));
         let last = Selector::Node(NodeId(traits.nodes));
-        let node = if traits.has_roles { Selector::Follower } else { last.clone() };
+        let victim = if traits.has_roles { Selector::Follower } else { last.clone() };
+        let until_behind = Downtime::UntilWrites(traits.behind);
+
         match self {
             Phase::FirstStart | Phase::FirstWrites | Phase::Load | Phase::Follower => Vec::new(),
             Phase::Task => tasks_in_turn(&traits.tasks, limit),
-            Phase::Restart => vec![kill(node, BEFORE_KILL, briefly())],
+            Phase::Restart => vec![kill(victim, BEFORE_KILL, Downtime::Brief, limit)],
             Phase::CatchUp if traits.restarts_others => {
+                let mut kills = vec![kill(last, BEFORE_KILL, until_behind, limit)];
                 let halfway = BEFORE_KILL + traits.behind / 2;
-                let others = NodeId::first(traits.nodes - 1).map(Selector::Node);
-                let others = others.map(|other| kill(other, halfway, briefly()));
-                [kill(last, BEFORE_KILL, behind)].into_iter().chain(others).collect()
+                for other in NodeId::first(traits.nodes - 1) {
+                    kills.push(kill(Selector::Node(other), halfway, Downtime::Brief, limit));
+                }
+                kills
             }
-            Phase::CatchUp => vec![kill(node, BEFORE_KILL, behind)],
+            Phase::CatchUp => vec![kill(victim, BEFORE_KILL, until_behind, limit)],
             Phase::Election => {
-                vec![kill(
-                    Selector::Leader,
-                    BEFORE_KILL,
-                    ("until", json!({ "other_leader": true })),
-                )]
+                vec![kill(Selector::Leader, BEFORE_KILL, Downtime::UntilOtherLeader, limit)]
             }
         }
     }
 
-    /// Returns the trigger on these calls of the phase, and the time from which it counts.
-    pub(super) fn trigger(self, traits: &Traits, mut events: Vec<Awaited>) -> (Trigger, Time) {
+    /// Returns the trigger on these calls of the phase.
+    pub(super) fn trigger(self, traits: &Traits, mut calls: Vec<Awaited>) -> Trigger {
+        calls[0].node = self.caller(traits);
+        let last = calls.pop().expect("a point has a call");
+        let earlier = self.first_event().into_iter().chain(calls).collect();
+
+        let during = if self == Phase::FirstStart { During::FirstStart } else { During::Load };
+        Trigger::new(earlier, last, during)
+    }
+
+    /// Returns the time from which [`Phase::trigger`] counts.
+    pub(super) fn trigger_start(self) -> Time {
+        match self {
+            Phase::Load | Phase::Follower => LEAD_IN,
+            _ => Time::ZERO,
+        }
+    }
+
+    /// Returns the event with which the phase begins, if a fault brings it about.
+    fn first_event(self) -> Option<Awaited> {
         let kill =
             Awaited { pattern: Some("kill".into()), ..Awaited::first(EventKind::FaultActive) };
-        let (cause, node, from) = match self {
-            Phase::FirstStart | Phase::FirstWrites => (None, None, Time::ZERO),
-            Phase::Load => (None, traits.has_roles.then_some(Selector::Leader), LEAD_IN),
-            Phase::Follower => (None, Some(Selector::Follower), LEAD_IN),
-            Phase::Task => {
-                (Some(Awaited::first(EventKind::FaultActive)), Some(Selector::Source), Time::ZERO)
-            }
-            Phase::Restart | Phase::CatchUp => (Some(kill), Some(Selector::Source), Time::ZERO),
-            Phase::Election => {
-                (Some(Awaited { delay: Some(LAST_ENTRIES), ..kill }), None, Time::ZERO)
-            }
-        };
-        events[0].node = node;
-        let last = events.pop().expect("a point has a call");
-        let during = if self == Phase::FirstStart { During::FirstStart } else { During::Load };
-        (Trigger::new(cause.into_iter().chain(events).collect(), last, during), from)
+        match self {
+            Phase::FirstStart | Phase::FirstWrites | Phase::Load | Phase::Follower => None,
+            Phase::Task => Some(Awaited::first(EventKind::FaultActive)),
+            Phase::Restart | Phase::CatchUp => Some(kill),
+            Phase::Election => Some(Awaited { delay: Some(LAST_ENTRIES), ..kill }),
+        }
+    }
+
+    /// Returns the node whose calls belong to the phase; `None` for any node.
+    fn caller(self, traits: &Traits) -> Option<Selector> {
+        match self {
+            Phase::Load if traits.has_roles => Some(Selector::Leader),
+            Phase::FirstStart | Phase::FirstWrites | Phase::Load | Phase::Election => None,
+            Phase::Follower => Some(Selector::Follower),
+            Phase::Task | Phase::Restart | Phase::CatchUp => Some(Selector::Source),
+        }
     }
 
     /// Returns the calls of a recording that [`Phase::trigger`] would count. Their times count from the
     /// start of the load.
-    pub(super) fn calls(self, traits: &Traits, events: &[EventRecord]) -> Vec<Call> {
-        let (mut load, mut killed, mut is_healing, mut is_healed) = (None, None, false, false);
-        let (mut victims, mut roles, mut calls) = (&[][..], BTreeMap::new(), Vec::new());
+    pub(super) fn calls(self, traits: &Traits, events: &[EventRecord]) -> Vec<RecordedCall> {
+        let mut state = RecordingState::default();
+        let mut calls = Vec::new();
+
         for EventRecord { us, event } in events {
-            let is_after = |start: Option<Micros>, time: Time| {
-                start.is_some_and(|start| us.0 >= start.0 + micros(time.duration()).0)
-            };
-            match event {
-                Event::Phase(RunPhase::Load) => load = Some(*us),
-                Event::Phase(RunPhase::FinalReads) => break,
-                Event::Role { node, role, .. } => _ = roles.insert(*node, *role),
-                Event::Fault { fault: FaultId(1), step } => match step {
-                    FaultStep::Requested { victims: nodes, .. } => victims = nodes,
-                    FaultStep::InForce => killed = Some(*us),
-                    FaultStep::HealRequested => is_healing = true,
-                    FaultStep::Healed => is_healed = true,
-                    _ => {}
-                },
-                Event::FileCall { node, call, files } => {
-                    let leads = roles.get(node) == Some(&Role::Leader);
-                    let is_in_phase = match self {
-                        Phase::FirstStart => load.is_none(),
-                        Phase::FirstWrites => load.is_some() && !is_after(load, LEAD_IN),
-                        Phase::Load => is_after(load, LEAD_IN) && (leads || !traits.has_roles),
-                        Phase::Follower => is_after(load, LEAD_IN) && !leads,
-                        Phase::Restart => killed.is_some() && victims.contains(node) && !is_healed,
-                        Phase::CatchUp | Phase::Task => killed.is_some() && victims.contains(node),
-                        Phase::Election => is_after(killed, LAST_ENTRIES) && !is_healing,
-                    };
-                    // A crash cannot depend on a file that has no name any more.
-                    let is_linked = !files.iter().any(|file| file.ends_with(" (deleted)"));
-                    let family = FileCall::ALL.into_iter().find(|family| family.name() == call);
-                    if let Some(call) = family.filter(|_| is_in_phase && is_linked) {
-                        let at = Micros(load.map_or(0, |load| us.0 - load.0));
-                        calls.push(Call { at, node: *node, call, files: files.clone() });
-                    }
-                }
-                _ => {}
+            if matches!(event, Event::Phase(RunPhase::FinalReads)) {
+                break;
+            }
+            state.update(*us, event);
+            let Event::FileCall { node, call, files } = event else { continue };
+
+            // A crash cannot depend on a file that has no name any more.
+            let is_linked = !files.iter().any(|file| file.ends_with(" (deleted)"));
+            if is_linked
+                && state.is_in_phase(self, traits, *node, *us)
+                && let Some(family) = FileCall::ALL.into_iter().find(|family| family.name() == call)
+            {
+                let at = Micros(state.load_began.map_or(0, |began| us.0 - began.0));
+                calls.push(RecordedCall { at, node: *node, call: family, files: files.clone() });
             }
         }
         calls
     }
 }
 
+/// What the events of a recording have shown so far. Its first fault is the cause of the phase.
+#[derive(Default)]
+struct RecordingState {
+    load_began: Option<Micros>,
+    roles: BTreeMap<NodeId, Role>,
+    /// The victims of the first fault.
+    victims: Vec<NodeId>,
+    /// The time at which that fault took effect.
+    fault_began: Option<Micros>,
+    is_healing: bool,
+    is_healed: bool,
+}
+
+impl RecordingState {
+    fn update(&mut self, now: Micros, event: &Event) {
+        match event {
+            Event::Phase(RunPhase::Load) => self.load_began = Some(now),
+            Event::Role { node, role, .. } => {
+                self.roles.insert(*node, *role);
+            }
+            Event::Fault { fault: FaultId(1), step } => match step {
+                FaultStep::Requested { victims, .. } => self.victims.clone_from(victims),
+                FaultStep::InForce => self.fault_began = Some(now),
+                FaultStep::HealRequested => self.is_healing = true,
+                FaultStep::Healed => self.is_healed = true,
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    /// Returns whether a call that `node` makes `now` belongs to `phase`.
+    fn is_in_phase(&self, phase: Phase, traits: &Traits, node: NodeId, now: Micros) -> bool {
+        let has_elapsed = |time: Time, since: Option<Micros>| {
+            since.is_some_and(|since| now.0 >= since.0 + micros(time.duration()).0)
+        };
+        let is_after_lead_in = has_elapsed(LEAD_IN, self.load_began);
+        let is_leader = self.roles.get(&node) == Some(&Role::Leader);
+        let is_victim = self.fault_began.is_some() && self.victims.contains(&node);
+
+        match phase {
+            Phase::FirstStart => self.load_began.is_none(),
+            Phase::FirstWrites => self.load_began.is_some() && !is_after_lead_in,
+            Phase::Load => is_after_lead_in && (is_leader || !traits.has_roles),
+            Phase::Follower => is_after_lead_in && !is_leader,
+            Phase::Restart => is_victim && !self.is_healed,
+            Phase::CatchUp | Phase::Task => is_victim,
+            Phase::Election => has_elapsed(LAST_ENTRIES, self.fault_began) && !self.is_healing,
+        }
+    }
+}
+
+/// How long a killed node stays down.
+#[derive(Clone, Copy)]
+enum Downtime {
+    /// For [`DOWN`].
+    Brief,
+    /// Until this many further writes are acknowledged.
+    UntilWrites(u32),
+    UntilOtherLeader,
+}
+
+/// Returns a fault that kills `node` after this many acknowledged writes. It waits at most for `limit`.
+fn kill(node: Selector, writes: u32, downtime: Downtime, limit: Time) -> Json {
+    let when = json!({ "acknowledged": writes });
+    let mut fault = json!({ "node": node, "at": Time::ZERO, "when": when, "at_most": limit });
+    match downtime {
+        Downtime::Brief => fault["for"] = json!(DOWN),
+        Downtime::UntilWrites(further) => fault["until"] = json!({ "acknowledged": further }),
+        Downtime::UntilOtherLeader => fault["until"] = json!({ "other_leader": true }),
+    }
+    json!({ "kill": fault })
+}
+
 /// Returns faults that run the tasks at the first node. Each begins when the one before it is done.
 fn tasks_in_turn(names: &[String], limit: Time) -> Vec<Json> {
-    let task = |(earlier, name): (usize, &String)| {
-        let (key, start) = match earlier {
-            0 => ("when", json!({ "acknowledged": BEFORE_KILL })),
-            _ => ("trigger", json!({ "event": "fault-healed", "match": "task", "nth": earlier })),
-        };
-        json!({ "task": { "name": name, "at": Time::ZERO, key: start, "at_most": limit, "for": limit } })
-    };
-    names.iter().enumerate().map(task).collect()
+    let mut faults = Vec::new();
+    for (earlier, name) in names.iter().enumerate() {
+        let mut task = json!({ "name": name, "at": Time::ZERO, "at_most": limit, "for": limit });
+        if earlier == 0 {
+            task["when"] = json!({ "acknowledged": BEFORE_KILL });
+        } else {
+            task["trigger"] = json!({ "event": "fault-healed", "match": "task", "nth": earlier });
+        }
+        faults.push(json!({ "task": task }));
+    }
+    faults
 }

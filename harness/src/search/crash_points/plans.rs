@@ -58,6 +58,10 @@ impl Crash {
         }
     }
 
+    pub(super) fn name(self) -> &'static str {
+        self.legend().0
+    }
+
     pub(super) fn needs_file_layer(self) -> bool {
         !matches!(self, Crash::Kill | Crash::Hold)
     }
@@ -117,10 +121,10 @@ impl<'a> Planner<'a> {
     /// Returns the run that records the calls of a phase.
     pub(super) fn recording(&self, phase: Phase) -> anyhow::Result<PlannedRun> {
         let causes = phase.causes(&self.traits, RECORDING_MAX);
-        let (duration, stop) = match causes.is_empty() {
-            false => (RECORDING_MAX, Stop::AfterFaults),
-            true => (STEADY, Stop::AtEnd),
-        };
+        let has_causes = !causes.is_empty();
+        let duration = if has_causes { RECORDING_MAX } else { STEADY };
+        let stop = if has_causes { Stop::AfterFaults } else { Stop::AtEnd };
+
         let name = format!("record-{}", phase.name());
         let plan = self.plan(name, phase, duration, causes)?;
         Ok(PlannedRun { traced_calls: FileCall::ALL.into(), stop, ..plan })
@@ -130,41 +134,41 @@ impl<'a> Planner<'a> {
     pub(super) fn trial(
         &self,
         name: String,
-        (phase, point): (Phase, &Point),
+        phase: Phase,
+        point: &Point,
         crash: Crash,
     ) -> anyhow::Result<PlannedRun> {
         let seconds = u32::try_from((3 * point.at.0).div_ceil(1_000_000))?;
         let duration = Time::from_secs(seconds).plus(MARGIN).min(limits::DURATION_MAX);
-        let (mut trigger, from) = phase.trigger(&self.traits, point.events.clone());
+
+        let mut trigger = phase.trigger(&self.traits, point.events.clone());
         trigger.delay = matches!(crash, Crash::Hold | Crash::Outage).then_some(HOLD);
+
         let (kind, mut fault) = crash.fault();
-        (fault["trigger"], fault["at"], fault["for"]) = (json!(trigger), json!(from), json!(DOWN));
-        let faults = phase.causes(&self.traits, duration).into_iter();
-        self.plan(name, phase, duration, faults.chain([json!({ kind: fault })]).collect())
+        fault["trigger"] = json!(trigger);
+        fault["at"] = json!(phase.trigger_start());
+        fault["for"] = json!(DOWN);
+
+        let mut faults = phase.causes(&self.traits, duration);
+        faults.push(json!({ kind: fault }));
+        self.plan(name, phase, duration, faults)
     }
 
     /// Returns the first workload that the store supports. A task may make a node apply entries twice, which
     /// does not show in a set.
     fn workload(&self, phase: Phase) -> WorkloadSpec {
         let variant = &self.subject.variants[0];
-        let has_few_keys = variant
-            .description
-            .launch
-            .snapshots
-            .as_ref()
-            .is_some_and(|snapshots| snapshots.few_keys);
+        let snapshots = variant.description.launch.snapshots.as_ref();
+        let has_few_keys = snapshots.is_some_and(|snapshots| snapshots.few_keys);
+
         let append = json!({ "append": { "reads": 25 } });
         let set = json!({ "set": { "lists": 0 } });
-
         let preferred = if phase == Phase::Task || has_few_keys {
             json!([append, { "watch": { "watchers": 2 } }, "log", set])
         } else {
             json!([set, append, "log"])
         };
-        let preferred: Vec<WorkloadSpec> = from_json(&preferred).expect("these are workloads");
-        let supported =
-            preferred.into_iter().find(|workload| variant.check_workload(workload).is_ok());
-        supported.unwrap_or_else(|| self.base.workload.clone())
+        variant.first_supported(&preferred).unwrap_or_else(|| self.base.workload.clone())
     }
 
     /// Plans a run through its text, so that it is validated like any suite.
@@ -185,13 +189,17 @@ impl<'a> Planner<'a> {
             stop: Stop::AfterFaults,
             ..self.base.clone()
         };
+
         let mut suite = plan.to_suite(&plan.name);
         let run = &mut suite.runs[0];
         run.faults = from_json(&json!(faults)).map_err(usage)?;
+
         // Without this, the kill that brings a phase about would make up for a crash that never came.
         let kills = run.faults.iter().filter(|spec| spec.fault.kind() == "kill").count();
-        let require = (kills > 1).then(|| json!({ "fault": "kill", "at_least": kills }));
-        run.require = from_json(&json!(Vec::from_iter(require))).map_err(usage)?;
+        let require =
+            if kills > 1 { json!([{ "fault": "kill", "at_least": kills }]) } else { json!([]) };
+        run.require = from_json(&require).map_err(usage)?;
+
         from_yaml(&plan.name, &suite::write(&suite, &[]), &self.subject.kinds)
     }
 }

@@ -50,8 +50,10 @@ impl Strategy for Runs<'_> {
         // A trial that did not crash at its site never passes.
         let trial = &mut run.trial;
         let planned = self.all.iter().find(|planned| planned.proposal.plan.name == trial.plan);
-        let missed = planned.and_then(|planned| miss(&run.record.faults, planned.site.as_ref()?));
+        let site = planned.and_then(|planned| planned.site.as_ref());
+        let missed = site.and_then(|site| miss(&run.record.faults, site));
         trial.is_complete = missed.is_none();
+
         match (trial.result, missed) {
             (RunResult::Pass | RunResult::Undecided, Some(why)) => {
                 trial.result = RunResult::Undecided;
@@ -67,19 +69,18 @@ impl Strategy for Runs<'_> {
 
         run.record.result = trial.result;
         run.record.why.clone_from(&trial.why);
+
         let is_repeated =
             trial.result == RunResult::Undecided && log.runs_of(&trial.plan).count() + 1 < ATTEMPTS;
         if is_repeated { Files::Remove } else { Files::Keep }
     }
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
-        // The summary must not pass if this process is killed.
-        campaign.batch.save(campaign.records.clone(), campaign.records.len() + 1)?;
-        if is_done(&campaign.log, &trial.plan) {
-            (self.progress)(
-                &outcome(&campaign.log, &trial.plan),
-                self.pending(&campaign.log).count(),
-            );
+        campaign.save_unfinished_summary()?;
+
+        let log = &campaign.log;
+        if is_done(log, &trial.plan) {
+            (self.progress)(&outcome(log, &trial.plan), self.pending(log).count());
         }
 
         let is_over = self.until_failure && trial.result == RunResult::Fail;
@@ -129,14 +130,15 @@ mod tests {
     use splitbrain_workloads::operation::NodeId;
 
     use super::*;
-    use crate::search::crash_points::sites::Call;
+    use crate::search::crash_points::sites::RecordedCall;
     use crate::testbed::FileCall;
 
     #[test]
     fn a_trial_reaches_its_point_only_by_a_crash_at_its_site() {
         let at = Micros(0);
         let node = NodeId(1);
-        let site = Call { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
+        let site =
+            RecordedCall { at, node, call: FileCall::Sync, files: vec!["wal/1".into()] }.site();
         let fault = |what: Option<&str>| FaultRecord {
             trigger: what.map(|what| TriggerRecord { node, what: what.into(), at }),
             ..FaultRecord::pending(FaultId(1), "kill")

@@ -13,7 +13,7 @@ use crate::testbed::FileCall;
 
 /// One recorded system call.
 #[derive(Clone, Debug)]
-pub(super) struct Call {
+pub(super) struct RecordedCall {
     pub at: Micros,
     pub node: NodeId,
     pub call: FileCall,
@@ -28,7 +28,7 @@ pub(super) struct Site {
     files: Vec<String>,
 }
 
-impl Call {
+impl RecordedCall {
     pub(super) fn site(&self) -> Site {
         Site { call: self.call, files: self.files.iter().map(|file| pattern(file)).collect() }
     }
@@ -37,9 +37,9 @@ impl Call {
 impl Site {
     /// Returns the event of the last of `calls`, which has this site. A pattern can match other sites too,
     /// so the calls are counted as a trigger counts them.
-    fn awaited<'a>(&self, calls: impl Iterator<Item = &'a Call>) -> Awaited {
+    fn awaited<'a>(&self, calls: impl Iterator<Item = &'a RecordedCall>) -> Awaited {
         let files = Pattern::new(&self.files[0]).unwrap_or_default();
-        let matches = |call: &&Call| {
+        let matches = |call: &&RecordedCall| {
             call.call == self.call && call.files.iter().any(|file| files.matches(file))
         };
         Awaited {
@@ -66,24 +66,32 @@ impl fmt::Display for Site {
 fn pattern(file: &str) -> String {
     let mut pattern = String::new();
     let characters: Vec<char> = file.chars().collect();
-    let same_class = |one: &char, other: &char| one.is_alphanumeric() == other.is_alphanumeric();
-    for word in characters.chunk_by(same_class) {
-        let digits = word.iter().filter(|one| one.is_ascii_digit()).count();
-        let capitals = word.iter().filter(|one| one.is_ascii_uppercase()).count();
-        let is_number = digits > 0 && word.iter().all(char::is_ascii_hexdigit);
-        let is_mixed = capitals > 0 && capitals < word.len() && capitals + digits >= 2;
-        if is_number || (word.len() >= 8 && is_mixed) {
+    for word in characters.chunk_by(|a, b| a.is_alphanumeric() == b.is_alphanumeric()) {
+        if is_number_or_identifier(word) {
             pattern.push('*');
             continue;
         }
-        for part in word.chunk_by(|one, other| one.is_ascii_digit() == other.is_ascii_digit()) {
-            match part[0].is_ascii_digit() {
-                true => pattern.push('*'),
-                false => pattern.push_str(&Pattern::escape(&String::from_iter(part))),
+
+        // In a word such as `tmp482913`, only the digits change.
+        for part in word.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
+            if part[0].is_ascii_digit() {
+                pattern.push('*');
+            } else {
+                pattern.push_str(&Pattern::escape(&String::from_iter(part)));
             }
         }
     }
     pattern
+}
+
+/// Returns whether a word is a decimal or hexadecimal number, or looks like a random identifier.
+fn is_number_or_identifier(word: &[char]) -> bool {
+    let digits = word.iter().filter(|c| c.is_ascii_digit()).count();
+    let capitals = word.iter().filter(|c| c.is_ascii_uppercase()).count();
+
+    let is_number = digits > 0 && word.iter().all(char::is_ascii_hexdigit);
+    let is_mixed = capitals > 0 && capitals < word.len() && capitals + digits >= 2;
+    is_number || (word.len() >= 8 && is_mixed)
 }
 
 /// A moment at which a node can crash: just before one of its system calls.
@@ -95,6 +103,8 @@ pub(super) struct Point {
     pub events: Vec<Awaited>,
     /// A description, such as "write of wal/* after sync of snapshot".
     pub title: String,
+    /// The description of its first event alone, such as "sync of snapshot".
+    pub first_title: String,
     /// The time of the call in the recording.
     pub at: Micros,
 }
@@ -104,33 +114,48 @@ impl Point {
     pub(super) fn changes_names(&self) -> bool {
         self.events
             .iter()
-            .any(|one| matches!(one.event, EventKind::FileRename | EventKind::FileUnlink))
+            .any(|awaited| matches!(awaited.event, EventKind::FileRename | EventKind::FileUnlink))
+    }
+
+    /// Returns the point before `next`, which is the call that the same node makes after that of this point.
+    fn followed_by(self, next: &RecordedCall) -> Point {
+        let site = next.site();
+        let awaited = site.awaited(std::iter::once(next));
+
+        let mut events = self.events;
+        events.push(Awaited { node: Some(Selector::Source), ..awaited });
+        let title = format!("{site} after {}", self.title);
+        Point { site, events, title, first_title: self.first_title, at: next.at }
     }
 }
 
 /// Returns a point before each of the first `depth` calls of every site that is not `known`. After the first, the
 /// node's next call, if it has another site, is a point too: a crash there shows the state that the call leaves.
-pub(super) fn points(calls: &[Call], depth: u32, known: &BTreeSet<Site>) -> Vec<Point> {
+pub(super) fn points(calls: &[RecordedCall], depth: u32, known: &BTreeSet<Site>) -> Vec<Point> {
     let mut points = Vec::new();
     let mut counts: BTreeMap<Site, u32> = BTreeMap::new();
     // For each node whose last call was new: the point before that call.
     let mut previous: BTreeMap<NodeId, Point> = BTreeMap::new();
+
     for (index, call) in calls.iter().enumerate() {
-        let (site, at) = (call.site(), call.at);
+        let site = call.site();
         let count = counts.entry(site.clone()).or_default();
         *count += 1;
         let before = previous.remove(&call.node);
+
         if *count <= depth && !known.contains(&site) {
-            let title = if *count == 1 { site.to_string() } else { format!("{site} #{count}") };
+            let is_first = *count == 1;
+            let title = if is_first { site.to_string() } else { format!("{site} #{count}") };
             let events = vec![site.awaited(calls[..=index].iter())];
-            let point = Point { site, events, title, at };
-            previous.extend((*count == 1).then(|| (call.node, point.clone())));
+            let point = Point { site, events, first_title: title.clone(), title, at: call.at };
+            if is_first {
+                previous.insert(call.node, point.clone());
+            }
             points.push(point);
-        } else if let Some(Point { mut events, title, .. }) = before.filter(|one| one.site != site)
+        } else if let Some(before) = before
+            && before.site != site
         {
-            let next = site.awaited(std::iter::once(call));
-            events.push(Awaited { node: Some(Selector::Source), ..next });
-            points.push(Point { title: format!("{site} after {title}"), site, events, at });
+            points.push(before.followed_by(call));
         }
     }
     points
@@ -141,10 +166,10 @@ mod tests {
     use super::*;
 
     /// Parses calls such as "1 sync wal/7, 2 rename a b".
-    fn calls(text: &str) -> Vec<Call> {
+    fn calls(text: &str) -> Vec<RecordedCall> {
         let call = |text: &str| {
             let words: Vec<&str> = text.split(' ').collect();
-            Call {
+            RecordedCall {
                 at: Micros(0),
                 node: NodeId(words[0].parse().unwrap()),
                 call: FileCall::ALL.into_iter().find(|call| call.name() == words[1]).unwrap(),
@@ -181,7 +206,7 @@ mod tests {
         assert_eq!(titles(&all), ["write of w*", "sync of w*", after, "rename of t to s"]);
         assert_eq!(all[2].events[1].node, Some(Selector::Source));
 
-        let known = calls[..2].iter().map(Call::site).collect();
+        let known = calls[..2].iter().map(RecordedCall::site).collect();
         assert_eq!(titles(&points(&calls, 1, &known)), ["rename of t to s"]);
         assert!(titles(&points(&calls, 2, &BTreeSet::new())).contains(&"sync of w* #2"));
     }

@@ -46,7 +46,8 @@ impl Cause {
         }
     }
 
-    pub(super) fn of(parts: &[String]) -> Option<Cause> {
+    /// Returns the cause that a plan with these parts measures, if it measures one.
+    pub(super) fn measured_by(parts: &[String]) -> Option<Cause> {
         Cause::ALL.into_iter().find(|cause| parts.iter().any(|part| part == cause.shape()))
     }
 

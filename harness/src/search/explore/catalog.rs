@@ -7,6 +7,7 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use splitbrain_reports::Diagnostic;
 
 use super::template::Choices;
 use crate::config::usage::usage;
@@ -155,11 +156,9 @@ impl Catalog {
         catalog.read("shapes.yaml", include_str!("shapes.yaml"))?;
         if let Some(file) = file {
             let name = file.display().to_string();
-            let text = std::fs::read_to_string(file);
-            catalog.read(
-                &name,
-                &text.map_err(|error| usage(format!("cannot read {name}: {error}")))?,
-            )?;
+            let text = std::fs::read_to_string(file)
+                .map_err(|error| usage(format!("cannot read {name}: {error}")))?;
+            catalog.read(&name, &text)?;
         }
 
         if subject.given.is_suite {
@@ -167,11 +166,15 @@ impl Catalog {
         }
         if subject.variants[0].description.launch.snapshots.is_none() {
             // No plan lasts until such a store writes a snapshot, so none should wait for its files.
-            catalog.parts.iter_mut().for_each(|part| part.is.retain(|name| name != "snapshots"));
+            for part in &mut catalog.parts {
+                part.is.retain(|name| name != "snapshots");
+            }
         }
         catalog.split_maintenance(subject);
         catalog.check_excepted_parts(subject)?;
-        catalog.add_promises_and_sizes(subject)?;
+
+        catalog.add_promises(subject)?;
+        catalog.add_sizes(subject);
         catalog.parts.sort_by_key(|part| part.dimension);
         Ok(catalog)
     }
@@ -195,11 +198,15 @@ impl Catalog {
     }
 
     fn check_excepted_parts(&self, subject: &Subject) -> anyhow::Result<()> {
-        let mut names = subject.variants.iter().flat_map(|one| one.promise.except_parts.keys());
+        let mut names =
+            subject.variants.iter().flat_map(|variant| variant.promise.except_parts.keys());
         let Some(unknown) = names.find(|name| self.find(name).is_none()) else { return Ok(()) };
 
-        Err(usage(format!(
-            "`except-parts` of the description: expected a shape or a part, got `{unknown}`\n  = help: docs/exploring.md lists them"
+        Err(usage(Diagnostic::new(
+            format!(
+                "`except-parts` of the description: expected a shape or a part, got `{unknown}`"
+            ),
+            "docs/exploring.md lists them",
         )))
     }
 
@@ -215,7 +222,9 @@ impl Catalog {
         own.choose.insert("alongside".to_string(), vec![serde_json::to_value(&base.alongside)?]);
 
         self.parts.retain(|part| part.dimension != Dimension::Load);
-        self.parts.iter_mut().for_each(|part| _ = part.only.remove(&Dimension::Load));
+        for part in &mut self.parts {
+            part.only.remove(&Dimension::Load);
+        }
         self.parts.push(own);
         Ok(())
     }
@@ -240,35 +249,38 @@ impl Catalog {
         }
     }
 
-    fn add_promises_and_sizes(&mut self, subject: &Subject) -> anyhow::Result<()> {
-        let mut sizes = Vec::new();
+    /// Adds a part for each promise, which combines only with the sizes of that promise.
+    fn add_promises(&mut self, subject: &Subject) -> anyhow::Result<()> {
         for (index, variant) in subject.variants.iter().enumerate() {
             let name = &variant.name;
             if self.find(name).is_some() {
-                return Err(usage(format!(
-                    "the name of the promise `{name}` is in use\n  = help: choose another"
-                )));
+                let message = format!("the name of the promise `{name}` is in use");
+                return Err(usage(Diagnostic::new(message, "choose another")));
             }
 
-            let only =
-                [(Dimension::Size, variant.sizes.iter().copied().map(size_name).collect())].into();
+            let sizes: Vec<String> = variant.sizes.iter().copied().map(size_name).collect();
             self.parts.push(Part {
-                only,
+                only: [(Dimension::Size, sizes)].into(),
                 is_promised: true,
                 ..Part::with_value(Dimension::Promise, name.clone(), "promise", index.into())
             });
-            sizes.extend(&variant.sizes);
-        }
-
-        sizes.sort_unstable();
-        sizes.dedup();
-        for &nodes in &sizes {
-            let is_usual = subject.variants.iter().any(|variant| variant.sizes[0] == nodes);
-            let is_promised =
-                subject.variants.iter().any(|variant| variant.promise.nodes.contains(&nodes));
-            self.parts.push(Part { is_promised, ..size(nodes, is_usual, &sizes) });
         }
         Ok(())
+    }
+
+    /// Adds a part for each size of the cluster that some promise has.
+    fn add_sizes(&mut self, subject: &Subject) {
+        let variants = &subject.variants;
+        let mut sizes: Vec<u16> =
+            variants.iter().flat_map(|variant| &variant.sizes).copied().collect();
+        sizes.sort_unstable();
+        sizes.dedup();
+
+        for &nodes in &sizes {
+            let is_usual = variants.iter().any(|variant| variant.sizes[0] == nodes);
+            let is_promised = variants.iter().any(|variant| variant.promise.nodes.contains(&nodes));
+            self.parts.push(Part { is_promised, ..size(nodes, is_usual, &sizes) });
+        }
     }
 }
 
@@ -276,11 +288,19 @@ fn size_name(nodes: u16) -> String {
     if nodes == 1 { "1-node".to_string() } else { format!("{nodes}-nodes") }
 }
 
+/// Returns the part for a cluster of `nodes` nodes. `all` are the sizes of the search.
 fn size(nodes: u16, is_usual: bool, all: &[u16]) -> Part {
+    let mut further_names = Vec::new();
+    if is_usual {
+        further_names.push("usual-size".to_string());
+    }
+    if nodes > 1 {
+        further_names.push("cluster".to_string());
+    }
     // Schedules for three nodes still do something in a larger cluster that cannot be resized.
-    let replaces_three = is_usual && nodes > 3 && !all.contains(&3);
-    let names = [("usual-size", is_usual), ("cluster", nodes > 1), ("3-nodes", replaces_three)];
-    let is = names.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_string());
+    if is_usual && nodes > 3 && !all.contains(&3) {
+        further_names.push("3-nodes".to_string());
+    }
 
     let weight = match nodes {
         _ if is_usual => 6,
@@ -289,7 +309,7 @@ fn size(nodes: u16, is_usual: bool, all: &[u16]) -> Part {
         _ => 1,
     };
     Part {
-        is: is.collect(),
+        is: further_names,
         weight: Some(weight),
         ..Part::with_value(Dimension::Size, size_name(nodes), "nodes", nodes.into())
     }

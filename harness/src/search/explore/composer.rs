@@ -12,6 +12,7 @@ use splitbrain_workloads::seed::Stream;
 
 use super::catalog::{Dimension, Part};
 use super::file_calls::FileCalls;
+use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 
 /// The number of combinations that compete for a plan. With many more, rare parts would crowd out the others.
@@ -38,7 +39,10 @@ pub(super) fn complete<'a>(
             part.dimension == dimension && parts.iter().all(|other| other.combines_with(part))
         };
         let options: Vec<&Part> = usable.iter().copied().filter(fits).collect();
-        parts.push(options.choose_weighted(rng, |part| part.weight()).ok().or(options.first())?);
+
+        // The draw fails if all weights are zero.
+        let drawn = options.choose_weighted(rng, |part| part.weight()).ok();
+        parts.push(drawn.or(options.first())?);
     }
 
     parts.sort_by_key(|part| part.dimension);
@@ -67,11 +71,23 @@ struct Tries {
 }
 
 impl Coverage {
+    /// Returns the coverage of the plans in a log.
+    pub(super) fn from_log(log: &Log) -> Coverage {
+        let mut coverage = Coverage::default();
+        for trial in log.plans() {
+            coverage.start(&trial.parts);
+            coverage.finish(trial);
+        }
+        coverage
+    }
+
     /// Counts a plan that begins.
     pub(super) fn start(&mut self, parts: &[String]) {
         self.plans += 1;
         self.file_calls.start(parts);
-        pairs(parts).for_each(|pair| *self.pairs.entry(pair).or_default() += 1);
+        for pair in pairs(parts) {
+            *self.pairs.entry(pair).or_default() += 1;
+        }
     }
 
     /// Records whether a plan's first run started, completed and was decided, for the penalty in

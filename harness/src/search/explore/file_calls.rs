@@ -76,6 +76,7 @@ pub(super) fn of_run(run: &FinishedRun) -> Option<BTreeSet<FileCall>> {
 
     let harm = run.plan.faults.iter().find(|fault| fault.label.as_deref() == Some(HARM))?;
     let to = run.record.faults.iter().find(|fault| fault.id == harm.id)?.requested?;
+
     let earlier = run.record.faults.iter().filter(|fault| fault.in_force.is_some_and(|at| at < to));
     let cause = earlier.min_by_key(|fault| fault.in_force);
     let from = match cause {

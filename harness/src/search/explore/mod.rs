@@ -100,12 +100,7 @@ impl<'a> Explorer<'a> {
 
         let catalog = Catalog::load(&subject, options.parts_file.as_deref())?;
         let space = Space { subject, catalog, workloads: options.workloads.clone() };
-        for variant in &space.subject.variants {
-            let checked = space.check(&PlannedRun { consistency: None, ..variant.base.clone() });
-            checked.map_err(|why| {
-                usage(format!("with `explore` of the description, {}: {why}", variant.describe()))
-            })?;
-        }
+        check_variants(&space)?;
 
         let failed = unrepeated_plans(&log, &space)?;
         let planner =
@@ -139,8 +134,7 @@ impl<'a> Explorer<'a> {
     }
 
     fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let running = campaign.running().map(|proposal| proposal.plan.name.as_str()).collect();
-        let plans = findings::to_repeat(&campaign.log, &running);
+        let plans = findings::to_repeat(&campaign.log, &campaign.running_plans());
         self.failed.iter().find(|failed| plans.contains(&failed.plan.name.as_str())).cloned()
     }
 
@@ -156,37 +150,30 @@ impl<'a> Explorer<'a> {
         let by_plans = plans.map_or(0.0, |plans| f64::from(self.started + 1) / f64::from(plans));
         let proposal = self.planner.next(&Situation {
             log: &campaign.log,
-            running: campaign.running().flat_map(|one| &one.parts).map(String::as_str).collect(),
+            running: campaign.running_parts(),
             progress: by_time.max(by_plans),
             // With a limit on their number, the user expects short plans.
             time_left: if plans.is_some() { Duration::ZERO } else { time_left },
         })?;
 
-        self.started += u32::from(Cause::of(&proposal.parts).is_none());
+        if Cause::measured_by(&proposal.parts).is_none() {
+            self.started += 1;
+        }
         Some(proposal)
     }
-}
 
-impl Strategy for Explorer<'_> {
-    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        self.repetition(campaign).or_else(|| self.new_plan(campaign))
-    }
-
-    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        if passes_apart_from_faults(&run.record) {
-            run.trial.result = RunResult::Pass;
-        }
-
+    /// Decides whether a run did what its plan says. If it has passed without that, its reason says why.
+    fn assess_completeness(&self, run: &mut FinishedRun) {
         let gap = why_incomplete(run);
         run.trial.is_complete &= gap.is_none();
 
         // Two kinds of plan are complete even if some faults never began. A measurement of the failover
         // may find that no node takes over, and a mix can draw more faults than fit into the load.
-        let cause = Cause::of(&run.trial.parts);
-        let mut parts =
-            run.trial.parts.iter().flat_map(|name| self.planner.space.catalog.find(name));
+        let is_measurement = Cause::measured_by(&run.trial.parts).is_some();
+        let catalog = &self.planner.space.catalog;
+        let mut parts = run.trial.parts.iter().filter_map(|name| catalog.find(name));
         let with_mix = parts.find(|part| part.has_mix());
-        if cause.is_some() || with_mix.is_some() {
+        if is_measurement || with_mix.is_some() {
             // The fixed faults beside a mix only prepare it, so one of its own must take effect too.
             let fixed = with_mix.map_or(0, |part| part.faults.len());
             let effective = run.record.faults.iter().filter(|fault| fault.took_effect()).count();
@@ -199,7 +186,21 @@ impl Strategy for Explorer<'_> {
         {
             run.trial.why = why;
         }
+    }
+}
 
+impl Strategy for Explorer<'_> {
+    fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
+        self.repetition(campaign).or_else(|| self.new_plan(campaign))
+    }
+
+    fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
+        if passes_apart_from_faults(&run.record) {
+            run.trial.result = RunResult::Pass;
+        }
+        self.assess_completeness(run);
+
+        let cause = Cause::measured_by(&run.trial.parts);
         run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
         run.trial.file_calls = file_calls::of_run(run);
         findings::diagnose(run, log, &self.planner.space.subject.known);
@@ -211,15 +212,7 @@ impl Strategy for Explorer<'_> {
     }
 
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next> {
-        (self.progress)(&ExploreStep {
-            name: &trial.name,
-            parts: &trial.parts,
-            result: trial.result,
-            is_known: trial.failure.is_none() && !trial.known.is_empty(),
-            is_complete: trial.is_complete,
-            why: &trial.why,
-            seconds: trial.seconds,
-        });
+        (self.progress)(&trial.to_step());
 
         if !trial.is_repetition() {
             self.planner.coverage.finish(trial);
@@ -235,6 +228,18 @@ impl Strategy for Explorer<'_> {
         }
         Ok(if outcome::stopped_by(&campaign.log).is_some() { Next::Stop } else { Next::Continue })
     }
+}
+
+/// Checks that the settings of each promise give a valid plan.
+fn check_variants(space: &Space) -> anyhow::Result<()> {
+    for variant in &space.subject.variants {
+        let plan = PlannedRun { consistency: None, ..variant.base.clone() };
+        if let Err(why) = space.check(&plan) {
+            let target = variant.describe();
+            return Err(usage(format!("with `explore` of the description, {target}: {why}")));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the failed plans that an earlier session had no time to repeat.
@@ -276,7 +281,8 @@ fn usual_duration(log: &Log) -> Duration {
 
 /// Returns whether a run is undecided, although each workload has passed or [`lacks_only_faults`].
 pub(super) fn passes_apart_from_faults(record: &RunRecord) -> bool {
-    let is_enough = |one: &RunRecord| one.result == RunResult::Pass || lacks_only_faults(one);
+    let is_enough =
+        |workload: &RunRecord| workload.result == RunResult::Pass || lacks_only_faults(workload);
     record.result == RunResult::Undecided && record.workloads().all(is_enough)
 }
 

@@ -97,47 +97,49 @@ pub(super) fn report(
     directory: &SuiteDirectory,
     doubt: Option<&str>,
 ) -> (ExploreReport, RunResult) {
-    let findings = findings::of(log, directory);
+    let findings = findings::from_log(log, directory);
     let offer = with_observed_obstacles(log);
-    let (result, reason) = result(log, &offer, &findings, doubt);
-
-    let mut known: BTreeMap<String, usize> = BTreeMap::new();
-    for issue in log.plans().flat_map(|trial| &trial.known) {
-        *known.entry(issue.clone()).or_default() += 1;
-    }
+    let (result, reason) = decide(log, &offer, &findings, doubt);
 
     let is_undecided = |trial: &&Trial| !matches!(trial.result, RunResult::Pass | RunResult::Fail);
-    let undecided = log.plans().filter(is_undecided);
-    let kept = undecided.clone().filter(|trial| directory.run(&trial.name).path().exists());
+    let undecided: Vec<&Trial> = log.plans().filter(is_undecided).collect();
+    let is_incomplete = |trial: &&Trial| trial.result == RunResult::Pass && !trial.is_complete;
+    let names = offer.parts.iter().map(|part| &part.name);
 
     let report = ExploreReport {
         version: VERSION,
         seed: Seed(log.header.seed).to_string(),
         part: Some(log.header.part).filter(|(_, of)| *of > 1),
         runs: log.plans().count(),
-        undecided: undecided.count(),
-        incomplete: log
-            .plans()
-            .filter(|trial| trial.result == RunResult::Pass && !trial.is_complete)
-            .count(),
+        undecided: undecided.len(),
+        incomplete: log.plans().filter(is_incomplete).count(),
         cut_short: 0,
         seconds: log.seconds(),
-        coverage: offer
-            .parts
-            .iter()
-            .map(|part| (part.name.clone(), coverage(log, &part.name)))
-            .collect(),
+        coverage: names.map(|name| (name.clone(), coverage(log, name))).collect(),
         offer,
         findings,
-        known,
-        undecided_runs: kept
-            .map(|trial| KeptRun { name: trial.name.clone(), why: trial.why.clone() })
-            .collect(),
+        known: count_known_bugs(log),
+        undecided_runs: kept_runs(&undecided, directory),
         command: log.header.command.clone(),
         directory: directory.path().display().to_string(),
         exit: (ExitCode::of(result) as u8, reason),
     };
     (report, result)
+}
+
+/// Returns the number of plans that have shown each known bug, by its issue.
+fn count_known_bugs(log: &Log) -> BTreeMap<String, usize> {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for issue in log.plans().flat_map(|trial| &trial.known) {
+        *counts.entry(issue.clone()).or_default() += 1;
+    }
+    counts
+}
+
+/// Returns those of the trials whose files are in `directory`.
+fn kept_runs(trials: &[&Trial], directory: &SuiteDirectory) -> Vec<KeptRun> {
+    let kept = trials.iter().filter(|trial| directory.run(&trial.name).path().exists());
+    kept.map(|trial| KeptRun { name: trial.name.clone(), why: trial.why.clone() }).collect()
 }
 
 fn coverage(log: &Log, part: &str) -> PartCoverage {
@@ -174,16 +176,15 @@ fn with_observed_obstacles(log: &Log) -> Offer {
     offer
 }
 
-fn result(
+/// Returns the result of a search, and the reason for it.
+fn decide(
     log: &Log,
     offer: &Offer,
     findings: &[Finding],
     doubt: Option<&str>,
 ) -> (RunResult, String) {
-    let counted: Vec<String> =
-        findings.iter().filter(|finding| finding.counts()).map(Finding::title).collect();
-    if !counted.is_empty() {
-        return (RunResult::Fail, format!("found {}", counted.join("; ")));
+    if let Some(reason) = findings::reason_to_fail(findings) {
+        return (RunResult::Fail, reason);
     }
 
     let harness_bug = log.trials.iter().find(|trial| trial.result == RunResult::HarnessBug);
@@ -202,6 +203,7 @@ fn result(
     }
 }
 
+/// Returns why a search cannot pass although none of its findings counts.
 fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'static str> {
     if !findings.is_empty() {
         return Some("a time limit was missed, and no repetition confirmed that");
@@ -221,26 +223,10 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
         return Some("most plans did not test enough");
     }
 
-    let mut shapes =
-        offer.parts.iter().filter(|part| part.dimension == Dimension::Shape.to_string());
-    let needs_faults = shapes.any(|shape| shape.name != NO_FAULTS);
-    let is_test = |trial: &Trial| {
-        Cause::of(&trial.parts).is_none() && !(needs_faults && trial.has_part(NO_FAULTS))
-    };
-    if !passed.into_iter().any(is_test) {
+    if !passed.iter().any(|trial| tests_selected_faults(trial, offer)) {
         return Some("no plan with the selected faults was complete");
     }
-
-    // An obstacle of the machine needs its own waiver.
-    let mut promised = offer
-        .parts
-        .iter()
-        .filter(|part| part.is_promised && !matches!(part.obstacle, Some(Obstacle::Machine(_))));
-    let is_untested = |part: &OfferedPart| {
-        let PartCoverage { plans, passed, .. } = coverage(log, &part.name);
-        passed == 0 && (plans > 0 || part.dimension == Dimension::Promise.to_string())
-    };
-    if promised.any(is_untested) {
+    if offer.parts.iter().any(|part| is_promised_but_untested(part, log)) {
         return Some(
             "a promise, or one of its sizes, was not tested; `--shape NAME` selects promises",
         );
@@ -248,4 +234,24 @@ fn lack_of_evidence(log: &Log, offer: &Offer, findings: &[Finding]) -> Option<&'
 
     let mut needed = offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver());
     needed.find(|waiver| !offer.waived.contains(waiver)).map(|waiver| waiver.request())
+}
+
+/// A plan that measures the failover is no test. One without faults is a test only if no other shape is
+/// selected.
+fn tests_selected_faults(trial: &Trial, offer: &Offer) -> bool {
+    let mut shapes =
+        offer.parts.iter().filter(|part| part.dimension == Dimension::Shape.to_string());
+    let lacks_faults = trial.has_part(NO_FAULTS) && shapes.any(|shape| shape.name != NO_FAULTS);
+    Cause::measured_by(&trial.parts).is_none() && !lacks_faults
+}
+
+/// Returns whether no complete plan has passed with a promise, or with a promised size that was tried.
+fn is_promised_but_untested(part: &OfferedPart, log: &Log) -> bool {
+    // An obstacle of the machine needs its own waiver.
+    if !part.is_promised || matches!(part.obstacle, Some(Obstacle::Machine(_))) {
+        return false;
+    }
+
+    let PartCoverage { plans, passed, .. } = coverage(log, &part.name);
+    passed == 0 && (plans > 0 || part.dimension == Dimension::Promise.to_string())
 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use glob::Pattern;
 use rand::RngExt as _;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
-use splitbrain_workloads::seed::Seed;
+use splitbrain_workloads::seed::{Seed, Stream};
 
 use super::calibration::{Calibration, Cause, Failover};
 use super::catalog::{Dimension, Part};
@@ -20,6 +21,7 @@ use super::survey;
 use crate::config::usage::usage;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
+use crate::suite::Run;
 
 /// The shape with which a search begins.
 pub(super) const NO_FAULTS: &str = "no-faults";
@@ -44,6 +46,16 @@ pub(super) struct Situation<'a> {
     /// The share of the budget that is used, from 0 to 1.
     pub progress: f64,
     pub time_left: Duration,
+}
+
+/// A combination of parts that competes for the next plan.
+struct Candidate {
+    /// What it adds to the coverage; see [`Coverage::gain`].
+    gain: f64,
+    /// The names of its parts.
+    parts: Vec<String>,
+    /// Its templates, filled in but not fully validated.
+    run: Run,
 }
 
 /// Chooses the plans of a search.
@@ -78,33 +90,24 @@ impl Planner {
             }
         }
 
-        let mut coverage = Coverage::default();
-        for trial in log.plans() {
-            coverage.start(&trial.parts);
-            coverage.finish(trial);
-        }
-
         let (first, step) = log.header.part;
-        let last = log
-            .plans()
-            .filter_map(|trial| trial.plan.strip_prefix("explored-")?.parse::<u64>().ok())
-            .max();
         let mut planner = Planner {
             selected: select(&space, patterns, &unsupported)?,
             unusable: unsupported.clone(),
             seed: Seed(log.header.seed),
-            next: last.map_or(first, |last| last + step),
+            next: last_plan_number(log).map_or(first, |last| last + step),
             failover: None,
             space,
-            coverage,
+            coverage: Coverage::from_log(log),
             step,
             unsupported,
         };
 
         if !planner.usable().any(|part| part.dimension == Dimension::Load) {
             let help = "check --workload, --consistency and the promises of the description";
-            return Err(usage(format!("no workload fits this target\n  = help: {help}")));
+            return Err(usage(Diagnostic::new("no workload fits this target", help)));
         }
+
         match failover {
             Some(given) => planner.set_failover(given),
             None => planner.learn_failover(log),
@@ -132,23 +135,31 @@ impl Planner {
     /// Returns the next plan; `None` if it must wait for a measurement, or if nothing is left to try.
     pub(super) fn next(&mut self, situation: &Situation<'_>) -> Option<Proposal> {
         let calibration = Calibration::new(self.failover, situation.log);
-        let proposal = if self.failover.is_none() {
-            self.measuring_plan(situation, calibration).or_else(|| self.opening_plan(calibration))
-        } else {
-            let is_opening = situation.progress < OPENING_SHARE;
-            is_opening
-                .then(|| self.opening_plan(calibration))
-                .flatten()
-                .or_else(|| self.tracing_plan(calibration))
-                .or_else(|| self.long_plan(situation, calibration))
-                .or_else(|| self.regular_plan(calibration))
-        }?;
+        let proposal = self.choose(situation, calibration)?;
 
         self.next += self.step;
         self.coverage.start(&proposal.parts);
         Some(proposal)
     }
 
+    /// Returns the most urgent plan that is possible.
+    fn choose(&self, situation: &Situation<'_>, calibration: Calibration) -> Option<Proposal> {
+        if self.failover.is_none() {
+            let measurement = self.measuring_plan(situation, calibration);
+            return measurement.or_else(|| self.opening_plan(calibration));
+        }
+
+        if situation.progress < OPENING_SHARE
+            && let Some(opening) = self.opening_plan(calibration)
+        {
+            return Some(opening);
+        }
+        self.tracing_plan(calibration)
+            .or_else(|| self.long_plan(situation, calibration))
+            .or_else(|| self.regular_plan(calibration))
+    }
+
+    /// Returns the causes of a failover that the target supports.
     fn causes(&self) -> Vec<Cause> {
         Cause::ALL
             .into_iter()
@@ -156,6 +167,7 @@ impl Planner {
             .collect()
     }
 
+    /// Returns a plan that measures the failover after a cause that is still open.
     fn measuring_plan(
         &self,
         situation: &Situation<'_>,
@@ -181,13 +193,18 @@ impl Planner {
     fn opening_plan(&self, calibration: Calibration) -> Option<Proposal> {
         let parts = self.selectable();
         let shape = *parts.iter().find(|part| part.name == NO_FAULTS)?;
-        let of = |dimension| parts.iter().copied().filter(move |part| part.dimension == dimension);
 
-        let pairs = of(Dimension::Load)
-            .flat_map(|load| of(Dimension::Promise).map(move |promise| (promise, load)));
-        pairs
-            .filter(|(promise, load)| self.coverage.count(&promise.name, &load.name) == 0)
-            .find_map(|(promise, load)| self.compose(&[shape, promise, load], &parts, calibration))
+        for &load in parts.iter().filter(|part| part.dimension == Dimension::Load) {
+            for &promise in parts.iter().filter(|part| part.dimension == Dimension::Promise) {
+                if self.coverage.count(&promise.name, &load.name) == 0
+                    && let Some(proposal) =
+                        self.compose(&[shape, promise, load], &parts, calibration)
+                {
+                    return Some(proposal);
+                }
+            }
+        }
+        None
     }
 
     /// Returns a plan that shows which file operations a state has, if that is needed and was not tried yet.
@@ -221,47 +238,52 @@ impl Planner {
 
     /// Returns a plan of a shape that has had less than its share of the time, if that fits into the budget.
     fn long_plan(&self, situation: &Situation<'_>, calibration: Calibration) -> Option<Proposal> {
-        let all: f64 = situation.log.plans().map(|trial| trial.took.as_secs_f64()).sum();
-        let is_due = |shape: &&&Part| {
-            let own = situation.log.plans().filter(|trial| trial.has_part(&shape.name));
-            shape.share.is_some_and(|share| {
-                own.map(|trial| trial.took.as_secs_f64()).sum::<f64>() <= share * all
-            }) && !situation.running.contains(shape.name.as_str())
-        };
-
         let parts = self.selectable();
-        let mut plans = parts
-            .iter()
-            .filter(is_due)
-            .filter_map(|shape| self.compose(&[shape], &parts, calibration));
-        plans.find(|proposal| 2 * proposal.plan.duration.duration() < situation.time_left)
+        for &shape in &parts {
+            let is_due = is_behind_its_share(shape, situation.log)
+                && !situation.running.contains(shape.name.as_str());
+            if is_due
+                && let Some(proposal) = self.compose(&[shape], &parts, calibration)
+                && 2 * proposal.plan.duration.duration() < situation.time_left
+            {
+                return Some(proposal);
+            }
+        }
+        None
     }
 
     /// Returns a plan of the shape that is furthest behind its weight. The seed decides the order at first.
     fn regular_plan(&self, calibration: Calibration) -> Option<Proposal> {
-        let turn = |shape: &Part| {
-            let offset: f64 = self
-                .seed
-                .child(&shape.name)
-                .stream(&format!("part-{}", self.next % self.step))
-                .random();
-            (f64::from(self.coverage.count(&shape.name, &shape.name)) + offset)
-                / f64::from(shape.weight().max(1))
-        };
+        let parts = self.selectable();
         let is_by_name = self.selected.contains_key(&Dimension::Shape);
 
-        let parts = self.selectable();
-        let shapes = parts
-            .iter()
-            .filter(|part| part.dimension == Dimension::Shape && (is_by_name || part.weight() > 0));
-        let mut shapes: Vec<(f64, &Part)> = shapes.map(|shape| (turn(shape), *shape)).collect();
-        shapes.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let mut shapes: Vec<(f64, &Part)> = Vec::new();
+        for &part in &parts {
+            if part.dimension == Dimension::Shape && (is_by_name || part.weight() > 0) {
+                shapes.push((self.plans_per_weight(part), part));
+            }
+        }
+        shapes.sort_by(|a, b| a.0.total_cmp(&b.0));
 
-        let first_with_plan = |attempts| {
-            let compose = |shape| self.compose_within(attempts, &[shape], &parts, calibration);
-            shapes.iter().find_map(|(_, shape)| compose(*shape))
-        };
-        first_with_plan(ATTEMPTS).or_else(|| first_with_plan(LAST_ATTEMPTS))
+        for attempts in [ATTEMPTS, LAST_ATTEMPTS] {
+            for &(_, shape) in &shapes {
+                if let Some(proposal) = self.compose_within(attempts, &[shape], &parts, calibration)
+                {
+                    return Some(proposal);
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the number of plans of a shape, relative to its weight. A random offset below one plan, which is
+    /// the same in every call, decides between shapes that are equally far behind.
+    fn plans_per_weight(&self, shape: &Part) -> f64 {
+        let stream_name = format!("part-{}", self.next % self.step);
+        let offset: f64 = self.seed.child(&shape.name).stream(&stream_name).random();
+
+        let plans = self.coverage.count(&shape.name, &shape.name);
+        (f64::from(plans) + offset) / f64::from(shape.weight().max(1))
     }
 
     /// Returns the best of a few valid plans that have the `fixed` parts.
@@ -274,6 +296,7 @@ impl Planner {
         self.compose_within(ATTEMPTS, fixed, others, calibration)
     }
 
+    /// Like [`Self::compose`], but draws at most `attempts` combinations.
     fn compose_within(
         &self,
         attempts: usize,
@@ -283,32 +306,44 @@ impl Planner {
     ) -> Option<Proposal> {
         let name = format!("explored-{:04}", self.next);
         let seed = self.seed.child(&name);
-        let rng = &mut seed.stream("explore");
+        let mut rng = seed.stream("explore");
+        let mut candidates =
+            (0..attempts).filter_map(|_| self.draw_candidate(fixed, others, calibration, &mut rng));
 
-        let mut candidates = (0..attempts).filter_map(|_| {
-            let parts = composer::complete(fixed, others, rng)
-                .filter(|parts| self.may_reach_moment(parts))?;
-            let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
-            Some((
-                self.coverage.gain(&names)?,
-                names,
-                self.space.draft(&parts, calibration, rng).ok()?,
-            ))
-        });
+        // Only the best of a few candidates is fully validated. If it is invalid, the next few compete.
         loop {
-            let best =
-                candidates.by_ref().take(CANDIDATES).max_by(|one, other| one.0.total_cmp(&other.0));
-            let (_, parts, mut run) = best?;
+            let competing = candidates.by_ref().take(CANDIDATES);
+            let Candidate { parts, mut run, .. } =
+                competing.max_by(|a, b| a.gain.total_cmp(&b.gain))?;
             run.name.clone_from(&name);
             run.seed = Some(seed);
-            if let Ok(mut plan) = self.space.plan(run) {
-                if parts.iter().any(|name| name == TRACED) {
-                    // A moment that awaits a call is usable only if the machine and the target allow tracing.
-                    plan.traced_calls = self.usable().filter_map(Part::awaited_call).collect();
-                }
-                return Some(Proposal { plan, parts });
+            let Ok(mut plan) = self.space.plan(run) else { continue };
+
+            if parts.iter().any(|part| part == TRACED) {
+                // A moment that awaits a call is usable only if the machine and the target allow tracing.
+                plan.traced_calls = self.usable().filter_map(Part::awaited_call).collect();
             }
+            return Some(Proposal { plan, parts });
         }
+    }
+
+    /// Draws a combination that has the `fixed` parts. Returns `None` if it is impossible or futile.
+    fn draw_candidate(
+        &self,
+        fixed: &[&Part],
+        others: &[&Part],
+        calibration: Calibration,
+        rng: &mut Stream,
+    ) -> Option<Candidate> {
+        let parts = composer::complete(fixed, others, rng)?;
+        if !self.may_reach_moment(&parts) {
+            return None;
+        }
+
+        let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
+        let gain = self.coverage.gain(&names)?;
+        let run = self.space.draft(&parts, calibration, rng).ok()?;
+        Some(Candidate { gain, parts: names, run })
     }
 
     fn usable(&self) -> impl Iterator<Item = &Part> {
@@ -321,42 +356,52 @@ impl Planner {
 
     /// A shape is selected only if its plans have all the dimensions in which the user has selected parts.
     fn is_selected(&self, part: &Part) -> bool {
-        let has = |dimension: &Dimension| {
-            *dimension == Dimension::Shape || part.dimensions().any(|own| own == *dimension)
-        };
-        self.selected.get(&part.dimension).is_none_or(|names| names.contains(&part.name))
-            && (part.dimension != Dimension::Shape || self.selected.keys().all(has))
+        let selected = self.selected.get(&part.dimension);
+        if selected.is_some_and(|names| !names.contains(&part.name)) {
+            return false;
+        }
+        if part.dimension != Dimension::Shape {
+            return true;
+        }
+
+        let mut required = self.selected.keys().filter(|dimension| **dimension != Dimension::Shape);
+        required.all(|dimension| part.dimensions().any(|own| own == *dimension))
     }
 
     /// Returns the selected parts, and what keeps the search from using some of them.
     pub(super) fn offer(&self) -> Offer {
+        let variants = self.space.subject.variants.iter();
+        Offer {
+            promises: variants.map(|variant| (variant.name.clone(), variant.describe())).collect(),
+            failover: self.failover.map(Failover::describe),
+            parts: self.offered_parts(),
+            waived: Vec::new(),
+        }
+    }
+
+    /// Returns the selected parts that a selected shape can use, without the shapes that measure the failover.
+    fn offered_parts(&self) -> Vec<OfferedPart> {
         let selected = || self.space.catalog.parts.iter().filter(|part| self.is_selected(part));
         let shapes = selected().filter(|part| part.dimension == Dimension::Shape);
         let dimensions: BTreeSet<Dimension> =
             shapes.flat_map(Part::dimensions).chain([Dimension::Shape]).collect();
 
-        let is_regular = |part: &&Part| Cause::ALL.iter().all(|cause| cause.shape() != part.name);
-        let parts =
-            selected().filter(is_regular).filter(|part| dimensions.contains(&part.dimension));
-        let offered = |part: &Part| OfferedPart {
-            dimension: part.dimension.to_string(),
-            name: part.name.clone(),
-            is_promised: part.is_promised,
-            obstacle: self.obstacle(part),
-        };
-
-        let variants = &self.space.subject.variants;
-        Offer {
-            promises: variants
-                .iter()
-                .map(|variant| (variant.name.clone(), variant.describe()))
-                .collect(),
-            failover: self.failover.map(Failover::describe),
-            parts: parts.map(offered).collect(),
-            waived: Vec::new(),
+        let mut offered = Vec::new();
+        for part in selected() {
+            let is_measurement = Cause::ALL.iter().any(|cause| cause.shape() == part.name);
+            if !is_measurement && dimensions.contains(&part.dimension) {
+                offered.push(OfferedPart {
+                    dimension: part.dimension.to_string(),
+                    name: part.name.clone(),
+                    is_promised: part.is_promised,
+                    obstacle: self.obstacle(part),
+                });
+            }
         }
+        offered
     }
 
+    /// Returns what keeps the search from using a part, if anything does.
     fn obstacle(&self, part: &Part) -> Option<Obstacle> {
         if self.awaits_absent_call(part) {
             return Some(Obstacle::Target(
@@ -396,6 +441,21 @@ impl Planner {
     }
 }
 
+/// Returns the highest number in the names of the logged plans.
+fn last_plan_number(log: &Log) -> Option<u64> {
+    log.plans().filter_map(|trial| trial.plan.strip_prefix("explored-")?.parse::<u64>().ok()).max()
+}
+
+/// Returns whether a shape has a `share` of the time, and its plans have not taken more than that.
+fn is_behind_its_share(shape: &Part, log: &Log) -> bool {
+    let Some(share) = shape.share else { return false };
+
+    let own_plans = log.plans().filter(|trial| trial.has_part(&shape.name));
+    let own: f64 = own_plans.map(|trial| trial.took.as_secs_f64()).sum();
+    let all: f64 = log.plans().map(|trial| trial.took.as_secs_f64()).sum();
+    own <= share * all
+}
+
 /// Returns the parts whose names match one of the patterns. Each pattern must match a supported part.
 fn select(
     space: &Space,
@@ -404,36 +464,34 @@ fn select(
 ) -> anyhow::Result<BTreeMap<Dimension, BTreeSet<String>>> {
     let mut selected: BTreeMap<Dimension, BTreeSet<String>> = BTreeMap::new();
     for text in patterns.iter().filter(|text| *text != "*") {
-        let pattern = Pattern::new(text).unwrap_or_default();
-        let matches: Vec<&Part> = space
-            .catalog
-            .parts
-            .iter()
-            .filter(|part| part.names().any(|name| pattern.matches(name)))
-            .collect();
-
-        let Some(first) = matches.first() else {
-            let names: Vec<&str> =
-                space.catalog.parts.iter().map(|part| part.name.as_str()).collect();
-            return Err(usage(format!(
-                "--shape: expected one of {}, got `{text}`",
-                names.join(", ")
-            )));
-        };
-        if matches.iter().all(|part| unsupported.contains_key(&part.name)) {
-            return Err(match &unsupported[&first.name] {
-                Refusal::Machine(why) => {
-                    anyhow::anyhow!("this machine cannot run {}: {why}", first.name)
-                }
-                Refusal::Unsupported(why) | Refusal::Malformed(why) => {
-                    usage(format!("the target does not support {}: {why}", first.name))
-                }
-            });
-        }
-
-        for part in matches {
+        for part in matching_parts(&space.catalog.parts, text, unsupported)? {
             selected.entry(part.dimension).or_default().insert(part.name.clone());
         }
     }
     Ok(selected)
+}
+
+/// Returns the parts that match the pattern `text`. Fails unless one of them is supported.
+fn matching_parts<'a>(
+    parts: &'a [Part],
+    text: &str,
+    unsupported: &BTreeMap<String, Refusal>,
+) -> anyhow::Result<Vec<&'a Part>> {
+    let pattern = Pattern::new(text).unwrap_or_default();
+    let matches: Vec<&Part> =
+        parts.iter().filter(|part| part.names().any(|name| pattern.matches(name))).collect();
+    if matches.iter().any(|part| !unsupported.contains_key(&part.name)) {
+        return Ok(matches);
+    }
+
+    let Some(first) = matches.first() else {
+        let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
+        return Err(usage(format!("--shape: expected one of {}, got `{text}`", names.join(", "))));
+    };
+    Err(match &unsupported[&first.name] {
+        Refusal::Machine(why) => anyhow::anyhow!("this machine cannot run {}: {why}", first.name),
+        Refusal::Unsupported(why) | Refusal::Malformed(why) => {
+            usage(format!("the target does not support {}: {why}", first.name))
+        }
+    })
 }

@@ -7,7 +7,7 @@ use splitbrain_workloads::seed::Stream;
 
 use crate::config::units::Time;
 use crate::faults::schedule::Schedule;
-use crate::faults::{AnyFault, KINDS};
+use crate::faults::{AnyFault, InRandomPlans, KINDS};
 use crate::store::description::Description;
 use crate::suite::fault::FaultSpec;
 
@@ -23,33 +23,34 @@ const START_MILLIS: std::ops::RangeInclusive<u32> = 500..=3500;
 /// The range of durations: from too short for an election to long enough for several.
 const DURATION_MILLIS: std::ops::RangeInclusive<u32> = 100..=3000;
 
-/// Faults that are never drawn. A correct store may lose writes if a node silently forgets what it
-/// has acknowledged, and an upgrade to the same program is only a restart.
-const NEVER: [&str; 3] = ["disk-truncate", "disk-rollback", "upgrade"];
-
-/// Faults that destroy a copy of the data. A correct store may lose writes if another fault is
-/// active too, or if it has no single leader and that was the only copy.
-const ALONE: [&str; 2] = ["wipe", "disk-flip"];
-
 /// Returns the examples of all faults that can affect `nodes` nodes of this target on this machine.
-pub(super) fn candidates(kind: &Description, nodes: u16) -> Vec<AnyFault> {
-    let is_usable = |fault: &AnyFault| {
-        fault.refusal(&Schedule::default(), kind).is_none()
-            && fault.needs().unavailable_here(kind).is_none()
-            && fault.problems(nodes).is_empty()
-            && !NEVER.contains(&fault.kind())
-            && (!ALONE.contains(&fault.kind()) || (kind.general.leaders.is_one() && nodes >= 3))
-            && (fault.needs().links.is_none() || nodes > 1)
-    };
-    let has_leader = kind.general.leaders.is_one() && kind.reports_leader();
+pub(super) fn candidates(target: &Description, nodes: u16) -> Vec<AnyFault> {
+    let has_leader = target.general.leaders.is_one() && target.reports_leader();
+
     let mut faults = Vec::new();
     for example in KINDS.iter().flat_map(|kind| (kind.examples)()) {
         let fault = if has_leader { example } else { with_random_victim(example) };
-        if is_usable(&fault) && !faults.contains(&fault) {
+        if is_usable(&fault, target, nodes) && !faults.contains(&fault) {
             faults.push(fault);
         }
     }
     faults
+}
+
+/// Returns whether a random plan for `nodes` nodes of `target` may contain `fault` on this machine.
+fn is_usable(fault: &AnyFault, target: &Description, nodes: u16) -> bool {
+    let needs = fault.needs();
+    let may_be_drawn = match needs.in_random_plans {
+        InRandomPlans::Allowed => true,
+        InRandomPlans::Alone => target.general.leaders.is_one() && nodes >= 3,
+        InRandomPlans::Never => false,
+    };
+
+    fault.refusal(&Schedule::default(), target).is_none()
+        && needs.unavailable_here(target).is_none()
+        && fault.problems(nodes).is_empty()
+        && may_be_drawn
+        && (needs.links.is_none() || nodes > 1)
 }
 
 /// Draws the faults of one plan. Returns none if there are no candidates.
@@ -58,15 +59,19 @@ pub(super) fn draw(candidates: &[AnyFault], nodes: u16, rng: &mut Stream) -> Vec
     for _ in 0..rng.random_range(1..=FAULTS_MAX) {
         let Some(fault) = candidates.choose(rng).cloned() else { break };
         let at = Time::from_millis(rng.random_range(START_MILLIS));
-        let lasts = Time::from_millis(rng.random_range(DURATION_MILLIS));
-        let lasts = Some(lasts.max(fault.min_duration(nodes)));
-        let schedule = Schedule { at: Some(at), lasts, ..Schedule::default() };
+        let drawn_duration = Time::from_millis(rng.random_range(DURATION_MILLIS));
+        let lasts = drawn_duration.max(fault.min_duration(nodes));
+        let schedule = Schedule { at: Some(at), lasts: Some(lasts), ..Schedule::default() };
         faults.push(FaultSpec { fault, schedule });
     }
-    let is_alone = |spec: &FaultSpec| ALONE.contains(&spec.fault.kind());
-    match faults.first().is_some_and(is_alone) {
-        true => faults.truncate(1),
-        false => faults.retain(|spec| !is_alone(spec)),
+
+    // A fault that must be alone is kept only if it was drawn first.
+    let must_be_alone =
+        |spec: &FaultSpec| spec.fault.needs().in_random_plans == InRandomPlans::Alone;
+    if faults.first().is_some_and(must_be_alone) {
+        faults.truncate(1);
+    } else {
+        faults.retain(|spec| !must_be_alone(spec));
     }
     faults
 }
@@ -80,6 +85,7 @@ fn with_random_victim(fault: AnyFault) -> AnyFault {
             _ => {}
         }
     }
+
     let mut parameters = fault.parameters().expect("a fault is plain data");
     replace(&mut parameters);
     AnyFault::read(fault.kind(), parameters).and_then(Result::ok).unwrap_or(fault)
@@ -115,7 +121,7 @@ mod tests {
         let candidates = candidates(kinds().get("store").unwrap(), 3);
         let rng = &mut Seed(1).stream("test");
         let plans = (0..300).map(|_| draw(&candidates, 3, rng));
-        let destroys = |spec: &FaultSpec| ALONE.contains(&spec.fault.kind());
+        let destroys = |spec: &FaultSpec| ["wipe", "disk-flip"].contains(&spec.fault.kind());
         let sizes = plans.filter(|plan| plan.iter().any(destroys)).map(|plan| plan.len());
         assert_eq!(sizes.max(), Some(1));
     }

@@ -71,22 +71,24 @@ impl Space {
         let mut plans: Vec<PlannedRun> = Vec::new();
         for variant in &self.subject.variants {
             for &nodes in &variant.sizes {
-                for (spare, snapshots) in
-                    [(false, false), (false, true), (true, false), (true, true)]
-                {
-                    let Ok(target) = self.target(variant, nodes, spare, snapshots) else {
-                        continue;
-                    };
-                    let plan = PlannedRun {
-                        target,
-                        clients: CLIENTS_MAX,
-                        consistency: None,
-                        ..variant.base.clone()
-                    };
+                for plan in self.plans_of_size(variant, nodes) {
                     if !plans.contains(&plan) && self.check(&plan).is_ok() {
                         plans.push(plan);
                     }
                 }
+            }
+        }
+        plans
+    }
+
+    /// Returns plans with this many nodes: with and without a spare node, and with and without snapshots.
+    fn plans_of_size(&self, variant: &Variant, nodes: u16) -> Vec<PlannedRun> {
+        let mut plans = Vec::new();
+        for spare in [false, true] {
+            for snapshots in [false, true] {
+                let Ok(target) = self.target(variant, nodes, spare, snapshots) else { continue };
+                let base = variant.base.clone();
+                plans.push(PlannedRun { target, clients: CLIENTS_MAX, consistency: None, ..base });
             }
         }
         plans
@@ -121,59 +123,36 @@ impl Space {
     ) -> Result<Run, Refusal> {
         let variant = &self.subject.variants[constant::<usize>(parts, "promise")?];
         let nodes: u16 = constant(parts, "nodes")?;
-        if let Some(why) =
-            parts.iter().find_map(|part| variant.promise.except_parts.get(&part.name))
-        {
-            return Err(why.clone().into());
-        }
-        for need in parts.iter().flat_map(|part| &part.needs) {
-            check_need(*need, variant, calibration)?;
-        }
+        check_parts(parts, variant, calibration)?;
 
+        // Each value is drawn at its first use, so the order of these steps decides the plan of a seed.
         let facts = variables_of(variant, nodes, calibration);
         let scopes = parts.iter().map(|part| &part.choose).chain([&self.catalog.defaults, &facts]);
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
 
         let workload = self.workload(variant, value(draw, "workload")?)?;
-        let alongside = value::<Vec<WorkloadSpec>>(draw, "alongside")?.into_iter();
-        let alongside: Vec<WorkloadSpec> =
-            alongside.map(|other| self.workload(variant, other)).collect::<Result<_, _>>()?;
+        let mut alongside = Vec::new();
+        for other in value::<Vec<WorkloadSpec>>(draw, "alongside")? {
+            alongside.push(self.workload(variant, other)?);
+        }
         let target =
             self.target(variant, nodes, value(draw, "spare")?, value(draw, "snapshots")?)?;
         let duration = value::<Time>(draw, "duration")?.min(limits::DURATION_MAX);
-        let has_leases = std::iter::once(&workload)
-            .chain(&alongside)
-            .any(|workload| matches!(workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_)));
+
+        let has_leases = relies_on_leases(&workload) || alongside.iter().any(relies_on_leases);
         let context = FaultContext { variant, nodes, has_leases, duration };
-
-        let mut faults = Vec::new();
-        for template in parts.iter().flat_map(|part| &part.faults) {
-            match draw.fill(template)? {
-                Json::Null => {}
-                several @ Json::Array(_) => faults.extend(read::<Vec<FaultSpec>>(&several)?),
-                one => faults.push(read(&one)?),
-            }
-        }
-        if parts[0].name == random::NAME {
-            faults = context.random_faults(calibration, draw.rng)?;
-        }
-        context.complete(&mut faults)?;
-        let mix = value::<Option<Mix>>(draw, "mix")?
-            .map(|mix| context.usable_part_of(mix))
-            .transpose()?;
-
+        let faults = context.draw_faults(parts, calibration, draw)?;
+        let mix = context.draw_mix(draw)?;
         let mut possible = faults.iter().chain(mix.iter().flat_map(|mix| &mix.faults));
         let cuts_power = possible.any(|spec| spec.fault.needs().cuts_power());
 
-        let least_timeout =
-            Time::from_millis((calibration.latency.0 * TIMEOUT_IN_LATENCIES / 1000) as u32);
-        let timeout = value::<Time>(draw, "timeout")?.max(least_timeout);
+        let timeout = draw_timeout(draw, calibration, duration)?;
         Ok(Run {
             target: Some(target),
             clients: Some(value::<u16>(draw, "clients")?.min(CLIENTS_MAX)),
             rate: Some(value(draw, "rate")?),
             duration: Some(duration),
-            timeout: Some(timeout.min(duration).min(limits::TIMEOUT_MAX)),
+            timeout: Some(timeout),
             stop: value(draw, "stop")?,
             sync_before_load: cuts_power && value(draw, "sync-before-load")?,
             consistency: variant.base.consistency,
@@ -185,6 +164,7 @@ impl Space {
         })
     }
 
+    /// Returns the workload if the user's selection and the promise allow it.
     fn workload(&self, variant: &Variant, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
         if !self.workloads.is_empty() && !self.workloads.iter().any(|name| name == workload.name())
         {
@@ -233,14 +213,34 @@ struct FaultContext<'a> {
 }
 
 impl FaultContext<'_> {
+    /// Returns the scheduled faults of the parts, or random ones if the shape asks for those.
+    fn draw_faults(
+        &self,
+        parts: &[&Part],
+        calibration: Calibration,
+        draw: &mut Draw<'_>,
+    ) -> Result<Vec<FaultSpec>, Refusal> {
+        let mut faults: Vec<FaultSpec> = Vec::new();
+        for template in parts.iter().flat_map(|part| &part.faults) {
+            match draw.fill(template)? {
+                Json::Null => {}
+                several @ Json::Array(_) => faults.extend(read::<Vec<FaultSpec>>(&several)?),
+                single => faults.push(read(&single)?),
+            }
+        }
+        if parts[0].name == random::NAME {
+            faults = self.random_faults(calibration, draw.rng)?;
+        }
+
+        self.complete(&mut faults)?;
+        Ok(faults)
+    }
+
     /// Adds the defaults of the templates to the faults, and checks them.
     fn complete(&self, faults: &mut [FaultSpec]) -> Result<(), Refusal> {
         for FaultSpec { schedule, .. } in faults.iter_mut() {
-            schedule.at.get_or_insert(if schedule.trigger.is_some() {
-                TRIGGERS_FROM
-            } else {
-                START
-            });
+            let start = if schedule.trigger.is_some() { TRIGGERS_FROM } else { START };
+            schedule.at.get_or_insert(start);
             if schedule.until.is_some() || schedule.when.is_some() {
                 schedule.at_most.get_or_insert(self.duration);
             }
@@ -249,26 +249,26 @@ impl FaultContext<'_> {
         }
 
         faults.iter().try_for_each(|spec| self.check_target(spec))?;
-        exception::check(
-            &self.variant.exceptions,
-            &Vec::from_iter(faults.iter().map(|spec| &spec.fault)),
-            self.nodes,
-        )?;
+        let unscheduled: Vec<&AnyFault> = faults.iter().map(|spec| &spec.fault).collect();
+        exception::check(&self.variant.exceptions, &unscheduled, self.nodes)?;
         faults.iter().try_for_each(|spec| self.check_machine(spec))
     }
 
-    /// Keeps the faults of a mix that can be injected any number of times.
-    fn usable_part_of(&self, mut mix: Mix) -> Result<Mix, String> {
-        mix.faults.retain(|spec| {
-            self.check_target(spec).is_ok()
-                && exception::check(&self.variant.exceptions, &[&spec.fault; 2], self.nodes).is_ok()
-                && self.check_machine(spec).is_ok()
-        });
+    /// Returns the mix of the plan, if it has one, with only the faults that can be injected any number of times.
+    fn draw_mix(&self, draw: &mut Draw<'_>) -> Result<Option<Mix>, Refusal> {
+        let Some(mut mix) = value::<Option<Mix>>(draw, "mix")? else { return Ok(None) };
+
+        mix.faults.retain(|spec| self.is_repeatable(spec));
         if mix.faults.is_empty() {
-            Err("the target supports none of its faults".to_string())
-        } else {
-            Ok(mix)
+            return Err(Refusal::Unsupported("the target supports none of its faults".to_string()));
         }
+        Ok(Some(mix))
+    }
+
+    fn is_repeatable(&self, spec: &FaultSpec) -> bool {
+        self.check_target(spec).is_ok()
+            && exception::check(&self.variant.exceptions, &[&spec.fault; 2], self.nodes).is_ok()
+            && self.check_machine(spec).is_ok()
     }
 
     fn random_faults(
@@ -276,14 +276,8 @@ impl FaultContext<'_> {
         calibration: Calibration,
         rng: &mut Stream,
     ) -> Result<Vec<FaultSpec>, String> {
-        // Without elections, nothing stops the old leader when another node is promoted.
-        let is_allowed = |fault: &AnyFault| {
-            (calibration.fails_over_by(Cause::Kill) || !fault.needs().has(Feature::Promote))
-                && self.check_clocks(fault).is_ok()
-                && exception::check(&self.variant.exceptions, &[fault], self.nodes).is_ok()
-        };
         let mut candidates = random::candidates(&self.variant.description, self.nodes);
-        candidates.retain(is_allowed);
+        candidates.retain(|fault| self.allows_at_random(fault, calibration));
 
         if candidates.is_empty() {
             return Err("the target supports no fault".to_string());
@@ -291,6 +285,16 @@ impl FaultContext<'_> {
         Ok(random::draw(&candidates, self.nodes, rng))
     }
 
+    fn allows_at_random(&self, fault: &AnyFault, calibration: Calibration) -> bool {
+        // Without elections, nothing stops the old leader when another node is promoted.
+        if fault.needs().has(Feature::Promote) && !calibration.fails_over_by(Cause::Kill) {
+            return false;
+        }
+        self.check_clocks(fault).is_ok()
+            && exception::check(&self.variant.exceptions, &[fault], self.nodes).is_ok()
+    }
+
+    /// Checks that the target supports a fault, and that the fault makes sense in this plan.
     fn check_target(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), String> {
         let description = &self.variant.description;
         if let Some(refusal) = fault.refusal(schedule, description) {
@@ -349,6 +353,17 @@ impl FaultContext<'_> {
     }
 }
 
+/// Checks that the promise excepts none of the parts, and that the store has what they need.
+fn check_parts(parts: &[&Part], variant: &Variant, calibration: Calibration) -> Result<(), String> {
+    if let Some(why) = parts.iter().find_map(|part| variant.promise.except_parts.get(&part.name)) {
+        return Err(why.clone());
+    }
+    for need in parts.iter().flat_map(|part| &part.needs) {
+        check_need(*need, variant, calibration)?;
+    }
+    Ok(())
+}
+
 fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result<(), String> {
     let has_leader = variant.description.reports_leader();
     let (is_met, otherwise) = match need {
@@ -377,33 +392,54 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
     let others = description.numbered_sidecars(nodes + variant.base.target.spares());
     let services = others.iter().filter(|(_, process)| process.of.is_none());
     let services: Vec<Json> = services.map(|(node, _)| json!(node.to_string())).collect();
+
+    // An option that is listed twice is drawn twice as often.
+    let widest_scope = json!(if services.is_empty() { "peers" } else { "peers+services" });
     let mut scopes = vec![json!("peers")];
     if !services.is_empty() {
-        scopes.extend([json!("peers+services"), json!("peers+services")]);
+        scopes.extend([widest_scope.clone(), widest_scope.clone()]);
     }
 
-    // The parts that use this time send `2R` operations a second, of which about half are writes.
     let snapshots = description.launch.snapshots.as_ref();
-    let behind = snapshots.map_or(0, |snapshots| snapshots.behind());
-    let lag = Time::from_millis(behind.saturating_mul(1000) / calibration.units().rate)
-        .clamp(LAG_MIN, LAG_MAX);
     let restarts_others = snapshots.is_some_and(|snapshots| snapshots.restart_others);
-
+    let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };
     let replica = if description.reports_leader() && nodes > 1 { "follower" } else { "random" };
+
     let variables = [
         ("task", tasks),
         ("service", services),
-        ("widest-scope", scopes.last().cloned().into_iter().collect()),
+        ("widest-scope", vec![widest_scope]),
         ("scope", scopes),
-        ("lag", vec![json!(lag)]),
-        (
-            "drop-old-entries",
-            vec![if restarts_others { json!("$restart-others") } else { Json::Null }],
-        ),
+        ("lag", vec![json!(lag(description, calibration))]),
+        ("drop-old-entries", vec![drop_old_entries]),
         ("replica", vec![json!(replica)]),
         ("slow-clock", slow_clocks(description)),
     ];
     variables.into_iter().map(|(name, options)| (name.to_string(), options)).collect()
+}
+
+/// Returns the time in which a follower misses as many writes as `snapshots` of the description asks for.
+fn lag(description: &Description, calibration: Calibration) -> Time {
+    let behind = description.launch.snapshots.as_ref().map_or(0, |snapshots| snapshots.behind());
+
+    // The parts that use this time send `2R` operations a second, of which about half are writes.
+    let millis = behind.saturating_mul(1000) / calibration.units().rate;
+    Time::from_millis(millis).clamp(LAG_MIN, LAG_MAX)
+}
+
+fn relies_on_leases(workload: &WorkloadSpec) -> bool {
+    matches!(workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_))
+}
+
+/// Returns the timeout of the clients: long enough for the latency of the store, but no longer than the load.
+fn draw_timeout(
+    draw: &mut Draw<'_>,
+    calibration: Calibration,
+    duration: Time,
+) -> Result<Time, Refusal> {
+    let least = Time::from_millis((calibration.latency.0 * TIMEOUT_IN_LATENCIES / 1000) as u32);
+    let drawn: Time = value(draw, "timeout")?;
+    Ok(drawn.max(least).min(duration).min(limits::TIMEOUT_MAX))
 }
 
 /// Returns the whole percent by which the steady clock of a node may drift.

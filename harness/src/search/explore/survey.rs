@@ -51,12 +51,8 @@ pub(super) fn try_part(
 ) -> Result<(), Refusal> {
     let mut fixed = vec![part];
     if part.dimension != Dimension::Shape {
-        // The catalog begins with the shapes that need the least.
-        let mut shapes = usable.iter().filter(|shape| shape.dimension == Dimension::Shape);
-        let shape = shapes.find(|shape| {
-            shape.dimensions().any(|one| one == part.dimension) && shape.combines_with(part)
-        });
-        fixed.insert(0, shape.ok_or_else(|| "no shape uses it".to_string())?);
+        let shape = first_shape_for(part, usable).ok_or_else(|| "no shape uses it".to_string())?;
+        fixed.insert(0, shape);
     }
 
     let rng = &mut Seed(0).stream(&part.name);
@@ -70,13 +66,27 @@ pub(super) fn try_part(
             Err(refusal) => *counts.entry(refusal).or_default() += 1,
         }
     }
+    Err(likeliest(counts))
+}
 
+/// Returns the first shape that can have `part`. The catalog begins with the shapes that need the least.
+fn first_shape_for<'a>(part: &Part, usable: &[&'a Part]) -> Option<&'a Part> {
+    let mut shapes = usable.iter().copied().filter(|shape| shape.dimension == Dimension::Shape);
+    shapes.find(|shape| {
+        shape.dimensions().any(|dimension| dimension == part.dimension) && shape.combines_with(part)
+    })
+}
+
+/// Returns the refusal that best explains why all attempts have failed. `counts` says how often each occurred.
+fn likeliest(counts: BTreeMap<Refusal, usize>) -> Refusal {
     // The machine is checked last, so the target supports a plan that was refused for it.
-    let likeliest = counts
+    let best = counts
         .into_iter()
         .max_by_key(|(refusal, count)| (matches!(refusal, Refusal::Machine(_)), *count));
-    Err(likeliest
-        .map_or("it combines with no possible part".to_string().into(), |(refusal, _)| refusal))
+    match best {
+        Some((refusal, _)) => refusal,
+        None => Refusal::Unsupported("it combines with no possible part".to_string()),
+    }
 }
 
 /// Keeps only the first state, moment, harm and aftermath that fit. Each list begins with the part that needs

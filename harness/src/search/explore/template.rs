@@ -99,7 +99,9 @@ impl<'a> Draw<'a> {
     }
 
     fn random_between(&mut self, low: &str, high: &str) -> Result<Json, String> {
-        if let (Ok(low), Ok(high)) = (low.parse::<u64>(), high.parse::<u64>()) {
+        if let Ok(low) = low.parse::<u64>()
+            && let Ok(high) = high.parse::<u64>()
+        {
             return Ok(self.rng.random_range(low..=high.max(low)).into());
         }
 

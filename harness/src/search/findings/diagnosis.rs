@@ -33,7 +33,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &Know
 
     let symptoms = observations_of_all(&run.record);
     let Some(worst) = symptoms.first() else { return };
-    if Severity::of(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
+    if Severity::for_symptom(&worst.symptom) >= Severity::Crash && has_refused_damage(run) {
         run.trial.result = RunResult::Undecided;
         run.trial.why =
             format!("a node stopped on its damaged or missing data, as it may: {}", worst.what);
@@ -42,7 +42,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, known: &Know
 
     lines.truncate(LINES_MAX);
     let mut failure = Failure {
-        symptoms: symptoms.into_iter().flat_map(|one| split_crashes(one, run)).collect(),
+        symptoms: symptoms.into_iter().flat_map(|symptom| split_crashes(symptom, run)).collect(),
         harms: harms(run),
         is_unreadable: is_unreadable(&run.record) && has_tried_to_recover(run),
         lines,
@@ -69,7 +69,7 @@ fn is_decided(record: &RunRecord) -> bool {
 /// Returns the symptoms of the workloads that have the result of the run, the most severe first.
 fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
     let mut all: Vec<Observation> = Vec::new();
-    for workload in run.workloads().filter(|one| one.result == run.result) {
+    for workload in run.workloads().filter(|workload| workload.result == run.result) {
         for mut observation in observations(workload) {
             if !run.alongside.is_empty() && matches!(observation.symptom, Symptom::Anomaly(_)) {
                 observation.what =
@@ -81,41 +81,46 @@ fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
         }
     }
 
-    all.sort_by_key(|observation| Severity::of(&observation.symptom));
+    all.sort_by_key(|observation| Severity::for_symptom(&observation.symptom));
     all
 }
 
 /// Returns the symptoms of one workload. A time limit that the judge has left open, as on a starved machine,
 /// is one too, so that the plan is repeated.
 fn observations(record: &RunRecord) -> Vec<Observation> {
-    let is_symptom = |gate: &&GateRecord| match record.result {
-        RunResult::Fail => gate.outcome == GateOutcome::Broken,
-        RunResult::Undecided => gate.is_missed() && TIME_LIMITS.contains(&gate.name.as_str()),
-        RunResult::Pass | RunResult::Environment | RunResult::HarnessBug => false,
-    };
-    let of_gate = |gate: &GateRecord| Observation {
-        symptom: Symptom::Gate(gate.name.clone()),
-        what: format!("gate {}: {}", gate.name, gate.observed),
-        fatal_line: None,
-    };
-    let mut all: Vec<Observation> = record.gates.iter().filter(is_symptom).map(of_gate).collect();
+    let mut all = Vec::new();
+    for gate in record.gates.iter().filter(|gate| is_symptom(gate, record.result)) {
+        all.push(Observation {
+            symptom: Symptom::Gate(gate.name.clone()),
+            what: format!("gate {}: {}", gate.name, gate.observed),
+            fatal_line: None,
+        });
+    }
+    if record.result != RunResult::Fail {
+        return all;
+    }
 
-    if record.result == RunResult::Fail {
-        let kinds: BTreeSet<_> =
-            record.judgements.iter().flat_map(|one| one.found.keys()).collect();
-        all.extend(kinds.into_iter().map(|kind| of_anomaly(record, *kind)));
-        if all.is_empty() {
-            all.push(Observation {
-                symptom: Symptom::Anything,
-                what: record.why.clone(),
-                fatal_line: None,
-            });
-        }
+    let kinds: BTreeSet<_> =
+        record.judgements.iter().flat_map(|judgement| judgement.found.keys()).collect();
+    all.extend(kinds.into_iter().map(|kind| observe_anomaly(record, *kind)));
+
+    if all.is_empty() {
+        let what = record.why.clone();
+        all.push(Observation { symptom: Symptom::Anything, what, fatal_line: None });
     }
     all
 }
 
-fn of_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
+/// Returns whether a gate is a symptom of a workload that has this result.
+fn is_symptom(gate: &GateRecord, result: RunResult) -> bool {
+    match result {
+        RunResult::Fail => gate.outcome == GateOutcome::Broken,
+        RunResult::Undecided => gate.is_missed() && TIME_LIMITS.contains(&gate.name.as_str()),
+        RunResult::Pass | RunResult::Environment | RunResult::HarnessBug => false,
+    }
+}
+
+fn observe_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
     let symptom = Symptom::Anomaly(kind);
     let mut anomalies = record.judgements.iter().flat_map(|judgement| &judgement.anomalies);
 
@@ -131,21 +136,14 @@ fn of_anomaly(record: &RunRecord, kind: AnomalyKind) -> Observation {
 pub(super) fn remove_known(failure: &mut Failure, known: &[KnownFinding]) -> Vec<String> {
     let mut issues = Vec::new();
     for bug in known {
-        let has_line = |one: &Observation| {
-            bug.log.iter().all(|part| one.fatal_line.iter().any(|line| line.contains(part)))
-        };
         let has_harms = bug.under.iter().all(|harm| failure.harms.contains(harm));
-        if !has_harms || !failure.symptoms.iter().any(has_line) {
+        let has_line = failure.symptoms.iter().any(|observation| has_log_line(observation, bug));
+        if !has_harms || !has_line {
             continue;
         }
 
-        // Another node may have crashed for another reason.
-        let is_explained = |one: &Observation| {
-            bug.symptoms.iter().any(|name| name == symptoms::name(&one.symptom))
-                && (Severity::of(&one.symptom) != Severity::Crash || has_line(one))
-        };
         let before = failure.symptoms.len();
-        failure.symptoms.retain(|one| !is_explained(one));
+        failure.symptoms.retain(|observation| !is_explained_by(observation, bug));
         if failure.symptoms.len() < before {
             issues.push(bug.issue.clone());
         }
@@ -153,9 +151,23 @@ pub(super) fn remove_known(failure: &mut Failure, known: &[KnownFinding]) -> Vec
     issues
 }
 
+/// Returns whether the fatal line contains the `log` of a bug, or the bug names none.
+fn has_log_line(observation: &Observation, bug: &KnownFinding) -> bool {
+    let Some(part) = &bug.log else { return true };
+    observation.fatal_line.as_ref().is_some_and(|line| line.contains(part.as_str()))
+}
+
+fn is_explained_by(observation: &Observation, bug: &KnownFinding) -> bool {
+    let is_listed = bug.symptoms.iter().any(|name| name == symptoms::name(&observation.symptom));
+    let is_crash = Severity::for_symptom(&observation.symptom) == Severity::Crash;
+
+    // Another node may have crashed for another reason.
+    is_listed && (!is_crash || has_log_line(observation, bug))
+}
+
 fn harms(run: &FinishedRun) -> BTreeSet<Harm> {
-    let began = run.record.faults.iter().filter(|fault| fault.requested.is_some());
-    let began: BTreeSet<_> = began.map(|fault| fault.id).collect();
+    let requested = run.record.faults.iter().filter(|fault| fault.requested.is_some());
+    let began: BTreeSet<_> = requested.map(|fault| fault.id).collect();
 
     let faults = run.plan.faults.iter().filter(|planned| began.contains(&planned.id));
     let mut harms: BTreeSet<Harm> =
@@ -212,7 +224,8 @@ fn crashed_nodes(run: &FinishedRun) -> impl Iterator<Item = NodeId> {
 
 /// Replaces the observation that nodes have crashed by one for each distinct fatal line.
 fn split_crashes(observation: Observation, run: &FinishedRun) -> Vec<Observation> {
-    if Severity::of(&observation.symptom) != Severity::Crash || crashed_nodes(run).next().is_none()
+    if Severity::for_symptom(&observation.symptom) != Severity::Crash
+        || crashed_nodes(run).next().is_none()
     {
         return vec![observation];
     }
@@ -243,12 +256,13 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId) -> Option<String> {
 /// Returns whether only nodes with damaged files have crashed. A store may notice the damage long after its
 /// start, and many report it with a panic. A node whose data is gone may only refuse to start.
 fn has_refused_damage(run: &FinishedRun) -> bool {
-    let faults = run.plan.faults.iter().zip(&run.record.faults);
-    let damaging = faults.filter(|(planned, fault)| {
+    let mut damaged: BTreeSet<NodeId> = BTreeSet::new();
+    for (planned, fault) in run.plan.faults.iter().zip(&run.record.faults) {
         let needs = planned.fault.needs();
-        needs.alters_keys || needs.data == Some(OnData::Damaged) && fault.failure.is_some()
-    });
-    let damaged: BTreeSet<NodeId> = damaging.flat_map(|(_, fault)| fault.victims.clone()).collect();
+        if needs.alters_keys || (needs.data == Some(OnData::Damaged) && fault.failure.is_some()) {
+            damaged.extend(&fault.victims);
+        }
+    }
 
     let crashed: BTreeSet<NodeId> = crashed_nodes(run).collect();
     !crashed.is_empty() && crashed.is_subset(&damaged)
@@ -262,12 +276,16 @@ fn has_tried_to_recover(run: &FinishedRun) -> bool {
 
 /// Without one leader, a single silent node leaves the writes unverified, so that says nothing.
 fn is_unreadable(record: &RunRecord) -> bool {
-    let lacks_reads =
-        record.evidence.iter().any(|one| one.name == "final-reads" && one.is_missed());
-    let durability =
-        record.judgements.iter().find(|one| one.checker == AnomalyKind::LostWrite.name());
+    let lacks_reads = record
+        .evidence
+        .iter()
+        .any(|evidence| evidence.name == "final-reads" && evidence.is_missed());
+    let durability = record
+        .judgements
+        .iter()
+        .find(|judgement| judgement.checker == AnomalyKind::LostWrite.name());
 
     record.leaders.is_one()
         && lacks_reads
-        && durability.is_some_and(|one| one.verdict == Verdict::Unknown)
+        && durability.is_some_and(|judgement| judgement.verdict == Verdict::Unknown)
 }

@@ -28,7 +28,7 @@ impl<'a> Case<'a> {
 
         let mut cases = Vec::new();
         for observation in &failure.symptoms {
-            if Severity::of(&observation.symptom) == Severity::Crash {
+            if Severity::for_symptom(&observation.symptom) == Severity::Crash {
                 let line = observation.fatal_line.as_deref().map(log_lines::pattern);
                 cases.push(Case { trial, failure, observation, line });
             } else if cases.is_empty() {
@@ -40,28 +40,38 @@ impl<'a> Case<'a> {
 
     /// Returns whether nodes that are down or stuck have made acknowledged data unreadable.
     pub(super) fn is_unreadable(&self) -> bool {
-        self.failure.is_unreadable && Severity::of(&self.observation.symptom) >= Severity::Crash
+        self.failure.is_unreadable
+            && Severity::for_symptom(&self.observation.symptom) >= Severity::Crash
     }
 
     pub(super) fn severity(&self) -> Severity {
-        if self.is_unreadable() { Severity::Loss } else { Severity::of(&self.observation.symptom) }
+        if self.is_unreadable() {
+            Severity::Loss
+        } else {
+            Severity::for_symptom(&self.observation.symptom)
+        }
     }
 
     /// Returns the names of all symptoms of its run, the most severe first.
     pub(super) fn symptoms(&self) -> Vec<&'a str> {
         let mut names: Vec<&str> =
-            self.failure.symptoms.iter().map(|one| name(&one.symptom)).collect();
+            self.failure.symptoms.iter().map(|observation| name(&observation.symptom)).collect();
         names.dedup();
         names
     }
 
+    /// Returns the names of the harms of its run.
+    pub(super) fn harms(&self) -> Vec<String> {
+        self.failure.harms.iter().map(ToString::to_string).collect()
+    }
+
     fn is_crash(&self) -> bool {
-        Severity::of(&self.observation.symptom) == Severity::Crash
+        Severity::for_symptom(&self.observation.symptom) == Severity::Crash
     }
 
     /// Returns whether the files of the run prove it, however slow the machine was.
     pub(super) fn is_proven(&self) -> bool {
-        Severity::of(&self.observation.symptom) != Severity::TimeLimit
+        Severity::for_symptom(&self.observation.symptom) != Severity::TimeLimit
     }
 
     /// Returns whether nothing that is used for grouping tells the two apart.
@@ -106,9 +116,9 @@ impl<'a> Group<'a> {
 
     /// Counts the runs of a plan that have failed for this cause.
     pub(super) fn failures_of(&self, plan: &str) -> usize {
-        let runs = self.0.iter().filter(|case| case.trial.plan == plan);
-        let runs = runs.filter(|case| case.trial.result == RunResult::Fail);
-        runs.map(|case| &case.trial.name).collect::<BTreeSet<_>>().len()
+        let trials = self.0.iter().map(|case| case.trial);
+        let failed = trials.filter(|trial| trial.plan == plan && trial.result == RunResult::Fail);
+        failed.map(|trial| &trial.name).collect::<BTreeSet<_>>().len()
     }
 
     /// Returns whether one of its plans has failed twice.
@@ -118,7 +128,7 @@ impl<'a> Group<'a> {
 }
 
 /// Returns the groups of a campaign, the most severe first.
-pub(super) fn of(log: &Log) -> Vec<Group<'_>> {
+pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
     cases.retain(|case| !is_excused(log, case.trial));
     cases.sort_by_key(|case| {

@@ -28,9 +28,9 @@ pub(super) fn pattern(line: &str) -> LinePattern {
         |byte: &u8| matches!(byte, b' ' | b'\t' | b'"' | b',' | b':' | b'=' | b'(' | b')');
     let varies = |byte: &u8| matches!(byte, b'0'..=b'9' | b'/');
     let words = line.as_bytes().split(is_separator);
-    let words = words.filter(|word| !word.is_empty() && !word.iter().any(varies));
+    let constant = words.filter(|word| !word.is_empty() && !word.iter().any(varies));
 
-    let digest = Sha256::digest(words.take(WORDS).collect::<Vec<_>>().concat());
+    let digest = Sha256::digest(constant.take(WORDS).collect::<Vec<_>>().concat());
     LinePattern(u64::from_le_bytes(digest[..8].try_into().expect("these are eight bytes")))
 }
 
@@ -45,23 +45,22 @@ pub(super) fn unusual(
     nodes: u16,
     usual: &HashSet<LinePattern>,
 ) -> Vec<LogLine> {
-    let mut lines = HashMap::new();
+    let mut by_pattern = HashMap::new();
     for node in NodeId::first(nodes) {
         let logs = LOGS.map(|file| log_tail::tail(&run.node(node).join(file), BYTES_MAX));
+        let all_lines = logs.iter().flatten().flat_map(|log| log.lines());
 
-        for line in
-            logs.iter().flatten().flat_map(|log| log.lines()).filter(|line| is_message(line))
-        {
+        for line in all_lines.filter(|line| is_message(line)) {
             let pattern = pattern(line);
             if !usual.contains(&pattern) {
                 let new =
                     || LogLine { pattern, example: format!("{node}: {}", quote(line)), count: 0 };
-                lines.entry(pattern).or_insert_with(new).count += 1;
+                by_pattern.entry(pattern).or_insert_with(new).count += 1;
             }
         }
     }
 
-    let mut lines: Vec<LogLine> = lines.into_values().collect();
+    let mut lines: Vec<LogLine> = by_pattern.into_values().collect();
     lines.sort_by_cached_key(|line| (!is_error(&line.example), Reverse(line.count), line.pattern));
     lines
 }

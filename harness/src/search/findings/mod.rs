@@ -15,6 +15,7 @@ use splitbrain_reports::text::{self, Finding, FindingStatus, KeptRun};
 
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
+use self::symptoms::Severity;
 pub(super) use self::symptoms::is_name as is_symptom;
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};
@@ -32,23 +33,33 @@ const LINES_QUOTED: usize = 4;
 
 /// Returns whether a run that is not logged yet differs from all earlier ones, so that its files are needed.
 pub(super) fn is_new(log: &Log, trial: &Trial) -> bool {
-    if trial.failure.is_some() {
-        let earlier: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-        let is_new = |case: &Case<'_>| !earlier.iter().any(|other| other.is_like(case));
+    if trial.failure.is_some() { has_new_case(log, trial) } else { has_new_reason(log, trial) }
+}
 
+/// Returns whether a failed run has a case that a finding may need to show.
+fn has_new_case(log: &Log, trial: &Trial) -> bool {
+    let earlier: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
+
+    for case in Case::all_of(trial) {
+        let alike = earlier.iter().filter(|other| other.is_like(&case)).count();
         // Any missed time limit may become the one that a repetition confirms.
-        let may_be_confirmed = |case: &Case<'_>| {
-            let alike = earlier.iter().filter(|other| other.is_like(case));
-            !case.is_proven() && !trial.is_repetition() && alike.count() < REPETITIONS_OF_FINDING
-        };
-        return Case::all_of(trial).iter().any(|case| is_new(case) || may_be_confirmed(case));
+        let may_be_confirmed =
+            !case.is_proven() && !trial.is_repetition() && alike < REPETITIONS_OF_FINDING;
+        if alike == 0 || may_be_confirmed {
+            return true;
+        }
     }
+    false
+}
 
+/// Returns whether a run without a failure has one of the first few reasons for its result.
+fn has_new_reason(log: &Log, trial: &Trial) -> bool {
     let alike = log
         .trials
         .iter()
         .filter(|other| other.result == trial.result && other.known == trial.known);
     let reasons: BTreeSet<_> = alike.map(|other| log_lines::pattern(&other.why)).collect();
+
     let limit = if trial.result == RunResult::Pass { 1 } else { UNDECIDED_KEPT };
     reasons.len() < limit && !reasons.contains(&log_lines::pattern(&trial.why))
 }
@@ -61,30 +72,39 @@ pub(super) fn is_proven(trial: &Trial) -> bool {
 /// Returns the plans that should run again, to learn whether their findings repeat. No finding is repeated
 /// twice at a time, so `running` has the names of the plans in progress.
 pub(super) fn to_repeat<'a>(log: &'a Log, running: &BTreeSet<&str>) -> Vec<&'a str> {
+    let groups = groups::from_log(log);
+    groups.iter().filter_map(|group| next_repetition(group, log, running)).collect()
+}
+
+/// Returns the plan of a group that should run again, if there is one.
+fn next_repetition<'a>(group: &Group<'a>, log: &Log, running: &BTreeSet<&str>) -> Option<&'a str> {
     let repetitions = |plan: &str| log.runs_of(plan).count() - 1;
 
-    let next_of = |group: Group<'a>| {
-        let plans = group.plans();
-        let spent: usize = plans.iter().map(|plan| repetitions(plan)).sum();
-        let limit =
-            if group.0[0].is_proven() { REPETITIONS_OF_PLAN } else { REPETITIONS_OF_FINDING };
-        if group.is_reproduced() || spent >= limit || !plans.is_disjoint(running) {
-            return None;
-        }
+    let plans = group.plans();
+    let spent: usize = plans.iter().map(|plan| repetitions(plan)).sum();
+    let limit = if group.0[0].is_proven() { REPETITIONS_OF_PLAN } else { REPETITIONS_OF_FINDING };
+    if group.is_reproduced() || spent >= limit || !plans.is_disjoint(running) {
+        return None;
+    }
 
-        let mut plans = group.0.iter().map(|case| case.trial.plan.as_str());
-        plans.find(|plan| repetitions(plan) < REPETITIONS_OF_PLAN)
-    };
-    groups::of(log).into_iter().filter_map(next_of).collect()
+    let mut by_severity = group.0.iter().map(|case| case.trial.plan.as_str());
+    by_severity.find(|plan| repetitions(plan) < REPETITIONS_OF_PLAN)
 }
 
 /// Returns the findings: first those that count, and among them the most severe.
-pub(super) fn of(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
-    let groups = groups::of(log);
+pub(super) fn from_log(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
+    let groups = groups::from_log(log);
     let mut findings: Vec<Finding> =
         groups.iter().map(|group| describe(group, log, directory)).collect();
     findings.sort_by_key(|finding| !finding.counts());
     findings
+}
+
+/// Returns the reason why a campaign fails, if any of its findings counts.
+pub(super) fn reason_to_fail(findings: &[Finding]) -> Option<String> {
+    let titles: Vec<String> =
+        findings.iter().filter(|finding| finding.counts()).map(Finding::title).collect();
+    if titles.is_empty() { None } else { Some(format!("found {}", titles.join("; "))) }
 }
 
 /// Writes `finding.md` into the run of each finding.
@@ -104,36 +124,20 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
     }
 }
 
+/// Turns a group into a finding, which shows the best of its runs whose files are kept.
 fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding {
-    let is_kept = |case: &&Case<'_>| directory.run(&case.trial.name).path().exists();
-    let merit = |case: &&Case<'_>| {
-        let is_single = group.failures_of(&case.trial.plan) < 2;
-        let is_unconfirmed = is_single && !case.is_proven();
+    let mut kept = group.0.clone();
+    kept.retain(|case| directory.run(&case.trial.name).path().exists());
 
-        // A run with one stall point names the cause, even if one with many has worse symptoms.
-        let points = if log.header.kind == Kind::StallSweep { case.trial.parts.len() } else { 0 };
-        (is_unconfirmed, points, case.severity(), case.failure.harms.len(), is_single)
-    };
-    let shown = group.0.iter().filter(is_kept).min_by_key(merit).unwrap_or(&group.0[0]);
+    let best = kept.iter().min_by_key(|case| ExampleRank::new(case, group, log));
+    let shown = best.unwrap_or(&group.0[0]);
     let Case { trial, failure, observation, .. } = shown;
-
-    let harms =
-        |case: &Case<'_>| Vec::from_iter(case.failure.harms.iter().map(ToString::to_string));
-    let mut others: Vec<&Case<'_>> =
-        group.0.iter().filter(is_kept).filter(|case| !case.is_like(shown)).collect();
-    // A further symptom can be that of another bug.
-    others.sort_by_key(|case| case.symptoms().iter().all(|name| shown.symptoms().contains(name)));
-    let other_run = |case: &&Case<'_>| KeptRun {
-        name: case.trial.name.clone(),
-        why: text::finding_title(&case.symptoms().join(" and "), &harms(case)),
-    };
-    let other_runs = others.iter().map(other_run).collect();
 
     Finding {
         kind: symptoms::name(&observation.symptom).to_string(),
         is_unreadable: shown.is_unreadable(),
         symptoms: shown.symptoms().into_iter().map(String::from).collect(),
-        harms: harms(shown),
+        harms: shown.harms(),
         status: status(group, log),
         seconds: group.0.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min),
         plans: group.plans().len(),
@@ -144,10 +148,51 @@ fn describe(group: &Group<'_>, log: &Log, directory: &SuiteDirectory) -> Finding
         log_lines: telling_lines(group, shown, log),
         tried: log.runs_of(&trial.plan).count(),
         failed: group.failures_of(&trial.plan),
-        other_runs,
+        other_runs: other_runs(&kept, shown),
         directory: directory.run(&trial.name).path().display().to_string(),
         suite: failure.suite.clone(),
     }
+}
+
+/// How well a case serves as the example of its finding. The lowest is the best, and earlier fields count more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ExampleRank {
+    /// Whether it is a missed time limit that no repetition has confirmed.
+    is_unconfirmed: bool,
+    /// A run with one stall point names the cause, even if one with many has worse symptoms.
+    stall_points: usize,
+    severity: Severity,
+    harms: usize,
+    /// Whether its plan has failed less than twice.
+    is_single: bool,
+}
+
+impl ExampleRank {
+    fn new(case: &Case<'_>, group: &Group<'_>, log: &Log) -> ExampleRank {
+        let is_single = group.failures_of(&case.trial.plan) < 2;
+        let is_stall_sweep = log.header.kind == Kind::StallSweep;
+        ExampleRank {
+            is_unconfirmed: is_single && !case.is_proven(),
+            stall_points: if is_stall_sweep { case.trial.parts.len() } else { 0 },
+            severity: case.severity(),
+            harms: case.failure.harms.len(),
+            is_single,
+        }
+    }
+}
+
+/// Returns the runs of the `kept` cases that differ from the shown one, first those with further symptoms.
+fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
+    let mut others: Vec<&Case<'_>> = kept.iter().filter(|case| !case.is_like(shown)).collect();
+    // A further symptom can be that of another bug.
+    others.sort_by_key(|case| case.symptoms().iter().all(|name| shown.symptoms().contains(name)));
+
+    let mut runs = Vec::new();
+    for case in others {
+        let why = text::finding_title(&case.symptoms().join(" and "), &case.harms());
+        runs.push(KeptRun { name: case.trial.name.clone(), why });
+    }
+    runs
 }
 
 fn status(group: &Group<'_>, log: &Log) -> FindingStatus {
@@ -165,12 +210,13 @@ fn status(group: &Group<'_>, log: &Log) -> FindingStatus {
 
 /// Returns the lines of a run that no passing run has, first those that most runs of its group have.
 fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> {
-    // A fatal line is quoted as such, and only by its own finding.
-    let mut usual = log_lines::of_passing_runs(log);
-    usual.extend(log.trials.iter().flat_map(Case::all_of).filter_map(|case| case.line));
     if !log.trials.iter().any(|trial| trial.result == RunResult::Pass) {
         return Vec::new();
     }
+
+    // A fatal line is quoted as such, and only by its own finding.
+    let mut usual = log_lines::of_passing_runs(log);
+    usual.extend(log.trials.iter().flat_map(Case::all_of).filter_map(|case| case.line));
 
     let runs_with = |line: &LogLine| {
         let all = group.0.iter().flat_map(|case| &case.failure.lines);

@@ -27,7 +27,7 @@ pub(super) enum Severity {
 }
 
 impl Severity {
-    pub(super) fn of(symptom: &Symptom) -> Severity {
+    pub(super) fn for_symptom(symptom: &Symptom) -> Severity {
         use AnomalyKind::*;
 
         match symptom {
@@ -46,10 +46,10 @@ impl Severity {
 }
 
 /// Returns whether two symptoms say the same about a store.
-pub(super) fn are_alike(one: &Symptom, other: &Symptom) -> bool {
-    match Severity::of(one) {
-        Severity::WrongData | Severity::Invariant => one == other,
-        severity => severity == Severity::of(other),
+pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
+    match Severity::for_symptom(first) {
+        Severity::WrongData | Severity::Invariant => first == second,
+        severity => severity == Severity::for_symptom(second),
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) fn name(symptom: &Symptom) -> &str {
 /// Returns whether a finding can have a symptom with this name.
 pub(in crate::search) fn is_name(name: &str) -> bool {
     from_json::<AnomalyKind>(&name.into()).is_ok()
-        || Severity::of(&Symptom::Gate(name.to_string())) >= Severity::Crash
+        || Severity::for_symptom(&Symptom::Gate(name.to_string())) >= Severity::Crash
         || Invariant::ALL.iter().any(|invariant| invariant.name() == name)
         || name.starts_with(&check_gate(""))
 }

@@ -51,7 +51,7 @@ fn log(trials: &[Trial]) -> Log {
 }
 
 fn findings(trials: &[Trial]) -> Vec<Finding> {
-    of(&log(trials), &SuiteDirectory::at(Path::new("no-such-directory")))
+    from_log(&log(trials), &SuiteDirectory::at(Path::new("no-such-directory")))
 }
 
 /// Returns the shown run and the number of plans of each finding.

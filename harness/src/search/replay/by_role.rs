@@ -22,30 +22,35 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
         return ReplayPlan::unchanged(plan);
     }
 
-    let mut faults = Vec::new();
+    // Each fault, with the time at which it begins.
+    let mut timed = Vec::new();
     let mut notes = Vec::new();
     for fault in &plan.faults {
         let skipped = format!("fault {} was not injected in the recorded run", fault.id.0);
         match timings.get(&fault.id) {
             Some(FaultTiming { requested: Some(began), victims, .. }) => {
-                faults.push((*began, as_recorded(fault, *began, victims)));
+                timed.push((*began, as_recorded(fault, *began, victims)));
             }
             // Other faults may refer to a label.
             _ if fault.drawn && fault.label.is_none() => {
                 notes.push(format!("{skipped} and is left out"))
             }
             _ => {
-                faults.push((micros(fault.start.earliest().duration()), fault.clone()));
+                timed.push((micros(fault.start.earliest().duration()), fault.clone()));
                 notes.push(format!("{skipped} and is tried as planned"));
             }
         }
     }
 
     // Sort by the exact time, so that two faults within one millisecond keep their order.
-    faults.sort_by_key(|(began, _)| *began);
-    let recorded_ids = faults.iter().map(|(_, fault)| fault.id).collect();
-    let numbered = (1..).map(FaultId).zip(faults);
-    let faults = numbered.map(|(id, (_, fault))| PlannedFault { id, ..fault }).collect();
+    timed.sort_by_key(|(began, _)| *began);
+
+    let mut faults = Vec::new();
+    let mut recorded_ids = Vec::new();
+    for (number, (_, fault)) in (1..).zip(timed) {
+        recorded_ids.push(fault.id);
+        faults.push(PlannedFault { id: FaultId(number), ..fault });
+    }
     ReplayPlan { plan: PlannedRun { faults, in_order: true, ..plan.clone() }, recorded_ids, notes }
 }
 

@@ -57,6 +57,7 @@ impl ReplayPlan {
                 plan.stop = Stop::once_proven(*kind);
             }
         }
+
         let run = |name: String| {
             let seed = if fresh { plan.seed.child(&name) } else { plan.seed };
             PlannedRun { name, seed, ..plan.clone() }
@@ -85,8 +86,11 @@ pub fn first_anomaly(
     directory: &RunDirectory,
     symptom: &Symptom,
 ) -> Option<Micros> {
-    symptom.shows(run).filter(|shows| *shows)?;
-    rate::first_anomaly(run, &read_history(&directory.of_workload(run).history()).ok()?, symptom)
+    if symptom.shows(run) != Some(true) {
+        return None;
+    }
+    let history = read_history(&directory.of_workload(run).history()).ok()?;
+    rate::first_anomaly(run, &history, symptom)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::measure::schedule::{self, FaultTiming};
 use splitbrain_reports::record::{FaultId, RunRecord, RunResult, Symptom};
 
@@ -33,41 +34,20 @@ impl RecordedRun {
     /// Opens the directory of a run, or the run `only` in the directory of a suite. A suite with one
     /// run needs no name.
     pub fn open(path: &Path, only: Option<&str>, kinds: &KnownTargets) -> anyhow::Result<Self> {
-        let not_a_run = |problem| {
-            usage(format!(
-                "{} {problem}\n  = help: give the directory of a run, such as \
-                 runs/latest/leader-killed, or the directory of a suite with --only",
-                path.display()
-            ))
-        };
-        if !path.exists() {
-            return Err(not_a_run("does not exist"));
-        }
-        let path = &resolve_latest(path);
-        let directory = match SuiteDirectory::open(path) {
-            Some(suite) => suite.run(&select(&suite, only)?.directory),
-            None => {
-                let name = path.file_name().unwrap_or_default().to_string_lossy();
-                SuiteDirectory::at(path.parent().unwrap_or(path)).run(&name)
-            }
-        };
-        if !directory.plan().is_file() {
-            return Err(not_a_run("is not the directory of a run: it has no plan.yaml"));
-        }
+        let directory = find_directory(path, only)?;
+
         let file = directory.plan().display().to_string();
-        let yaml = fs::read_to_string(directory.plan());
-        let plan =
-            from_yaml(&file, &yaml.map_err(|error| usage(format!("{file}: {error}")))?, kinds)?;
-        let events = match directory.events() {
-            path if path.exists() => {
-                read_events(&path).map_err(|error| usage(format!("{error:#}")))?
-            }
-            _ => Vec::new(),
+        let yaml = fs::read_to_string(directory.plan())
+            .map_err(|error| usage(format!("{file}: {error}")))?;
+        let plan = from_yaml(&file, &yaml, kinds)?;
+
+        let events = if directory.events().exists() {
+            read_events(&directory.events()).map_err(|error| usage(format!("{error:#}")))?
+        } else {
+            Vec::new()
         };
-        let suite = directory.path().parent().map(SuiteDirectory::at);
-        let summary = suite.and_then(|suite| suite.read_summary().ok());
-        let record =
-            summary.and_then(|suite| suite.runs.into_iter().find(|run| run.name == plan.name));
+
+        let record = read_record(&directory, &plan.name);
         Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record })
     }
 
@@ -77,6 +57,42 @@ impl RecordedRun {
     }
 }
 
+/// Returns the directory of the run that `path` and `only` name. It has a plan.
+fn find_directory(path: &Path, only: Option<&str>) -> anyhow::Result<RunDirectory> {
+    if !path.exists() {
+        return Err(not_a_run(path, "does not exist"));
+    }
+
+    let resolved = resolve_latest(path);
+    let directory = match SuiteDirectory::open(&resolved) {
+        Some(suite) => suite.run(&select(&suite, only)?.directory),
+        None => {
+            let name = resolved.file_name().unwrap_or_default().to_string_lossy();
+            SuiteDirectory::at(resolved.parent().unwrap_or(resolved.as_path())).run(&name)
+        }
+    };
+
+    if !directory.plan().is_file() {
+        return Err(not_a_run(path, "is not the directory of a run: it has no plan.yaml"));
+    }
+    Ok(directory)
+}
+
+fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
+    usage(Diagnostic::new(
+        format!("{} {problem}", path.display()),
+        "give the directory of a run, such as runs/latest/leader-killed, or the directory of a \
+         suite with --only",
+    ))
+}
+
+/// Returns the entry of a run in the summary beside its directory, if there is one.
+fn read_record(directory: &RunDirectory, name: &str) -> Option<RunRecord> {
+    let suite = SuiteDirectory::at(directory.path().parent()?);
+    suite.read_summary().ok()?.runs.into_iter().find(|run| run.name == name)
+}
+
+/// Returns the run of a suite that has the name `only`, or else its only run.
 fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecord> {
     let runs = suite.read_summary()?.runs;
     let selected = match (only, &runs[..]) {
@@ -84,21 +100,29 @@ fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecor
         (None, [run]) => Some(run),
         (None, _) => None,
     };
-    selected.cloned().ok_or_else(|| {
-        let names = |filter: fn(&&RunRecord) -> bool| {
-            runs.iter().filter(filter).map(|run| run.name.as_str()).collect::<Vec<_>>().join(", ")
-        };
-        let problem = match only {
-            Some(name) => format!("it has no run `{name}`"),
-            None => "--only is missing".to_string(),
-        };
-        let help = match names(|run| run.result != RunResult::Pass).as_str() {
-            "" => format!("choose one with --only: {}", names(|_| true)),
-            failed => format!("choose one that failed with --only: {failed}"),
-        };
-        let path = suite.path().display();
-        usage(format!("{path} is a suite with several runs, and {problem}\n  = help: {help}"))
-    })
+    if let Some(run) = selected {
+        return Ok(run.clone());
+    }
+
+    let problem = match only {
+        Some(name) => format!("it has no run `{name}`"),
+        None => "--only is missing".to_string(),
+    };
+    let path = suite.path().display();
+    let message = format!("{path} is a suite with several runs, and {problem}");
+    Err(usage(Diagnostic::new(message, suggest_runs(&runs))))
+}
+
+/// Returns help that lists the runs that did not pass, or all if there are none.
+fn suggest_runs(runs: &[RunRecord]) -> String {
+    let failed = runs.iter().filter(|run| run.result != RunResult::Pass);
+    let failed: Vec<&str> = failed.map(|run| run.name.as_str()).collect();
+    if !failed.is_empty() {
+        return format!("choose one that failed with --only: {}", failed.join(", "));
+    }
+
+    let all: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+    format!("choose one with --only: {}", all.join(", "))
 }
 
 /// Follows a link in the last or the second last component. Reports name the recorded run, and

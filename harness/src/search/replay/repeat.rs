@@ -36,17 +36,15 @@ impl Repetitions<'_> {
     pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<SuiteRecord> {
         campaign.run(&mut self, Duration::MAX)?;
 
-        campaign.records.sort_by(|one, other| one.name.cmp(&other.name));
+        campaign.records.sort_by(|a, b| a.name.cmp(&b.name));
         campaign.batch.conclude(campaign.records, self.plans.len())
     }
 }
 
 impl Strategy for Repetitions<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let is_due = |plan: &&PlannedRun| {
-            !campaign.is_running(&plan.name) && campaign.log.runs_of(&plan.name).next().is_none()
-        };
-        Some(Proposal { plan: self.plans.iter().find(is_due)?.clone(), parts: Vec::new() })
+        let plan = self.plans.iter().find(|plan| campaign.is_untried(&plan.name))?;
+        Some(Proposal { plan: plan.clone(), parts: Vec::new() })
     }
 
     fn assess(&mut self, _log: &Log, _run: &mut FinishedRun) -> Files {

@@ -38,10 +38,11 @@ impl Bisect {
 
     /// Records whether the proposed value fails.
     pub(super) fn answer(&mut self, fails: bool) {
-        match (self.pending.take(), fails) {
-            (Some(number), true) => self.fails = number,
-            (Some(number), false) => self.passes = Some(number),
-            (None, _) => {}
+        let Some(number) = self.pending.take() else { return };
+        if fails {
+            self.fails = number;
+        } else {
+            self.passes = Some(number);
         }
     }
 }

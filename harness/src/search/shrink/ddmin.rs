@@ -5,6 +5,7 @@
 //! drives. If all answers are right, the result is 1-minimal: no single element can be removed.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// The state of delta debugging.
 #[derive(Clone, Debug)]
@@ -17,8 +18,16 @@ pub(super) struct Ddmin<T> {
     next: usize,
     /// All subsets proposed so far. None is proposed twice.
     tested: BTreeSet<Vec<T>>,
-    /// The subset that awaits its answer, and the granularity to continue with if it fails.
-    pending: Option<(Vec<T>, usize)>,
+    /// The subset that awaits its answer.
+    pending: Option<Subset<T>>,
+}
+
+/// A subset to try.
+#[derive(Clone, Debug)]
+struct Subset<T> {
+    elements: Vec<T>,
+    /// The granularity to continue with if it fails.
+    granularity: usize,
 }
 
 impl<T: Clone + Ord> Ddmin<T> {
@@ -30,50 +39,65 @@ impl<T: Clone + Ord> Ddmin<T> {
     /// Returns the next subset to try, or `None` at the end. Repeats it until it is answered.
     pub(super) fn propose(&mut self) -> Option<Vec<T>> {
         while self.pending.is_none() {
-            let (subset, granularity) = self.next_subset()?;
-            if self.tested.insert(subset.clone()) {
-                self.pending = Some((subset, granularity));
+            let subset = self.next_subset()?;
+            if self.tested.insert(subset.elements.clone()) {
+                self.pending = Some(subset);
             }
         }
-        self.pending.as_ref().map(|(subset, _)| subset.clone())
+        self.pending.as_ref().map(|subset| subset.elements.clone())
     }
 
     /// Records whether the proposed subset fails.
     pub(super) fn answer(&mut self, fails: bool) {
-        let Some((subset, granularity)) = self.pending.take() else { return };
+        let Some(subset) = self.pending.take() else { return };
         if fails {
-            (self.smallest, self.granularity, self.next) = (subset, granularity, 0);
+            self.smallest = subset.elements;
+            self.granularity = subset.granularity;
+            self.next = 0;
         }
     }
 
-    fn next_subset(&mut self) -> Option<(Vec<T>, usize)> {
+    /// Returns the next chunk or complement, and doubles the granularity when none is left. The subset may have
+    /// been tested before.
+    fn next_subset(&mut self) -> Option<Subset<T>> {
         let length = self.smallest.len();
-        if length <= 1 {
-            // The original ddmin assumes that the empty input passes, but a run without faults can
-            // fail.
-            return (length == 1 && !self.tested.contains(&Vec::new())).then(|| (Vec::new(), 2));
+        // The original ddmin assumes that the empty input passes, but a run without faults can fail.
+        if length == 1 && !self.tested.contains(&Vec::new()) {
+            return Some(Subset { elements: Vec::new(), granularity: 2 });
         }
+        if length <= 1 {
+            return None;
+        }
+
         loop {
-            let granularity = self.granularity.min(length);
-            let number = self.next;
+            let chunks = self.granularity.min(length);
+            let index = self.next;
             self.next += 1;
-            let bounds =
-                |subset: usize| subset * length / granularity..(subset + 1) * length / granularity;
-            if number < granularity {
-                return Some((self.smallest[bounds(number)].to_vec(), 2));
+
+            if index < chunks {
+                let elements = self.smallest[self.chunk(index, chunks)].to_vec();
+                return Some(Subset { elements, granularity: 2 });
             }
+
             // With two chunks, the complements are the chunks themselves.
-            if number < 2 * granularity && granularity > 2 {
-                let without = bounds(number - granularity);
-                let rest =
-                    [&self.smallest[..without.start], &self.smallest[without.end..]].concat();
-                return Some((rest, (granularity - 1).max(2)));
+            if index < 2 * chunks && chunks > 2 {
+                let Range { start, end } = self.chunk(index - chunks, chunks);
+                let elements = [&self.smallest[..start], &self.smallest[end..]].concat();
+                return Some(Subset { elements, granularity: (chunks - 1).max(2) });
             }
-            if granularity == length {
+
+            if chunks == length {
                 return None;
             }
-            (self.granularity, self.next) = ((granularity * 2).min(length), 0);
+            self.granularity = (chunks * 2).min(length);
+            self.next = 0;
         }
+    }
+
+    /// Returns the positions of one of the `chunks` into which `smallest` is split.
+    fn chunk(&self, index: usize, chunks: usize) -> Range<usize> {
+        let length = self.smallest.len();
+        index * length / chunks..(index + 1) * length / chunks
     }
 }
 

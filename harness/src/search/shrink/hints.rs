@@ -10,12 +10,15 @@ use crate::search::replay::RecordedRun;
 
 /// Returns the hints for the earliest anomaly of the symptom's kind. A broken gate gives no hints.
 pub(super) fn of_run(recorded: &RecordedRun, symptom: &Symptom) -> Option<Vec<Vec<FaultId>>> {
-    let (Some(record), Symptom::Anomaly(kind)) = (&recorded.record, symptom) else { return None };
+    let record = recorded.record.as_ref()?;
+    let Symptom::Anomaly(kind) = symptom else { return None };
     let history = read_history(&recorded.directory.of_workload(record).history()).ok()?;
+
     let culprits = record.judgements.iter().filter_map(|judgement| judgement.culprits.get(kind));
     let culprit = culprits
         .filter_map(|culprits| history.operations.get(culprits.first()?.0 as usize))
         .min_by_key(|operation| operation.invoked.at)?;
+
     let ended = culprit.completed.as_ref().map_or(culprit.invoked.at, |stamp| stamp.at);
     Some(hints(&record.faults, culprit.invoked.at, ended))
 }
@@ -27,27 +30,35 @@ pub(super) fn of_run(recorded: &RecordedRun, symptom: &Symptom) -> Option<Vec<Ve
 /// heal may have left two leaders, and the next one, because a crash can lose recent writes. The
 /// second adds all earlier faults.
 fn hints(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<Vec<FaultId>> {
-    let begun = |fault: &&FaultRecord| fault.requested.is_some();
-    let mut begun: Vec<&FaultRecord> = faults.iter().filter(begun).collect();
+    let mut begun: Vec<&FaultRecord> =
+        faults.iter().filter(|fault| fault.requested.is_some()).collect();
     begun.sort_by_key(|fault| fault.requested);
-    let in_force = |fault: &&&FaultRecord| {
-        fault.requested.is_some_and(|at| at <= to) && fault.healed.is_none_or(|at| at >= from)
-    };
-    let mut suspects: Vec<FaultId> = begun.iter().filter(in_force).map(|fault| fault.id).collect();
-    if suspects.is_empty() {
-        let later = |fault: &&&FaultRecord| fault.requested.is_some_and(|at| at > to);
-        suspects.extend(begun.iter().rfind(|fault| !later(fault)).map(|fault| fault.id));
-        suspects.extend(begun.iter().find(later).map(|fault| fault.id));
-    }
-    let last = begun.iter().rposition(|fault| suspects.contains(&fault.id));
-    let mut before: Vec<FaultId> =
-        begun.iter().take(last.map_or(0, |last| last + 1)).map(|fault| fault.id).collect();
+
+    let mut suspects = suspects(&begun, from, to);
+    let last_suspect = begun.iter().rposition(|fault| suspects.contains(&fault.id));
+    let count = last_suspect.map_or(0, |last| last + 1);
+    let mut with_earlier: Vec<FaultId> = begun[..count].iter().map(|fault| fault.id).collect();
     suspects.sort();
-    before.sort();
-    let mut hints = vec![suspects, before];
+    with_earlier.sort();
+
+    let mut hints = vec![suspects, with_earlier];
     hints.dedup();
     hints.retain(|hint| !hint.is_empty());
     hints
+}
+
+/// Returns the faults that were active between `from` and `to`, or else the previous and the next one. `begun`
+/// is in the order of the starts.
+fn suspects(begun: &[&FaultRecord], from: Micros, to: Micros) -> Vec<FaultId> {
+    let (earlier, later) =
+        begun.split_at(begun.partition_point(|fault| fault.requested <= Some(to)));
+
+    let active = earlier.iter().filter(|fault| fault.healed.is_none_or(|healed| healed >= from));
+    let active: Vec<FaultId> = active.map(|fault| fault.id).collect();
+    if !active.is_empty() {
+        return active;
+    }
+    earlier.last().into_iter().chain(later.first()).map(|fault| fault.id).collect()
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::reduce;
 /// A plan to try.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Candidate {
-    /// The plan, with its faults renumbered.
+    /// The plan. [`Minimizer::propose`] renumbers its faults.
     pub(super) plan: PlannedRun,
     /// A short description of the reduction, such as "faults 3 7".
     pub(super) change: String,
@@ -36,7 +36,8 @@ pub(super) struct Minimizer {
     hints: VecDeque<Vec<FaultId>>,
     /// Whether the load may end soon after the last fault.
     cut_tails: bool,
-    pending: Option<(PlannedRun, String)>,
+    /// The candidate that awaits its answer. Its faults keep their original numbers.
+    pending: Option<Candidate>,
 }
 
 /// The dimension that is being reduced. The passes run in this order.
@@ -79,13 +80,18 @@ impl Minimizer {
                 self.pass = self.next_pass();
             }
         }
-        let (plan, change) = self.pending.as_ref()?;
+
+        let Candidate { plan, change } = self.pending.as_ref()?;
         Some(Candidate { plan: reduce::numbered(plan), change: change.clone() })
     }
 
     /// Records whether the proposed plan fails.
     pub(super) fn answer(&mut self, fails: bool) {
-        let Some((plan, _)) = self.pending.take() else { return };
+        let Some(candidate) = self.pending.take() else { return };
+        if fails {
+            self.best = candidate.plan;
+        }
+
         match &mut self.pass {
             Pass::Workloads(untried) if fails => untried.clear(),
             Pass::Tail => {
@@ -94,10 +100,7 @@ impl Minimizer {
             }
             // The next hint may be a subset of this one, but delta debugging will find that too.
             Pass::Hints if fails => self.hints.clear(),
-            Pass::CloserBefore => self.pass = self.delta_debugging(&plan, fails),
-            Pass::CloserAfter => {
-                self.pass = Pass::Duration(bisect_duration(&self.or_best(&plan, fails)))
-            }
+            Pass::CloserBefore | Pass::CloserAfter => self.pass = self.next_pass(),
             Pass::Faults(ddmin) => ddmin.answer(fails),
             Pass::Duration(bisect)
             | Pass::Clients(bisect)
@@ -105,59 +108,74 @@ impl Minimizer {
             | Pass::Rate(bisect) => bisect.answer(fails),
             Pass::Workloads(_) | Pass::Hints | Pass::Done => {}
         }
-        if fails {
-            self.best = plan;
-        }
     }
 
     /// Returns the next candidate of the current pass.
-    fn next_candidate(&mut self) -> Option<(PlannedRun, String)> {
+    fn next_candidate(&mut self) -> Option<Candidate> {
         let best = &self.best;
         match &mut self.pass {
             Pass::Workloads(untried) => {
                 let plan = untried.pop_front()?;
-                let change = format!("only {}", plan.workload.name());
-                Some((plan, change))
+                Some(Candidate { change: format!("only {}", plan.workload.name()), plan })
             }
-            Pass::Tail => {
-                let plan = reduce::without_tail(best);
-                saves_enough(best.duration, plan.duration)
-                    .then(|| (plan.clone(), format!("load ends at {}", plan.duration)))
-            }
-            Pass::Hints => {
-                let hint = self.hints.pop_front()?;
-                let plan = self.with_faults(&hint);
-                let plan = if self.cut_tails { reduce::closer(&plan) } else { plan };
-                Some((plan, list_faults(&hint)))
-            }
-            Pass::CloserBefore | Pass::CloserAfter => {
-                let plan = reduce::closer(best);
-                (self.cut_tails && saves_enough(best.duration, plan.duration))
-                    .then(|| (plan.clone(), format!("faults closer, load {}", plan.duration)))
-            }
+            Pass::Tail => self.without_tail(),
+            Pass::Hints => self.next_hint(),
+            Pass::CloserBefore | Pass::CloserAfter => self.closer(),
             Pass::Faults(ddmin) => {
                 let faults = ddmin.propose()?;
-                Some((self.with_faults(&faults), list_faults(&faults)))
+                Some(Candidate { plan: self.with_faults(&faults), change: list_faults(&faults) })
             }
             Pass::Duration(bisect) => {
                 let millis = bisect.propose()?;
                 let duration = Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX));
-                Some((reduce::with_duration(best, duration), format!("load {duration}")))
+                let plan = reduce::with_duration(best, duration);
+                Some(Candidate { plan, change: format!("load {duration}") })
             }
             Pass::Clients(bisect) => {
                 let clients = u16::try_from(bisect.propose()?).ok()?;
-                Some((reduce::with_clients(best, clients), format!("{clients} clients")))
+                let plan = reduce::with_clients(best, clients);
+                Some(Candidate { plan, change: format!("{clients} clients") })
             }
             Pass::Keys(bisect) => {
                 let keys = bisect.propose()?;
-                Some((reduce::with_keys(best, keys)?, format!("{keys} keys")))
+                let plan = reduce::with_keys(best, keys)?;
+                Some(Candidate { plan, change: format!("{keys} keys") })
             }
             Pass::Rate(bisect) => {
                 let rate = u32::try_from(bisect.propose()?).ok()?;
-                Some((reduce::with_rate(best, rate), format!("{rate} operations/s")))
+                let plan = reduce::with_rate(best, rate);
+                Some(Candidate { plan, change: format!("{rate} operations/s") })
             }
             Pass::Done => None,
         }
+    }
+
+    /// Returns the best plan with a load that ends soon after its last fault, if that saves enough.
+    fn without_tail(&self) -> Option<Candidate> {
+        let plan = reduce::without_tail(&self.best);
+        if !saves_enough(self.best.duration, plan.duration) {
+            return None;
+        }
+        Some(Candidate { change: format!("load ends at {}", plan.duration), plan })
+    }
+
+    /// Returns the best plan with only the faults of the next hint.
+    fn next_hint(&mut self) -> Option<Candidate> {
+        let hint = self.hints.pop_front()?;
+        let mut plan = self.with_faults(&hint);
+        if self.cut_tails {
+            plan = reduce::closer(&plan);
+        }
+        Some(Candidate { plan, change: list_faults(&hint) })
+    }
+
+    /// Returns the best plan with its faults closer together, if that is allowed and saves enough.
+    fn closer(&self) -> Option<Candidate> {
+        let plan = reduce::closer(&self.best);
+        if !self.cut_tails || !saves_enough(self.best.duration, plan.duration) {
+            return None;
+        }
+        Some(Candidate { change: format!("faults closer, load {}", plan.duration), plan })
     }
 
     /// Returns the pass that follows the current, exhausted one.
@@ -167,7 +185,9 @@ impl Minimizer {
             Pass::Workloads(_) => Pass::Tail,
             Pass::Tail => Pass::Hints,
             Pass::Hints => Pass::CloserBefore,
-            Pass::CloserBefore => self.delta_debugging(best, true),
+            Pass::CloserBefore => {
+                Pass::Faults(Ddmin::new(best.faults.iter().map(|fault| fault.id).collect()))
+            }
             Pass::Faults(_) => Pass::CloserAfter,
             Pass::CloserAfter => Pass::Duration(bisect_duration(best)),
             Pass::Duration(_) => Pass::Clients(Bisect::new(1, best.clients.into())),
@@ -179,15 +199,6 @@ impl Minimizer {
             }
             Pass::Rate(_) | Pass::Done => Pass::Done,
         }
-    }
-
-    fn delta_debugging(&self, plan: &PlannedRun, fails: bool) -> Pass {
-        let plan = self.or_best(plan, fails);
-        Pass::Faults(Ddmin::new(plan.faults.iter().map(|fault| fault.id).collect()))
-    }
-
-    fn or_best(&self, plan: &PlannedRun, fails: bool) -> PlannedRun {
-        if fails { plan.clone() } else { self.best.clone() }
     }
 
     fn with_faults(&self, faults: &[FaultId]) -> PlannedRun {

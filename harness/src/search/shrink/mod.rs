@@ -16,7 +16,8 @@ mod tests;
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::bail;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::judge::ExitCode;
 use splitbrain_reports::measure::rate::HitRate;
 use splitbrain_reports::record::Symptom;
@@ -32,11 +33,11 @@ use crate::run::batch::Batch;
 use crate::store::KnownTargets;
 use crate::suite;
 use crate::suite::gates::Gates;
-use crate::suite::plan::PlannedRun;
+use crate::suite::plan::{PlannedFault, PlannedRun};
 use crate::suite::stop::Stop;
 use crate::testbed::clock::micros;
 use minimizer::{Candidate, Minimizer};
-use sample::Sample;
+use sample::FailureSample;
 use sequential_test::SequentialTest;
 
 /// The number of failures of the original plan that suffice to estimate its failure rate.
@@ -102,19 +103,22 @@ impl RecordedFailure {
         let symptom = recorded.symptom();
         // A plan with fewer faults cannot meet the coverage requirements.
         let mut plan = PlannedRun { require: Vec::new(), ..recorded.plan.clone() };
+
         match symptom {
             Symptom::Anomaly(kind) => {
-                (plan.gates, plan.liveness) = (Gates::default(), None);
+                plan.gates = Gates::default();
+                plan.liveness = None;
                 plan.stop = Stop::once_proven(kind);
             }
             Symptom::Gate(_) => {}
             Symptom::Anything => {
                 let path = recorded.directory.path().display();
-                return Err(usage(format!(
+                let message = format!(
                     "{path} did not fail, or the summary of its suite is missing: expected an anomaly \
-                     or a failed gate\n  = help: repeat the run until it fails: splitbrain replay \
-                     {path} -n 10"
-                )));
+                     or a failed gate"
+                );
+                let help = format!("repeat the run until it fails: splitbrain replay {path} -n 10");
+                return Err(usage(Diagnostic::new(message, help)));
             }
         }
         Ok(RecordedFailure { recorded, symptom, plan })
@@ -164,39 +168,67 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
+    /// Measures the original plan, searches for a smaller one, and measures that.
     fn run(mut self) -> anyhow::Result<Outcome> {
-        let RecordedFailure { recorded, symptom, plan: original } = self.failure;
         let before = self.measure_original()?;
-        let Some(rate) = before.fraction().filter(|_| before.hits > 0) else {
+        let Some(rate) = before.fraction().filter(|rate| *rate > 0.0) else {
             return Ok(Outcome::NotReproduced(before.of));
         };
-        let mut minimizer =
-            Minimizer::new(original.clone(), hints::of_run(recorded, symptom).unwrap_or_default());
+
+        let (accepted, end) = self.minimize(rate)?;
+        let confirmed = self.confirm(accepted)?;
+        self.conclude(before, confirmed, end)
+    }
+
+    /// Tests the plans of the minimizer. Returns those that fail about as often as `rate`, the smallest last,
+    /// and the reason why the search has ended.
+    fn minimize(&mut self, rate: f64) -> anyhow::Result<(Vec<PlannedRun>, End)> {
+        let RecordedFailure { recorded, symptom, plan: original } = self.failure;
+        let hints = hints::of_run(recorded, symptom).unwrap_or_default();
+        let mut minimizer = Minimizer::new(original.clone(), hints);
+
         let mut accepted = Vec::new();
-        let end = loop {
-            let Some(candidate) = minimizer.propose() else { break End::Minimal };
-            let fails = match self.test(&candidate, rate, &minimizer.best())? {
-                Some(fails) => fails,
-                None if self.batch.pool.signals.is_interrupted() => break End::Interrupted,
-                None => break End::OutOfTime,
+        while let Some(candidate) = minimizer.propose() {
+            let Some(fails) = self.test(&candidate, rate, &minimizer.best())? else {
+                let is_interrupted = self.batch.pool.signals.is_interrupted();
+                return Ok((
+                    accepted,
+                    if is_interrupted { End::Interrupted } else { End::OutOfTime },
+                ));
             };
+
             self.steps += 1;
             minimizer.answer(fails);
             if fails {
                 self.write_suite(&candidate.plan, HitRate::default())?;
                 accepted.push(candidate.plan);
             }
-        };
-        let result = self.confirm(accepted)?;
-        let reason = match (&result, end) {
-            (Some(_), _) => "a smaller plan also fails",
-            (None, End::Minimal) => end.describe(),
-            (None, _) => "no smaller plan was found in time",
-        };
-        let (best, after) = result.unwrap_or_else(|| (original.clone(), before));
+        }
+        Ok((accepted, End::Minimal))
+    }
+
+    /// Writes the smallest plan, and returns the report. `confirmed` is that plan with its failure rate, unless
+    /// it is the original one, whose rate is `before`.
+    fn conclude(
+        self,
+        before: HitRate,
+        confirmed: Option<(PlannedRun, HitRate)>,
+        end: End,
+    ) -> anyhow::Result<Outcome> {
+        let RecordedFailure { recorded, symptom, plan: original } = self.failure;
+
         let code = self.batch.pool.signals.exit_code(ExitCode::Pass);
-        let reason = if code == ExitCode::Pass { reason } else { code.meaning() };
-        let faults = best.faults.iter();
+        let reason = if code != ExitCode::Pass {
+            code.meaning()
+        } else if confirmed.is_some() {
+            "a smaller plan also fails"
+        } else if end == End::Minimal {
+            end.describe()
+        } else {
+            "no smaller plan was found in time"
+        };
+
+        let (best, after) = confirmed.unwrap_or_else(|| (original.clone(), before));
         let report = ShrinkReport {
             recorded: recorded.directory.path().display().to_string(),
             symptom: symptom.clone(),
@@ -205,11 +237,7 @@ impl Shrinker<'_> {
             runs: self.campaign.log.trials.len() as u64,
             took: micros(self.batch.began.elapsed()),
             dimensions: compare(original, &best),
-            faults: faults
-                .map(|fault| {
-                    format!("{}  {} {}", fault.start, fault.fault.kind(), fault.describe())
-                })
-                .collect(),
+            faults: best.faults.iter().map(describe_fault).collect(),
             before,
             after,
             file: self.write_suite(&best, after)?,
@@ -222,10 +250,12 @@ impl Shrinker<'_> {
     fn measure_original(&mut self) -> anyhow::Result<HitRate> {
         let mut enough =
             |share: HitRate, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
-        let Sample { failures, example, given_up, .. } =
+        let FailureSample { failures, example, given_up, .. } =
             self.sample("recorded", &self.failure.plan, self.budget, &mut enough)?;
-        let why = given_up.as_deref().unwrap_or_default();
-        ensure!(given_up.is_none(), "every run of the recorded plan was undecided: {why}");
+        if let Some(why) = given_up {
+            bail!("every run of the recorded plan was undecided: {why}");
+        }
+
         (self.progress)(Progress::Original(failures));
         self.example = example;
         Ok(failures)
@@ -244,19 +274,25 @@ impl Shrinker<'_> {
             // The result must be a valid suite.
             return Ok(Some(false));
         }
-        let (mut test, mut decision) = (SequentialTest::new(rate), None);
-        let (number, deadline) = (self.steps + 1, self.budget.mul_f64(SEARCH_SHARE));
-        let sample = self.sample(&format!("step-{number}"), plan, deadline, &mut |_, failed| {
+
+        let number = self.steps + 1;
+        let deadline = self.budget.mul_f64(SEARCH_SHARE);
+        let mut test = SequentialTest::new(rate);
+        let mut decision = None;
+        let mut is_decided = |_: HitRate, failed: bool| {
             decision = test.observe(failed);
             decision.is_some()
-        })?;
+        };
+        let sample = self.sample(&format!("step-{number}"), plan, deadline, &mut is_decided)?;
+
+        // A plan that was given up counts as one that does not fail.
         let answer = decision.or(sample.given_up.map(|_| false));
-        if let Some(fails) = answer {
-            match sample.example {
-                Some(example) if !fails => example.remove()?,
-                example => self.replace_example(example)?,
-            }
+        match (answer, sample.example) {
+            (Some(true), example) => self.replace_example(example)?,
+            (Some(false), Some(example)) => example.remove()?,
+            _ => {}
         }
+
         (self.progress)(Progress::Step(ShrinkStep {
             number,
             change,
@@ -276,7 +312,7 @@ impl Shrinker<'_> {
     ) -> anyhow::Result<Option<(PlannedRun, HitRate)>> {
         while let Some(plan) = accepted.pop() {
             let label = format!("result-{}", accepted.len() + 1);
-            let Sample { failures, example, .. } =
+            let FailureSample { failures, example, .. } =
                 self.sample(&label, &plan, self.budget, &mut |share, _| share.of >= RESULT_RUNS)?;
             self.replace_example(example)?;
             if failures.hits > 0 || failures.of == 0 {
@@ -293,14 +329,19 @@ impl Shrinker<'_> {
         plan: &PlannedRun,
         deadline: Duration,
         enough: &mut dyn FnMut(HitRate, bool) -> bool,
-    ) -> anyhow::Result<Sample> {
+    ) -> anyhow::Result<FailureSample> {
         let plan = PlannedRun { name: label.to_string(), ..plan.clone() };
         sample::take(&mut self.campaign, plan, &self.failure.symptom, deadline, enough)
     }
 
+    /// Takes a new example, if there is one, and removes the files of the old one.
     fn replace_example(&mut self, example: Option<RunDirectory>) -> anyhow::Result<()> {
-        let old = example.and_then(|example| self.example.replace(example));
-        old.map_or(Ok(()), |old| old.remove())
+        if let Some(example) = example
+            && let Some(old) = self.example.replace(example)
+        {
+            old.remove()?;
+        }
+        Ok(())
     }
 
     /// Writes `plan` to `shrunk.yaml`, and returns the path.
@@ -314,6 +355,7 @@ impl Shrinker<'_> {
                 _ => format!("{symptom} in {failures}"),
             },
         ];
+
         let path = self.batch.directory.path().join("shrunk.yaml");
         let suite = plan.to_suite(&format!("{}-shrunk", plan.name));
         directory::write(&path, suite::write(&suite, &header))?;
@@ -331,6 +373,10 @@ fn compare(before: &PlannedRun, after: &PlannedRun) -> Vec<(&'static str, String
         row("workload", PlannedRun::describe_workloads),
         row("rate", |plan| plan.rate.to_string()),
     ]
+}
+
+fn describe_fault(fault: &PlannedFault) -> String {
+    format!("{}  {} {}", fault.start, fault.fault.kind(), fault.describe())
 }
 
 fn describe(plan: &PlannedRun) -> String {

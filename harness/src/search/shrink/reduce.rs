@@ -32,14 +32,17 @@ pub(super) fn without_tail(plan: &PlannedRun) -> PlannedRun {
 pub(super) fn closer(plan: &PlannedRun) -> PlannedRun {
     let mut faults = plan.faults.clone();
     faults.sort_by_key(|fault| fault.start.earliest());
-    // `reach` is the latest end of the faults so far. The gap before the first is the lead-in.
-    let (mut reach, mut gap) = (Time::ZERO, limits::LEAD_IN);
+
+    let mut busy_until = Time::ZERO;
+    let mut allowed_gap = limits::LEAD_IN;
     let mut shift = Time::ZERO;
     for fault in &mut faults {
-        let start = fault.start.earliest();
-        shift = shift.plus(start.minus(reach).minus(gap));
-        reach = reach.max(latest_end(fault));
-        gap = GAP;
+        // Whatever exceeds the allowed gap moves this fault and all later ones forward.
+        let gap = fault.start.earliest().minus(busy_until);
+        shift = shift.plus(gap.minus(allowed_gap));
+        busy_until = busy_until.max(latest_end(fault));
+        allowed_gap = GAP;
+
         let (Start::At(at) | Start::When { from: at, .. }) = &mut fault.start;
         *at = at.minus(shift);
     }

@@ -20,7 +20,7 @@ const UNDECIDED_MAX: u32 = 3;
 
 /// The results of several runs of one plan.
 #[derive(Default)]
-pub(super) struct Sample {
+pub(super) struct FailureSample {
     pub failures: HitRate,
     /// The first run that failed.
     pub example: Option<RunDirectory>,
@@ -37,10 +37,10 @@ pub(super) fn take(
     symptom: &Symptom,
     deadline: Duration,
     is_enough: &mut dyn FnMut(HitRate, bool) -> bool,
-) -> anyhow::Result<Sample> {
+) -> anyhow::Result<FailureSample> {
     let id = fingerprint(&to_yaml(&plan));
     let proposal = Proposal { plan, parts: vec![id.clone()] };
-    let mut sampler = Sampler { proposal, symptom, is_enough, sample: Sample::default() };
+    let mut sampler = Sampler { proposal, symptom, is_enough, sample: FailureSample::default() };
 
     for trial in campaign.log.trials.iter().filter(|trial| trial.has_part(&id)) {
         if sampler.observe(campaign, trial)? == Next::Stop {
@@ -56,7 +56,7 @@ struct Sampler<'a> {
     proposal: Proposal,
     symptom: &'a Symptom,
     is_enough: &'a mut dyn FnMut(HitRate, bool) -> bool,
-    sample: Sample,
+    sample: FailureSample,
 }
 
 impl Strategy for Sampler<'_> {

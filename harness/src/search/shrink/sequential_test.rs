@@ -48,10 +48,12 @@ impl SequentialTest {
     pub(super) fn observe(&mut self, failed: bool) -> Option<bool> {
         let too_rare = self.required / RATE_RATIO;
         self.runs += 1;
-        self.log_ratio += match failed {
-            true => (self.required / too_rare).ln(),
-            false => ((1.0 - self.required) / (1.0 - too_rare)).ln(),
+        self.log_ratio += if failed {
+            (self.required / too_rare).ln()
+        } else {
+            ((1.0 - self.required) / (1.0 - too_rare)).ln()
         };
+
         let bound = ((1.0 - ERROR) / ERROR).ln();
         if self.log_ratio >= bound {
             Some(true)

@@ -92,18 +92,15 @@ impl<'a> StallSweep<'a> {
 
     /// Records the functions, and tries them.
     pub fn run(&self, mut campaign: Campaign<'_>) -> anyhow::Result<StallSweepReport> {
-        save_unfinished(&campaign)?;
+        campaign.save_unfinished_summary()?;
         campaign.run(&mut Preparation::new(self)?, self.scope.budget)?;
 
         let failover = preparation::failover(&campaign.log);
         let length = plans::length_of_stall(failover);
         let recorded = preparation::recorded(&campaign)?;
-        let mut points = points::of(
-            &recorded,
-            &self.planner.victims,
-            &self.scope,
-            Seed(campaign.log.header.seed),
-        );
+        let seed = Seed(campaign.log.header.seed);
+        let mut points =
+            points::from_recording(&recorded, &self.planner.victims, &self.scope, seed);
 
         // A part can be empty although others are not, and then has nothing to doubt.
         let is_any_selected = !points.is_empty();
@@ -131,16 +128,9 @@ impl<'a> StallSweep<'a> {
 
     /// Shows a finished run, and saves a summary that does not pass if this process is killed.
     fn announce(&self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<()> {
-        (self.progress)(&ExploreStep {
-            name: &trial.name,
-            parts: &points::summary(&trial.parts),
-            result: trial.result,
-            is_known: trial.failure.is_none() && !trial.known.is_empty(),
-            is_complete: trial.is_complete,
-            why: &trial.why,
-            seconds: trial.seconds,
-        });
-        save_unfinished(campaign)
+        let parts = points::summary(&trial.parts);
+        (self.progress)(&ExploreStep { parts: &parts, ..trial.to_step() });
+        campaign.save_unfinished_summary()
     }
 
     fn notes(&self, log: &Log, failover: Option<Time>, length: Time) -> Vec<String> {
@@ -151,11 +141,14 @@ impl<'a> StallSweep<'a> {
             None => format!("No failover was seen, so each stall lasts {length}."),
         }];
         notes.extend(self.planner.left_out.iter().cloned());
-        notes
-            .extend(self.scope.part.map(|part| format!("This is only part {part} of the points.")));
+        if let Some(part) = self.scope.part {
+            notes.push(format!("This is only part {part} of the points."));
+        }
 
         let with_known = log.trials.iter().filter(|trial| !trial.known.is_empty()).count();
-        notes.extend((with_known > 0).then(|| format!("Known bugs showed in {with_known} runs.")));
+        if with_known > 0 {
+            notes.push(format!("Known bugs showed in {with_known} runs."));
+        }
         notes
     }
 
@@ -168,17 +161,12 @@ impl<'a> StallSweep<'a> {
         notes: Vec<String>,
     ) -> anyhow::Result<StallSweepReport> {
         let Campaign { batch, log, .. } = campaign;
-        let tally = Tally::of(log);
-        let row = |point: &Point| StallRow {
-            victim: point.victim.name(),
-            function: point.function.clone(),
-            outcome: tally.of_point(point).outcome(),
-        };
-        let rows: Vec<StallRow> = points.iter().map(row).collect();
+        let tally = Tally::from_log(log);
+        let rows: Vec<StallRow> = points.iter().map(|point| tally.row(point)).collect();
 
-        let findings = findings::of(log, &batch.directory);
+        let findings = findings::from_log(log, &batch.directory);
         let is_interrupted = batch.pool.signals.is_interrupted();
-        let (result, reason) = result(log, &rows, &findings, is_any_selected, is_interrupted);
+        let (result, reason) = decide(log, &rows, &findings, is_any_selected, is_interrupted);
         let exit = batch.pool.signals.exit_code(ExitCode::of(result));
 
         let mut summary = batch.summarize(campaign.records.clone(), 0);
@@ -190,6 +178,7 @@ impl<'a> StallSweep<'a> {
 
         let list = batch.directory.path().join(text::STALL_POINTS_FILE);
         directory::write(&list, text::stall_points(&rows))?;
+
         Ok(StallSweepReport {
             target: log.header.subject.clone(),
             points: rows,
@@ -204,21 +193,16 @@ impl<'a> StallSweep<'a> {
     }
 }
 
-fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<()> {
-    campaign.batch.save(campaign.records.clone(), campaign.records.len() + 1).map(drop)
-}
-
-fn result(
+/// Returns the result of a sweep, and the reason for it.
+fn decide(
     log: &Log,
     rows: &[StallRow],
     findings: &[Finding],
     is_any_selected: bool,
     is_interrupted: bool,
 ) -> (RunResult, String) {
-    let counted: Vec<String> =
-        findings.iter().filter(|one| one.counts()).map(Finding::title).collect();
-    if !counted.is_empty() {
-        return (RunResult::Fail, format!("found {}", counted.join("; ")));
+    if let Some(reason) = findings::reason_to_fail(findings) {
+        return (RunResult::Fail, reason);
     }
 
     let harness_bug = log.trials.iter().find(|trial| trial.result == RunResult::HarnessBug);
@@ -226,27 +210,35 @@ fn result(
         return (trial.result, format!("{}: {}", trial.name, trial.why));
     }
 
-    let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count();
-    let doubts = [
-        (is_interrupted, "the sweep was interrupted"),
-        (!findings.is_empty(), "a time limit was missed, and no repetition confirmed that"),
-        (!is_any_selected, "none of the selected functions runs under load"),
-        (
-            count(StallOutcome::NotTried) > 0,
-            "no run failed, but the budget ended first; --resume continues",
-        ),
-        (
-            count(StallOutcome::Undecided) > 0,
-            "no run failed, but those of some points decided nothing",
-        ),
-        (
-            count(StallOutcome::NotReached) * UNREACHED_ONE_IN > rows.len(),
-            "many points were not reached",
-        ),
-    ];
-    match doubts.into_iter().find(|(applies, _)| *applies) {
-        Some((_, doubt)) => (RunResult::Undecided, doubt.to_string()),
+    if is_interrupted {
+        return (RunResult::Undecided, "the sweep was interrupted".to_string());
+    }
+    match lack_of_evidence(rows, findings, is_any_selected) {
+        Some(doubt) => (RunResult::Undecided, doubt.to_string()),
         None if rows.is_empty() => (RunResult::Pass, "other parts have all points".to_string()),
         None => (RunResult::Pass, "the store survived every stall that was tried".to_string()),
+    }
+}
+
+/// Returns why a sweep cannot pass although none of its findings counts.
+fn lack_of_evidence(
+    rows: &[StallRow],
+    findings: &[Finding],
+    is_any_selected: bool,
+) -> Option<&'static str> {
+    let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count();
+
+    if !findings.is_empty() {
+        Some("a time limit was missed, and no repetition confirmed that")
+    } else if !is_any_selected {
+        Some("none of the selected functions runs under load")
+    } else if count(StallOutcome::NotTried) > 0 {
+        Some("no run failed, but the budget ended first; --resume continues")
+    } else if count(StallOutcome::Undecided) > 0 {
+        Some("no run failed, but those of some points decided nothing")
+    } else if count(StallOutcome::NotReached) * UNREACHED_ONE_IN > rows.len() {
+        Some("many points were not reached")
+    } else {
+        None
     }
 }

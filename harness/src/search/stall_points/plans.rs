@@ -100,7 +100,13 @@ impl<'a> Planner<'a> {
     /// Returns a run that pauses the leader until another node leads.
     pub(super) fn failover(&self, name: &str) -> anyhow::Result<PlannedRun> {
         let until = json!({ "other_leader": true });
-        let pause = json!({ "node": "leader", "at": "1s", "until": until, "at_most": FAILOVER_MAX, "drawn": true });
+        let pause = json!({
+            "node": "leader",
+            "at": "1s",
+            "until": until,
+            "at_most": FAILOVER_MAX,
+            "drawn": true,
+        });
         self.plan(name, FAILOVER_MAX.plus(TIME_AROUND), vec![json!({ "pause": pause })])
     }
 
@@ -140,10 +146,13 @@ impl<'a> Planner<'a> {
             faults.iter().fold(TIME_AROUND, |sum, _| sum.plus(each)).min(limits::DURATION_MAX);
         let label = |number: usize| format!("{kind}-{number}");
 
-        let schedule = |(index, mut fault): (usize, Json)| {
-            let previous =
-                (index > 0).then(|| json!({ "event": "fault-healed", "label": label(index) }));
-            let after = Vec::from_iter(previous);
+        let mut scheduled = Vec::new();
+        for (index, mut fault) in faults.into_iter().enumerate() {
+            let mut after = Vec::new();
+            if index > 0 {
+                after.push(json!({ "event": "fault-healed", "label": label(index) }));
+            }
+
             fault["trigger"] =
                 json!({ "after": after, "event": "acknowledged-write", "nth": WRITES_BETWEEN });
             fault["at"] = json!("500ms");
@@ -152,9 +161,9 @@ impl<'a> Planner<'a> {
             fault["label"] = json!(label(index + 1));
             // A function may not be reached, which is no reason to doubt the other stalls.
             fault["drawn"] = json!(true);
-            json!({ kind: fault })
-        };
-        self.plan(name, duration, faults.into_iter().enumerate().map(schedule).collect())
+            scheduled.push(json!({ kind: fault }));
+        }
+        self.plan(name, duration, scheduled)
     }
 
     /// Plans a run through its text, so that it is validated like any suite.
@@ -186,18 +195,16 @@ impl<'a> Planner<'a> {
     /// Returns a workload whose writes stay visible until the end, and registers, which show stale reads.
     fn workloads(&self) -> (WorkloadSpec, Vec<WorkloadSpec>) {
         let variant = self.variant;
-        let supported = |choices: Json| {
-            let choices: Vec<WorkloadSpec> = from_json(&choices).expect("these are workloads");
-            choices.into_iter().find(|workload| variant.check_workload(workload).is_ok())
-        };
-
-        let lasting = supported(
-            json!([{ "set": { "lists": 0, "key-reads": 40 } }, { "append": { "reads": 25 } }, "log"]),
-        );
-        let registers = supported(json!([
+        let lasting = variant.first_supported(&json!([
+            { "set": { "lists": 0, "key-reads": 40 } },
+            { "append": { "reads": 25 } },
+            "log",
+        ]));
+        let registers = variant.first_supported(&json!([
             { "register": { "keys": 2, "reads": 60, "compare-and-sets": 20 } },
             { "register": { "keys": 2, "reads": 60, "compare-and-sets": 0 } },
         ]));
+
         match lasting {
             Some(lasting) => (lasting, Vec::from_iter(registers)),
             None => (registers.unwrap_or_else(|| variant.base.workload.clone()), Vec::new()),
@@ -205,15 +212,16 @@ impl<'a> Planner<'a> {
     }
 }
 
+/// Returns the roles that the nodes of a variant can have.
 fn roles(variant: &Variant) -> Vec<Victim> {
     let description = &variant.description;
-    match (
-        description.general.leaders.is_one() && description.reports_leader(),
-        variant.base.target.nodes,
-    ) {
-        (false, _) => vec![Victim::Random],
-        (true, 1) => vec![Victim::Leader],
-        (true, _) => vec![Victim::Leader, Victim::Follower],
+    let has_known_leader = description.general.leaders.is_one() && description.reports_leader();
+    if !has_known_leader {
+        vec![Victim::Random]
+    } else if variant.base.target.nodes == 1 {
+        vec![Victim::Leader]
+    } else {
+        vec![Victim::Leader, Victim::Follower]
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use rand::seq::SliceRandom as _;
 use splitbrain_reports::record::{Event, EventRecord, RunResult};
-use splitbrain_reports::text::StallOutcome;
+use splitbrain_reports::text::{StallOutcome, StallRow};
 use splitbrain_reports::units;
 use splitbrain_workloads::seed::Seed;
 
@@ -42,7 +42,7 @@ impl Victim {
     fn named(name: &str) -> Option<Victim> {
         [Victim::Leader, Victim::Follower, Victim::Random]
             .into_iter()
-            .find(|one| one.name() == name)
+            .find(|victim| victim.name() == name)
     }
 
     fn includes(self, is_leader: bool) -> bool {
@@ -59,10 +59,15 @@ pub(super) struct Point {
 
 impl Point {
     /// Returns the point of a fault, if that is a stall. A plan has replaced `random` by a node.
-    pub(super) fn of(fault: &AnyFault) -> Option<Point> {
+    pub(super) fn from_fault(fault: &AnyFault) -> Option<Point> {
         let AnyFault::Stall(stall) = fault else { return None };
         let victim = Victim::named(&stall.node.to_string()).unwrap_or(Victim::Random);
         Some(Point { victim, function: stall.function.to_string() })
+    }
+
+    fn is_about_replication(&self) -> bool {
+        let name = self.function.to_lowercase();
+        OF_REPLICATION.iter().any(|word| name.contains(word))
     }
 
     /// Returns the point that a part of a trial names, if it names one.
@@ -79,31 +84,30 @@ impl fmt::Display for Point {
 }
 
 /// Returns the selected points of a recording, for all parts, in the order in which they are tried.
-pub(super) fn of(
+pub(super) fn from_recording(
     recorded: &[EventRecord],
     victims: &[Victim],
     scope: &Scope,
     seed: Seed,
 ) -> Vec<Point> {
-    let mut points = BTreeSet::new();
+    let mut distinct = BTreeSet::new();
     for record in recorded {
         let Event::FunctionRan { is_leader, function, .. } = &record.event else { continue };
-        if scope.functions.is_empty()
-            || scope.functions.iter().any(|pattern| pattern.matches(function))
-        {
-            let victims = victims.iter().filter(|victim| victim.includes(*is_leader));
-            points.extend(
-                victims.map(|victim| Point { victim: *victim, function: function.clone() }),
-            );
+        let is_selected = scope.functions.is_empty()
+            || scope.functions.iter().any(|pattern| pattern.matches(function));
+        if !is_selected {
+            continue;
+        }
+
+        for &victim in victims.iter().filter(|victim| victim.includes(*is_leader)) {
+            distinct.insert(Point { victim, function: function.clone() });
         }
     }
 
-    let mut points = Vec::from_iter(points);
+    // The sort is stable, so points of the same rank stay in their random order.
+    let mut points = Vec::from_iter(distinct);
     points.shuffle(&mut seed.stream("stall-points"));
-    points.sort_by_cached_key(|point| {
-        let name = point.function.to_lowercase();
-        (!OF_REPLICATION.iter().any(|word| name.contains(word)), point.victim)
-    });
+    points.sort_by_cached_key(|point| (!point.is_about_replication(), point.victim));
     points
 }
 
@@ -146,7 +150,7 @@ impl Attempts {
 pub(super) struct Tally<'a>(HashMap<&'a str, Attempts>);
 
 impl<'a> Tally<'a> {
-    pub(super) fn of(log: &'a Log) -> Tally<'a> {
+    pub(super) fn from_log(log: &'a Log) -> Tally<'a> {
         let mut tally: HashMap<&str, Attempts> = HashMap::new();
         for trial in &log.trials {
             for part in trial.parts.iter().filter(|part| Point::parse(part).is_some()) {
@@ -155,13 +159,24 @@ impl<'a> Tally<'a> {
                 attempts.passed += u32::from(trial.result == RunResult::Pass);
                 attempts.fails_alone |= trial.result == RunResult::Fail && !trial.has_part(IN_TURN);
             }
-            trial.missed.iter().for_each(|part| tally.entry(part).or_default().missed += 1);
+            for part in &trial.missed {
+                tally.entry(part).or_default().missed += 1;
+            }
         }
         Tally(tally)
     }
 
-    pub(super) fn of_point(&self, point: &Point) -> Attempts {
+    pub(super) fn attempts_at(&self, point: &Point) -> Attempts {
         self.0.get(point.to_string().as_str()).copied().unwrap_or_default()
+    }
+
+    /// Returns the row of a point in the report.
+    pub(super) fn row(&self, point: &Point) -> StallRow {
+        StallRow {
+            victim: point.victim.name(),
+            function: point.function.clone(),
+            outcome: self.attempts_at(point).outcome(),
+        }
     }
 
     /// Returns the number of stalls. The repeated ones of a run with a single point count as one.

@@ -34,9 +34,11 @@ impl<'a> Preparation<'a> {
             Proposal { plan: planner.recording(RECORDING)?, parts: vec!["no-faults".to_string()] };
 
         let mut failovers = Vec::new();
-        for number in (1..=FAILOVERS).filter(|_| planner.has_failover()) {
-            let plan = planner.failover(&format!("failover-{number}"))?;
-            failovers.push(Proposal { plan, parts: vec![PAUSE.to_string()] });
+        if planner.has_failover() {
+            for number in 1..=FAILOVERS {
+                let plan = planner.failover(&format!("failover-{number}"))?;
+                failovers.push(Proposal { plan, parts: vec![PAUSE.to_string()] });
+            }
         }
         Ok(Preparation { sweep, recording, failovers })
     }
@@ -51,8 +53,7 @@ impl Strategy for Preparation<'_> {
             return may_start.then(|| self.recording.clone());
         }
 
-        let is_new = |name: &str| log.runs_of(name).next().is_none() && !campaign.is_running(name);
-        self.failovers.iter().find(|proposal| is_new(&proposal.plan.name)).cloned()
+        self.failovers.iter().find(|proposal| campaign.is_untried(&proposal.plan.name)).cloned()
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {

@@ -1,8 +1,7 @@
 //! The strategy of a sweep: tries many points on each cluster, and each of them alone if that fails.
 
-use std::collections::BTreeSet;
-
 use splitbrain_reports::record::{Effect, FaultRecord, RunResult, Symptom};
+use splitbrain_reports::text::Finding;
 
 use super::StallSweep;
 use super::points::{Attempts, IN_TURN, Point, Tally};
@@ -39,24 +38,29 @@ pub(super) struct Stalls<'a> {
 impl Stalls<'_> {
     /// Returns a run with the points that were tried least often.
     fn many_points(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let tally = Tally::of(&campaign.log);
-        let running: BTreeSet<&String> = campaign.running().flat_map(|one| &one.parts).collect();
+        let tally = Tally::from_log(&campaign.log);
+        let running = campaign.running_parts();
 
-        let with_attempts = self.points.iter().map(|point| (tally.of_point(point), point));
-        let mut due: Vec<_> =
-            with_attempts.filter(|(attempts, _)| self.is_due(*attempts)).collect();
-        due.retain(|(_, point)| !running.contains(&point.to_string()));
-        due.sort_by_key(|(attempts, _)| attempts.stalled + attempts.missed);
-
-        let points: Vec<Point> =
-            due.iter().take(POINTS_OF_RUN).map(|(_, point)| (*point).clone()).collect();
-        let name = (1..)
-            .map(|number| format!("{PREFIX}{number}"))
-            .find(|name| is_unused(campaign, name))?;
+        let mut points: Vec<Point> = Vec::new();
+        for point in self.points {
+            if self.is_due(tally.attempts_at(point))
+                && !running.contains(point.to_string().as_str())
+            {
+                points.push(point.clone());
+            }
+        }
         if points.is_empty() {
             return None;
         }
 
+        points.sort_by_cached_key(|point| {
+            let attempts = tally.attempts_at(point);
+            attempts.stalled + attempts.missed
+        });
+        points.truncate(POINTS_OF_RUN);
+
+        let mut names = (1..).map(|number| format!("{PREFIX}{number}"));
+        let name = names.find(|name| campaign.is_untried(name))?;
         let parts = std::iter::once(IN_TURN.to_string()).chain(points.iter().map(Point::to_string));
         Some(Proposal { plan: self.plan(&name, &points), parts: parts.collect() })
     }
@@ -71,38 +75,43 @@ impl Stalls<'_> {
 
     /// Returns the next run that looks for the cause of a failed one: with plain pauses, or with one point.
     fn narrowing(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        to_narrow(&campaign.log).into_iter().find_map(|failed| {
-            let points: Vec<Point> =
-                failed.parts.iter().filter_map(|part| Point::parse(part)).collect();
+        to_narrow(&campaign.log).into_iter().find_map(|failed| self.narrow(campaign, failed))
+    }
 
-            let name = format!("{}-{PAUSE}", failed.plan);
-            if is_unused(campaign, &name) {
-                let plan = self.sweep.planner.pauses(&name, &points, self.length);
-                return Some(Proposal {
-                    plan: plan.expect("only the kind differs"),
-                    parts: vec![PAUSE.into()],
-                });
+    /// Returns the next untried variation of a failed run: first with pauses, then with each point alone.
+    fn narrow(&self, campaign: &Campaign<'_>, failed: &Trial) -> Option<Proposal> {
+        let points: Vec<Point> =
+            failed.parts.iter().filter_map(|part| Point::parse(part)).collect();
+
+        let name = format!("{}-{PAUSE}", failed.plan);
+        if campaign.is_untried(&name) {
+            let plan = self.sweep.planner.pauses(&name, &points, self.length);
+            return Some(Proposal {
+                plan: plan.expect("only the kind differs"),
+                parts: vec![PAUSE.into()],
+            });
+        }
+
+        for (number, point) in (1..).zip(points) {
+            let name = format!("{}-{number}", failed.plan);
+            if campaign.is_untried(&name) {
+                let parts = vec![point.to_string()];
+                return Some(Proposal { plan: self.plan(&name, &vec![point; REPETITIONS]), parts });
             }
-
-            let mut alone = (1..).map(|number| format!("{}-{number}", failed.plan)).zip(points);
-            let (name, point) = alone.find(|(name, _)| is_unused(campaign, name))?;
-            let parts = vec![point.to_string()];
-            Some(Proposal { plan: self.plan(&name, &vec![point; REPETITIONS]), parts })
-        })
+        }
+        None
     }
 
     /// Returns a plan that has missed a time limit, which only a repetition can confirm.
     fn repetition(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
         let log = &campaign.log;
-        let running = campaign.running().map(|proposal| proposal.plan.name.as_str()).collect();
-        let names = findings::to_repeat(log, &running);
+        let names = findings::to_repeat(log, &campaign.running_plans());
 
         let is_unconfirmed =
             |trial: &&Trial| names.contains(&trial.plan.as_str()) && !findings::is_proven(trial);
         let trial = log.plans().find(is_unconfirmed)?;
-        let plan =
-            from_yaml(&trial.plan, &trial.failure.as_ref()?.suite, &self.sweep.subject.kinds)
-                .ok()?;
+        let failure = trial.failure.as_ref()?;
+        let plan = from_yaml(&trial.plan, &failure.suite, &self.sweep.subject.kinds).ok()?;
         Some(Proposal { plan, parts: trial.parts.clone() })
     }
 
@@ -113,35 +122,27 @@ impl Stalls<'_> {
 
     /// Returns whether no further points are tried.
     fn has_first_finding(&self, campaign: &Campaign<'_>) -> bool {
-        let has_finding =
-            || findings::of(&campaign.log, &campaign.runs).iter().any(|one| one.counts());
-        self.sweep.scope.until_failure && has_finding()
+        self.sweep.scope.until_failure
+            && findings::from_log(&campaign.log, &campaign.runs).iter().any(Finding::counts)
     }
 }
 
 impl Strategy for Stalls<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        let further = || (!self.has_first_finding(campaign)).then(|| self.many_points(campaign))?;
-        self.narrowing(campaign).or_else(|| self.repetition(campaign)).or_else(further)
+        if let Some(proposal) = self.narrowing(campaign).or_else(|| self.repetition(campaign)) {
+            return Some(proposal);
+        }
+        if self.has_first_finding(campaign) {
+            return None;
+        }
+        self.many_points(campaign)
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
         self.sweep.judge(log, run);
 
         if !run.trial.has_part(PAUSE) {
-            let stalled = points_with(run, FaultRecord::took_effect);
-            let mut missed = points_with(run, |fault| matches!(fault.effect, Effect::None(_)));
-            missed.retain(|point| !stalled.contains(point));
-
-            // Otherwise a run that ends before its first stall would be planned again and again.
-            let has_begun = !stalled.is_empty() || !missed.is_empty();
-            let (kept, others) = run
-                .trial
-                .parts
-                .drain(..)
-                .partition(|part| part == IN_TURN || stalled.contains(part));
-            run.trial.parts = kept;
-            run.trial.missed = if has_begun { missed } else { others };
+            separate_missed_points(run);
         }
 
         let is_kept = run.trial.failure.is_some() || findings::is_new(log, &run.trial);
@@ -152,47 +153,64 @@ impl Strategy for Stalls<'_> {
         self.sweep.announce(campaign, trial)?;
 
         let names_cause = trial.result == RunResult::Fail && !trial.has_part(IN_TURN);
-        let is_over =
-            names_cause && self.has_first_finding(campaign) || stopped_by(&campaign.log).is_some();
+        let is_over = (names_cause && self.has_first_finding(campaign))
+            || stopped_by(&campaign.log).is_some();
         Ok(if is_over { Next::Stop } else { Next::Continue })
     }
 }
 
+/// Keeps only the points at which a thread was stalled as the parts of a trial, and notes which it missed.
+fn separate_missed_points(run: &mut FinishedRun) {
+    let stalled = points_with(run, FaultRecord::took_effect);
+    let mut missed = points_with(run, |fault| matches!(fault.effect, Effect::None(_)));
+    missed.retain(|point| !stalled.contains(point));
+
+    let is_kept = |part: &String| part == IN_TURN || stalled.contains(part);
+    let (kept, others) = run.trial.parts.drain(..).partition(is_kept);
+    run.trial.parts = kept;
+
+    // A run that ends before its first stall has missed all its points. Otherwise it would be planned again
+    // and again.
+    let has_begun = !stalled.is_empty() || !missed.is_empty();
+    run.trial.missed = if has_begun { missed } else { others };
+}
+
 /// Returns the points of the stalls of a run that meet a condition.
 fn points_with(run: &FinishedRun, condition: impl Fn(&FaultRecord) -> bool) -> Vec<String> {
-    let faults =
-        run.plan.faults.iter().zip(&run.record.faults).filter(|(_, record)| condition(record));
-    let mut points: Vec<String> = faults
-        .filter_map(|(planned, _)| Point::of(&planned.fault))
-        .map(|point| point.to_string())
-        .collect();
+    let mut points = Vec::new();
+    for (planned, record) in run.plan.faults.iter().zip(&run.record.faults) {
+        if condition(record)
+            && let Some(point) = Point::from_fault(&planned.fault)
+        {
+            points.push(point.to_string());
+        }
+    }
     points.dedup();
     points
 }
 
-fn is_unused(campaign: &Campaign<'_>, plan: &str) -> bool {
-    campaign.log.runs_of(plan).next().is_none() && !campaign.is_running(plan)
-}
-
 /// Returns the failed runs with many points whose cause is still unknown.
 fn to_narrow(log: &Log) -> Vec<&Trial> {
-    let failed = || log.plans().filter(|trial| trial.result == RunResult::Fail);
-    let by_pause: Vec<_> =
-        failed().filter(|trial| trial.has_part(PAUSE)).map(worst_symptom).collect();
-    let is_explained = |many: &Trial| {
-        let prefix = format!("{}-", many.plan);
-        by_pause.contains(&worst_symptom(many)) || failed().any(|one| one.plan.starts_with(&prefix))
-    };
+    let failed: Vec<&Trial> = log.plans().filter(|trial| trial.result == RunResult::Fail).collect();
 
     let mut selected: Vec<&Trial> = Vec::new();
-    for many in failed().filter(|trial| trial.has_part(IN_TURN) && trial.parts.len() > 1) {
-        let alike = selected.iter().filter(|other| worst_symptom(other) == worst_symptom(many));
-        if alike.count() < NARROWED_OF_SYMPTOM {
-            selected.push(many);
+    for &trial in &failed {
+        let has_many_points = trial.has_part(IN_TURN) && trial.parts.len() > 1;
+        let alike = selected.iter().filter(|other| worst_symptom(other) == worst_symptom(trial));
+        if has_many_points && alike.count() < NARROWED_OF_SYMPTOM {
+            selected.push(trial);
         }
     }
-    selected.retain(|many| !is_explained(many));
+
+    selected.retain(|trial| !failed.iter().any(|other| explains(other, trial)));
     selected
+}
+
+/// Returns whether a failed run shows the cause of a failure with `many` points: it is a variation of that
+/// run, or it has the same symptom with plain pauses.
+fn explains(failed: &Trial, many: &Trial) -> bool {
+    let is_variation = failed.plan.starts_with(&format!("{}-", many.plan));
+    is_variation || (failed.has_part(PAUSE) && worst_symptom(failed) == worst_symptom(many))
 }
 
 fn worst_symptom(trial: &Trial) -> Option<&Symptom> {

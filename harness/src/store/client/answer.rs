@@ -1,8 +1,6 @@
 //! Converts the fields of a store's answer to an outcome. HTTP clients and drivers share this code,
 //! so their answers are interpreted alike.
 
-use crate::results::secret;
-use crate::store::template::plain;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use splitbrain_workloads::operation::stream::{Event, Message, Watched};
@@ -10,6 +8,9 @@ use splitbrain_workloads::operation::{
     ClientId, InvalidAnswer, Key, Op, Outcome, Reason, Reply, Siblings, Step, StepReply, Token,
     Transaction, Value, lock, queue,
 };
+
+use crate::results::secret;
+use crate::store::template::plain;
 
 /// The fields of a successful answer. Numbers may be given as strings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -50,12 +51,12 @@ fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::E
 /// Returns the outcome for an answer that reports success but has the wrong form. `text` is the
 /// whole answer.
 pub(crate) fn malformed(text: &str) -> Outcome {
-    let printable = |c: char| match c.is_control() {
-        true => c.escape_default().to_string(),
-        false => c.to_string(),
-    };
     let text: String = secret::masked(text).trim().chars().take(200).map(printable).collect();
     Outcome::invalid(InvalidAnswer::Form, if text.is_empty() { "an empty body" } else { &text })
+}
+
+fn printable(c: char) -> String {
+    if c.is_control() { c.escape_default().to_string() } else { c.to_string() }
 }
 
 /// The reason why an answer is not a valid reply.
@@ -76,10 +77,13 @@ impl Answer {
     /// Returns the outcome of `op`. `text` is the whole answer, for messages. A queue operation
     /// must have been sent as [`queue::encoded`].
     pub(crate) fn outcome(&self, op: &Op, text: &str) -> Outcome {
-        if let (Op::CompareAndSet { .. }, Ok(false), None) = (op, self.is_done(), &self.value) {
+        let is_mismatch =
+            matches!(op, Op::CompareAndSet { .. }) && matches!(self.is_done(), Ok(false));
+        if is_mismatch && self.value.is_none() {
             // The swap failed, and the store did not return the current value.
             return Outcome::Fail(Reason::new(Reason::MISMATCH));
         }
+
         match self.reply(op) {
             Ok(reply) => Outcome::Ok(reply),
             Err(Invalid::Value(value)) => {
@@ -90,66 +94,31 @@ impl Answer {
     }
 
     fn is_done(&self) -> Result<bool, Invalid> {
-        part(&self.done)?.as_bool().ok_or(Invalid::Form)
+        required(&self.done)?.as_bool().ok_or(Invalid::Form)
     }
 
     fn reply(&self, op: &Op) -> Result<Reply, Invalid> {
         Ok(match op {
-            Op::Read { .. } | Op::ReadGuarded { .. } => Reply::Read(key_value(part(&self.value)?)?),
+            Op::Read { .. } | Op::ReadGuarded { .. } => {
+                Reply::Read(key_value(required(&self.value)?)?)
+            }
             Op::WriteGuarded { .. } if self.done.is_some() && !self.is_done()? => Reply::StaleToken,
             Op::Write { .. } | Op::WriteGuarded { .. } => Reply::Written,
-            Op::CompareAndSet { expect, .. } => match self.is_done()? {
-                true => Reply::Compared { swapped: true, observed: *expect },
-                false => {
-                    Reply::Compared { swapped: false, observed: key_value(part(&self.value)?)? }
-                }
-            },
+            Op::CompareAndSet { expect, .. } => self.compared(*expect)?,
             Op::Delete { .. } => Reply::Deleted,
-            Op::List { .. } | Op::ReadList { .. } => Reply::Listed(elements(part(&self.values)?)?),
-            Op::Increment { .. } => Reply::Incremented(number(part(&self.value)?)?),
+            Op::List { .. } | Op::ReadList { .. } => {
+                Reply::Listed(elements(required(&self.values)?)?)
+            }
+            Op::Increment { .. } => Reply::Incremented(number(required(&self.value)?)?),
             Op::Append { .. } => Reply::Appended,
             Op::Add { .. } | Op::WriteSiblings { .. } => Reply::Written,
-            Op::ReadSiblings { .. } => {
-                let values = elements(part(&self.values)?)?.into_iter().collect();
-                let context = self.context.as_ref().map(plain).unwrap_or_default();
-                Reply::Siblings(Box::new(Siblings { values, context }))
-            }
+            Op::ReadSiblings { .. } => self.siblings()?,
             Op::Transaction(transaction) => self.transacted(transaction)?,
-            Op::Acquire { .. } => {
-                let token = number(part(&self.token)?).ok().and_then(|n| u64::try_from(n.0).ok());
-                let token = Token(token.ok_or(Invalid::Form)?);
-                match self.is_done()? {
-                    true => Reply::Granted { token },
-                    false => {
-                        let holder = plain(part(&self.holder)?);
-                        // A driver may return the bare client number.
-                        let number = holder.parse().ok().map(ClientId);
-                        let holder = number.or(lock::holder_of(&holder)).ok_or(Invalid::Form)?;
-                        Reply::Denied { holder, token }
-                    }
-                }
-            }
+            Op::Acquire { .. } => self.granted_or_denied()?,
             Op::Renew { .. } | Op::Release { .. } => Reply::WasHeld(self.is_done()?),
-            Op::Watch { .. } => {
-                let event = |event: &Json| {
-                    let key = Key::new(event["key"].as_str().ok_or(Invalid::Form)?);
-                    let revision = position(&event["revision"])?;
-                    Ok(Event { revision, key, value: key_value(&event["value"])? })
-                };
-                let events = items(&self.events)?.iter().map(event).collect::<Result<_, _>>()?;
-                let compacted = self.compacted.as_ref().filter(|revision| !revision.is_null());
-                // Some stores send 0 for a field that is not set.
-                let compacted = compacted.map(position).transpose()?.filter(|oldest| *oldest > 0);
-                Reply::Watched(Box::new(Watched { events, compacted }))
-            }
-            Op::Send { .. } => Reply::Sent { offset: position(part(&self.offset)?)? },
+            Op::Watch { .. } => self.watched()?,
+            Op::Send { .. } => Reply::Sent { offset: unsigned(required(&self.offset)?)? },
             Op::Poll { .. } => {
-                let message = |message: &Json| {
-                    Ok(Message {
-                        offset: position(&message["offset"])?,
-                        value: number(&message["value"])?,
-                    })
-                };
                 Reply::Polled(items(&self.messages)?.iter().map(message).collect::<Result<_, _>>()?)
             }
             Op::Once { op, .. } => self.reply(op)?,
@@ -160,37 +129,87 @@ impl Answer {
         })
     }
 
+    fn compared(&self, expect: Option<Value>) -> Result<Reply, Invalid> {
+        let swapped = self.is_done()?;
+        let observed = if swapped { expect } else { key_value(required(&self.value)?)? };
+        Ok(Reply::Compared { swapped, observed })
+    }
+
+    fn siblings(&self) -> Result<Reply, Invalid> {
+        let values = elements(required(&self.values)?)?.into_iter().collect();
+        let context = self.context.as_ref().map(plain).unwrap_or_default();
+        Ok(Reply::Siblings(Box::new(Siblings { values, context })))
+    }
+
     fn transacted(&self, transaction: &Transaction) -> Result<Reply, Invalid> {
         let succeeded = self.is_done()?;
         let steps = transaction.side(succeeded);
         let results = self.results.as_array().map_or(&[][..], Vec::as_slice);
-        let reply = |(step, result): (&Step, &Json)| {
-            Ok(match step {
-                Step::Read(_) => StepReply::Read(key_value(result)?),
-                Step::ReadList(_) => StepReply::Listed(elements(result)?),
-                Step::Increment(..) => StepReply::Incremented(number(result)?),
-                Step::Write(..) | Step::Delete(_) | Step::Append(..) => StepReply::Done,
-            })
-        };
         if results.len() < steps.len() {
             return Err(Invalid::Form);
         }
-        let results = steps.iter().zip(results).map(reply).collect::<Result<_, _>>()?;
-        Ok(Reply::Transacted { succeeded, results })
+
+        let replies = steps.iter().zip(results).map(|(step, result)| step_reply(step, result));
+        Ok(Reply::Transacted { succeeded, results: replies.collect::<Result<_, _>>()? })
+    }
+
+    fn granted_or_denied(&self) -> Result<Reply, Invalid> {
+        let token = Token(unsigned(required(&self.token)?)?);
+        if self.is_done()? {
+            return Ok(Reply::Granted { token });
+        }
+
+        let name = plain(required(&self.holder)?);
+        // A driver may return the bare client number.
+        let by_number = name.parse().ok().map(ClientId);
+        let holder = by_number.or(lock::holder_of(&name)).ok_or(Invalid::Form)?;
+        Ok(Reply::Denied { holder, token })
+    }
+
+    fn watched(&self) -> Result<Reply, Invalid> {
+        let events = items(&self.events)?.iter().map(event).collect::<Result<_, _>>()?;
+        let compacted = match &self.compacted {
+            None | Some(Json::Null) => None,
+            // Some stores send 0 for a field that is not set.
+            Some(revision) => Some(unsigned(revision)?).filter(|oldest| *oldest > 0),
+        };
+        Ok(Reply::Watched(Box::new(Watched { events, compacted })))
     }
 }
 
-fn part(part: &Option<Json>) -> Result<&Json, Invalid> {
-    part.as_ref().ok_or(Invalid::Form)
+/// Parses the result of one step of a transaction.
+fn step_reply(step: &Step, result: &Json) -> Result<StepReply, Invalid> {
+    Ok(match step {
+        Step::Read(_) => StepReply::Read(key_value(result)?),
+        Step::ReadList(_) => StepReply::Listed(elements(result)?),
+        Step::Increment(..) => StepReply::Incremented(number(result)?),
+        Step::Write(..) | Step::Delete(_) | Step::Append(..) => StepReply::Done,
+    })
+}
+
+/// Parses an event of a watch.
+fn event(item: &Json) -> Result<Event, Invalid> {
+    let key = Key::new(item["key"].as_str().ok_or(Invalid::Form)?);
+    let revision = unsigned(&item["revision"])?;
+    Ok(Event { revision, key, value: key_value(&item["value"])? })
+}
+
+/// Parses a message of a poll.
+fn message(item: &Json) -> Result<Message, Invalid> {
+    Ok(Message { offset: unsigned(&item["offset"])?, value: number(&item["value"])? })
+}
+
+fn required(field: &Option<Json>) -> Result<&Json, Invalid> {
+    field.as_ref().ok_or(Invalid::Form)
 }
 
 fn items(list: &Option<Json>) -> Result<&Vec<Json>, Invalid> {
-    part(list)?.as_array().ok_or(Invalid::Form)
+    required(list)?.as_array().ok_or(Invalid::Form)
 }
 
-/// Parses a revision or an offset.
-fn position(position: &Json) -> Result<u64, Invalid> {
-    number(position).ok().and_then(|number| u64::try_from(number.0).ok()).ok_or(Invalid::Form)
+/// Parses a revision, an offset or a fencing token.
+fn unsigned(value: &Json) -> Result<u64, Invalid> {
+    number(value).ok().and_then(|number| u64::try_from(number.0).ok()).ok_or(Invalid::Form)
 }
 
 /// Parses an integer, also from a string or from `7.0`: some stores keep all numbers as doubles.

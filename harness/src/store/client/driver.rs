@@ -14,13 +14,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use splitbrain_workloads::operation::{Consistency, NodeId, Op, Outcome, Reason, queue};
@@ -52,8 +53,9 @@ pub struct Driver {
     /// The FIFOs for its standard input and output.
     pipes: [PathBuf; 2],
     requests: tokio::sync::Mutex<pipe::Sender>,
+    /// The callers that wait for an answer, by the ID of their request.
     waiting: Mutex<HashMap<u64, oneshot::Sender<Json>>>,
-    next: AtomicU64,
+    next_id: AtomicU64,
     /// With `urls`: the connection string for each address that a request can name.
     urls: Mutex<HashMap<SocketAddr, String>>,
     /// The number of consecutive requests that it did not answer in time.
@@ -79,42 +81,28 @@ impl Driver {
         argv: &[String],
     ) -> anyhow::Result<Arc<Driver>> {
         let directory = std::path::absolute(directory)?;
-        let (input, output) = (directory.join("driver.in"), directory.join("driver.out"));
-        for pipe in [&input, &output] {
-            std::fs::remove_file(pipe).ok();
-            mkfifo(pipe, Mode::S_IRWXU)
-                .with_context(|| format!("cannot make {}", pipe.display()))?;
-        }
+        let input = directory.join("driver.in");
+        let output = directory.join("driver.out");
+        create_fifo(&input)?;
+        create_fifo(&output)?;
+
         // Open both ends, so that neither side blocks in open(2).
         let open = || pipe::OpenOptions::new().read_write(true).clone();
         let requests = open().open_sender(&input).context("cannot open a pipe")?;
-        let from = open().open_receiver(&output).context("cannot open a pipe")?;
-        // A shell would not look for the program in splitbrain's own directory.
-        let program = program_of(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
-        // A connection string can name a certificate by a path that is relative to the user's directory.
-        let cwd =
-            format!("SPLITBRAIN_CWD={}", std::env::current_dir().unwrap_or_default().display());
-        let shell = ["env", &cwd, "sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
-        let argv = [&shell.map(str::to_string), &argv[1..]].concat();
-        let process = launcher.spawn(&argv, &directory, &directory.join("driver.log")).await?;
-        let pipes = [input, output];
-        let (started, driver) = oneshot::channel::<std::sync::Weak<Driver>>();
-        let reader = tokio::spawn(async move {
-            let Ok(driver) = driver.await else { return };
-            let mut from = BufReader::new(from);
-            let mut line = Vec::new();
-            while let Ok(1..) = (&mut from).take(LINE_MAX).read_until(b'\n', &mut line).await {
-                let Some(driver) = driver.upgrade() else { return };
-                driver.dispatch(String::from_utf8_lossy(&line).trim_end());
-                line.clear();
-            }
-        });
+        let answers = open().open_receiver(&output).context("cannot open a pipe")?;
+
+        let command = redirected_command(argv);
+        let process = launcher.spawn(&command, &directory, &directory.join("driver.log")).await?;
+
+        // The driver holds the handle of its reader, so the reader gets the driver afterwards.
+        let (started, when_started) = oneshot::channel();
+        let reader = tokio::spawn(read_answers(answers, when_started));
         let driver = Arc::new(Driver {
             process,
-            pipes,
+            pipes: [input, output],
             requests: tokio::sync::Mutex::new(requests),
             waiting: Mutex::default(),
-            next: AtomicU64::new(1),
+            next_id: AtomicU64::new(1),
             urls: Mutex::default(),
             silences: AtomicU64::new(0),
             fault: Mutex::default(),
@@ -127,27 +115,18 @@ impl Driver {
     /// Returns a client of the node at `address` that follows no redirects. `limit` is the timeout
     /// of an operation.
     pub fn client(self: &Arc<Self>, address: SocketAddr, limit: Duration) -> Box<dyn Client> {
-        let driver = self.clone();
-        Box::new(DriverClient {
-            driver,
-            address,
-            nodes: None,
-            limit,
-            last: None,
-            by: None,
-            seen: 0,
-        })
+        Box::new(DriverClient::new(self.clone(), address, None, limit))
     }
 
     /// Makes the driver connect to `url` for the requests that name `address`, which then only tells
     /// its clients apart.
     pub fn route(&self, address: SocketAddr, url: String) {
-        self.urls.lock().expect("no holder of this lock panics").insert(address, url);
+        self.urls.lock().insert(address, url);
     }
 
     /// Returns the connection string that [`Driver::route`] has set for an address.
     pub fn url_of(&self, address: SocketAddr) -> Option<String> {
-        self.urls.lock().expect("no holder of this lock panics").get(&address).cloned()
+        self.urls.lock().get(&address).cloned()
     }
 
     /// Sends a request without parameters, such as `prepare`. The error is the driver's reason.
@@ -158,9 +137,10 @@ impl Driver {
         limit: Duration,
     ) -> Result<(), String> {
         let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
-            return Err(self
-                .fault()
-                .map_or("no answer".into(), |why| format!("the driver is broken: {why}")));
+            return Err(match self.fault() {
+                Some(why) => format!("the driver is broken: {why}"),
+                None => "no answer".to_string(),
+            });
         };
         if answer["ok"] == true {
             return Ok(());
@@ -175,29 +155,31 @@ impl Driver {
         self.process.pid()
     }
 
+    /// Passes a line of the driver's output to the caller that waits for it.
     fn dispatch(&self, line: &str) {
-        let answer: Option<Json> = serde_json::from_str(line).ok();
-        let id = answer.as_ref().and_then(|answer| answer.get("id")?.as_u64());
-        let (Some(answer), Some(id)) = (answer, id) else {
-            return self.blame(format!("it wrote a line that is no answer: {}", excerpt(line)));
+        let answer: Json = serde_json::from_str(line).unwrap_or_default();
+        let Some(id) = answer["id"].as_u64() else {
+            self.blame(format!("it wrote a line that is no answer: {}", excerpt(line)));
+            return;
         };
-        let waiting = self.waiting.lock().expect("no holder of this lock panics").remove(&id);
-        match waiting {
+
+        let caller = self.waiting.lock().remove(&id);
+        if let Some(caller) = caller {
             // The caller may have timed out and dropped its receiver.
-            Some(caller) => drop(caller.send(answer)),
-            None if id < self.next.load(Ordering::Relaxed) => {}
-            None => self
-                .blame(format!("it answered a request that it was never given: {}", excerpt(line))),
+            caller.send(answer).ok();
+        } else if id >= self.next_id.load(Ordering::Relaxed) {
+            self.blame(format!("it answered a request that it was never given: {}", excerpt(line)));
         }
     }
 
+    /// Records a protocol violation, unless there was an earlier one.
     fn blame(&self, what: String) {
-        self.fault.lock().expect("no holder of this lock panics").get_or_insert(what);
+        self.fault.lock().get_or_insert(what);
     }
 
     /// Returns how the driver exited or violated the protocol, if it did.
     pub fn fault(&self) -> Option<String> {
-        let fault = self.fault.lock().expect("no holder of this lock panics").clone();
+        let fault = self.fault.lock().clone();
         let ended = || Some(format!("it ended by itself ({})", self.process.exit_status()?));
         ended().or(fault)
     }
@@ -234,25 +216,31 @@ impl Driver {
     }
 
     /// Sends a request, and waits for the answer until shortly after `limit`.
-    async fn exchange(&self, address: SocketAddr, what: Json, limit: Duration) -> Option<Json> {
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let mut request = what;
+    async fn exchange(
+        &self,
+        address: SocketAddr,
+        mut request: Json,
+        limit: Duration,
+    ) -> Option<Json> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         request["id"] = id.into();
         request["node"] = address.to_string().into();
         if let Some(url) = self.url_of(address) {
             request["url"] = url.into();
         }
         request["timeout_ms"] = (limit.as_millis() as u64).into();
+
         let (caller, answer) = oneshot::channel();
-        self.waiting.lock().expect("no holder of this lock panics").insert(id, caller);
+        self.waiting.lock().insert(id, caller);
         let asking = async {
             // A write of up to PIPE_BUF bytes is atomic (pipe(7)), so a timeout leaves no partial
             // line. A write error is ignored: a driver that has exited is detected by the timeout.
             self.requests.lock().await.write_all(format!("{request}\n").as_bytes()).await.ok();
             answer.await
         };
+
         let Ok(Ok(answer)) = tokio::time::timeout(limit + GRACE, asking).await else {
-            self.waiting.lock().expect("no holder of this lock panics").remove(&id);
+            self.waiting.lock().remove(&id);
             if self.silences.fetch_add(1, Ordering::Relaxed) + 1 == SILENCES_MAX {
                 self.blame(format!("it answered none of {SILENCES_MAX} requests in a row"));
             }
@@ -271,70 +259,108 @@ impl Driver {
         is_final: bool,
         limit: Duration,
     ) -> Outcome {
-        self.outcome(op, self.answer(address, None, op, is_final, 0, limit).await)
+        let request = encode_operation(op, is_final, 0);
+        let answer = self.exchange(address, request, limit + op.wait()).await;
+        self.outcome(op, answer)
     }
 
-    async fn answer(
-        &self,
-        address: SocketAddr,
-        nodes: Option<&[DriverNode]>,
-        op: &Op,
-        is_final: bool,
-        seen: u64,
-        limit: Duration,
-    ) -> Option<Json> {
-        let encoded = queue::encoded(op);
-        let sent = encoded.as_ref().unwrap_or(op);
-        let mut request = match sent {
-            // The values that the client saw are for the checker only.
-            Op::WriteSiblings { key, value, seen } => {
-                let context = Some(&seen.context).filter(|context| !context.is_empty());
-                json!({ "write-siblings": { "key": key, "value": value, "context": context } })
-            }
-            Op::Read { key, consistency: Consistency::Session } => {
-                json!({ "read": { "key": key, "consistency": { "session": seen } } })
-            }
-            sent => serde_json::to_value(sent).expect("an operation is plain data"),
-        };
-        if let Some(parameters) = request.as_object_mut().and_then(|op| op.values_mut().next())
-            && is_final
-            && parameters.get("consistency").is_none()
-        {
-            parameters["final"] = true.into();
-        }
-        if let Some(nodes) = nodes {
-            request["nodes"] = json!(nodes);
-        }
-        self.exchange(address, request, limit + op.wait()).await
-    }
-
+    /// Returns the outcome for the driver's answer to `op`, or for the lack of one.
     fn outcome(&self, op: &Op, answer: Option<Json>) -> Outcome {
-        let Some(mut answer) = answer else {
+        let Some(answer) = answer else {
             return Outcome::Info(Reason::new("driver-silent"));
         };
+
         let text = answer.to_string();
-        let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
-        take("id");
-        take("seen");
-        take("by");
-        let is_no_replica = take("no_replica") == Some(Json::Bool(true));
-        let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
-        let outcome = match ["ok", "failed", "unknown", "malformed"].map(take) {
-            _ if is_no_replica => {
-                op.is_local().then(|| Outcome::Fail(Reason::new(Reason::NO_REPLICA)))
-            }
-            [Some(Json::Bool(true)), None, None, None] => {
-                serde_json::from_value::<Answer>(answer).ok().map(|parts| parts.outcome(op, &text))
-            }
-            [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
-            [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
-            [None, None, None, Some(Json::String(text))] => Some(malformed(&text)),
-            _ => None,
-        };
-        outcome.unwrap_or_else(|| {
+        decode_answer(op, answer, &text).unwrap_or_else(|| {
             self.blame(format!("it answered {} to `{op}`", excerpt(&text)));
             Outcome::Info(Reason::new("driver-broken"))
         })
+    }
+}
+
+/// Creates a FIFO, in place of any file at its path.
+fn create_fifo(path: &Path) -> anyhow::Result<()> {
+    std::fs::remove_file(path).ok();
+    mkfifo(path, Mode::S_IRWXU).with_context(|| format!("cannot make {}", path.display()))
+}
+
+/// Wraps a driver's command line in a shell that connects its input and output to the FIFOs.
+fn redirected_command(argv: &[String]) -> Vec<String> {
+    // A shell would not look for the program in splitbrain's own directory.
+    let program = program_of(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
+    // A connection string can name a certificate by a path that is relative to the user's directory.
+    let cwd = format!("SPLITBRAIN_CWD={}", std::env::current_dir().unwrap_or_default().display());
+
+    let shell = ["env", &cwd, "sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
+    [&shell.map(str::to_string), &argv[1..]].concat()
+}
+
+/// Reads the driver's output line by line and dispatches it, until the driver is dropped.
+async fn read_answers(answers: pipe::Receiver, when_started: oneshot::Receiver<Weak<Driver>>) {
+    let Ok(driver) = when_started.await else { return };
+
+    let mut answers = BufReader::new(answers);
+    let mut line = Vec::new();
+    while let Ok(1..) = (&mut answers).take(LINE_MAX).read_until(b'\n', &mut line).await {
+        let Some(driver) = driver.upgrade() else { return };
+        driver.dispatch(String::from_utf8_lossy(&line).trim_end());
+        line.clear();
+    }
+}
+
+/// Returns the request for an operation. `seen` is the client's session position.
+fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
+    let encoded = queue::encoded(op);
+    let mut request = match encoded.as_ref().unwrap_or(op) {
+        // The values that the client saw are for the checker only.
+        Op::WriteSiblings { key, value, seen } => {
+            let context = Some(&seen.context).filter(|context| !context.is_empty());
+            json!({ "write-siblings": { "key": key, "value": value, "context": context } })
+        }
+        Op::Read { key, consistency: Consistency::Session } => {
+            json!({ "read": { "key": key, "consistency": { "session": seen } } })
+        }
+        sent => serde_json::to_value(sent).expect("an operation is plain data"),
+    };
+
+    if is_final
+        && let Some(parameters) = request.as_object_mut().and_then(|op| op.values_mut().next())
+        && parameters.get("consistency").is_none()
+    {
+        parameters["final"] = true.into();
+    }
+    request
+}
+
+/// Returns the outcome that an answer to `op` reports; `None` if the answer violates the protocol. `text`
+/// is the whole answer, for messages.
+fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
+    // Remove the fields of the protocol, so that only those of an `Answer` remain.
+    let mut take = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
+    take("id");
+    take("seen");
+    take("by");
+    let is_no_replica = take("no_replica") == Some(Json::Bool(true));
+    let results = ["ok", "failed", "unknown", "malformed"].map(take);
+
+    if is_no_replica {
+        // Only a local read may be answered in this way.
+        return if op.is_local() {
+            Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA)))
+        } else {
+            None
+        };
+    }
+
+    let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
+    match results {
+        [Some(Json::Bool(true)), None, None, None] => {
+            serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
+        }
+        [None, Some(why), None, None] => Some(Outcome::Fail(reason(&why))),
+        [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
+        [None, None, None, Some(Json::String(quoted))] => Some(malformed(&quoted)),
+        _ => None,
     }
 }
 
@@ -359,30 +385,32 @@ impl DriverNode {
         topology: &Topology,
         routes: &BTreeMap<NodeId, SocketAddr>,
     ) -> Vec<DriverNode> {
-        let item = |(&name, &proxy): (&NodeId, &SocketAddr)| {
-            let at = &topology.nodes[&name];
-            let named = at.ports.values().flat_map(|port| [port.listen, port.advertised]);
-            let addresses =
-                [at.client, at.peer].into_iter().chain(at.advertised).chain(named).collect();
-            DriverNode { name, addresses, proxy }
-        };
-        routes.iter().map(item).collect()
+        let mut table = Vec::new();
+        for (&name, &proxy) in routes {
+            let endpoints = &topology.nodes[&name];
+            let mut addresses = BTreeSet::from([endpoints.client, endpoints.peer]);
+            addresses.extend(endpoints.advertised);
+            addresses
+                .extend(endpoints.ports.values().flat_map(|port| [port.listen, port.advertised]));
+            table.push(DriverNode { name, addresses, proxy });
+        }
+        table
     }
 }
 
 /// One logical client of a driver.
 pub(crate) struct DriverClient {
-    pub(crate) driver: Arc<Driver>,
-    pub(crate) address: SocketAddr,
+    driver: Arc<Driver>,
+    address: SocketAddr,
     /// `None` unless the driver follows redirects.
-    pub(crate) nodes: Option<Vec<DriverNode>>,
-    pub(crate) limit: Duration,
+    nodes: Option<Vec<DriverNode>>,
+    limit: Duration,
     /// The node that the last answer names in `by`.
-    pub(crate) by: Option<NodeId>,
+    redirected_to: Option<NodeId>,
     /// The driver's answer to the last operation.
-    pub(crate) last: Option<Json>,
+    last: Option<Json>,
     /// The highest position in this client's answers. Session reads send it back.
-    pub(crate) seen: u64,
+    seen: u64,
 }
 
 #[async_trait]
@@ -396,7 +424,7 @@ impl Client for DriverClient {
     }
 
     fn redirected_to(&self) -> Option<NodeId> {
-        self.by
+        self.redirected_to
     }
 
     fn last_answer(&self) -> String {
@@ -405,20 +433,38 @@ impl Client for DriverClient {
 }
 
 impl DriverClient {
+    /// Creates a client of the node at `address`. With `nodes`, the driver follows redirects.
+    pub(crate) fn new(
+        driver: Arc<Driver>,
+        address: SocketAddr,
+        nodes: Option<Vec<DriverNode>>,
+        limit: Duration,
+    ) -> DriverClient {
+        DriverClient { driver, address, nodes, limit, redirected_to: None, last: None, seen: 0 }
+    }
+
     async fn ask(&mut self, op: &Op, is_final: bool) -> Outcome {
-        let nodes = self.nodes.as_deref();
-        self.last =
-            self.driver.answer(self.address, nodes, op, is_final, self.seen, self.limit).await;
+        let mut request = encode_operation(op, is_final, self.seen);
+        if let Some(nodes) = &self.nodes {
+            request["nodes"] = json!(nodes);
+        }
+        self.last = self.driver.exchange(self.address, request, self.limit + op.wait()).await;
+
         let seen = self.last.as_ref().and_then(|answer| answer["seen"].as_u64());
         self.seen = self.seen.max(seen.unwrap_or(0));
+
         let by = self.last.as_ref().and_then(|answer| answer.get("by")).filter(|by| !by.is_null());
-        let mut names = nodes.unwrap_or_default().iter().map(|node| node.name);
-        self.by = by.and_then(|by| names.find(|name| *by == json!(name)));
-        if let (Some(by), None) = (by, self.by) {
-            self.driver
-                .blame(format!("it answered `{op}` with \"by\":{by}, which is no name in `nodes`"));
+        self.redirected_to = by.and_then(|by| self.node_named(by));
+        if let (Some(by), None) = (by, self.redirected_to) {
+            let what = format!("it answered `{op}` with \"by\":{by}, which is no name in `nodes`");
+            self.driver.blame(what);
             return Outcome::Info(Reason::new("driver-broken"));
         }
+
         self.driver.outcome(op, self.last.clone())
+    }
+
+    fn node_named(&self, name: &Json) -> Option<NodeId> {
+        self.nodes.iter().flatten().map(|node| node.name).find(|node| *name == json!(node))
     }
 }

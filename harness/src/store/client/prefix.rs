@@ -5,7 +5,9 @@
 
 use async_trait::async_trait;
 use sha2::{Digest as _, Sha256};
-use splitbrain_workloads::operation::{Key, NodeId, Op, Outcome, Reply, Step};
+use splitbrain_workloads::operation::{
+    Condition, Key, NodeId, Op, Outcome, Reply, Step, Transaction,
+};
 
 use crate::store::Client;
 
@@ -15,7 +17,7 @@ pub struct KeyPrefix(u32);
 
 impl KeyPrefix {
     /// Returns the prefix of the run with this `{cluster}`.
-    pub(crate) fn of(token: &str) -> KeyPrefix {
+    pub(crate) fn for_cluster(token: &str) -> KeyPrefix {
         let hash = Sha256::digest(token);
         KeyPrefix(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
     }
@@ -30,6 +32,7 @@ impl KeyPrefix {
         key.as_str().strip_prefix(self.add(&Key::new("")).as_str()).map(Key::new)
     }
 
+    /// Adds the prefix to every key of an operation.
     fn add_to(self, op: &mut Op) {
         match op {
             Op::Read { key, .. }
@@ -54,25 +57,28 @@ impl KeyPrefix {
             | Op::Poll { log: key, .. }
             | Op::WriteGuarded { resource: key, .. }
             | Op::ReadGuarded { resource: key, .. } => *key = self.add(key),
-            Op::Transaction(transaction) => {
-                for condition in &mut transaction.conditions {
-                    condition.0 = self.add(&condition.0);
-                }
-                for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
-                    let (Step::Read(key)
-                    | Step::ReadList(key)
-                    | Step::Write(key, _)
-                    | Step::Delete(key)
-                    | Step::Increment(key, _)
-                    | Step::Append(key, _)) = step;
-                    *key = self.add(key);
-                }
-            }
+            Op::Transaction(transaction) => self.add_to_transaction(transaction),
             Op::Once { request, op } => {
                 // The store may also remember the idempotency keys of earlier runs.
                 request.0 ^= u64::from(self.0) << 20;
                 self.add_to(op);
             }
+        }
+    }
+
+    fn add_to_transaction(self, transaction: &mut Transaction) {
+        for Condition(key, _) in &mut transaction.conditions {
+            *key = self.add(key);
+        }
+
+        for step in transaction.then.iter_mut().chain(&mut transaction.otherwise) {
+            let (Step::Read(key)
+            | Step::ReadList(key)
+            | Step::Write(key, _)
+            | Step::Delete(key)
+            | Step::Increment(key, _)
+            | Step::Append(key, _)) = step;
+            *key = self.add(key);
         }
     }
 }
@@ -138,13 +144,13 @@ impl Client for PrefixedClient {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_workloads::operation::{Condition, Transaction, Value};
+    use splitbrain_workloads::operation::Value;
 
     use super::*;
 
     #[test]
     fn every_key_of_a_transaction_gets_the_prefix_of_its_run() {
-        let (prefix, key) = (KeyPrefix::of("one"), Key::new("k"));
+        let (prefix, key) = (KeyPrefix::for_cluster("one"), Key::new("k"));
         let mut op = Op::Transaction(Box::new(Transaction {
             conditions: vec![Condition(key.clone(), None)],
             then: vec![Step::Write(key.clone(), Value(1))],
@@ -154,6 +160,6 @@ mod tests {
         let stored = prefix.add(&key);
         assert_eq!(op.keys(), [&stored; 3]);
         assert_eq!(prefix.remove(&stored), Some(key));
-        assert_eq!(KeyPrefix::of("another").remove(&stored), None);
+        assert_eq!(KeyPrefix::for_cluster("another").remove(&stored), None);
     }
 }

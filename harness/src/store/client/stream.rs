@@ -24,7 +24,10 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
         return Ok(Response::new(NO_CONTENT, String::new()));
     }
 
-    let (mut bytes, mut complete, mut deadline) = (Vec::new(), 0, None);
+    let mut bytes = Vec::new();
+    // The length of the complete documents at the start of `bytes`.
+    let mut complete = 0;
+    let mut deadline = None;
     loop {
         let chunk = match deadline {
             Some(deadline) => timeout_at(deadline, response.chunk()).await.unwrap_or(Ok(None)),
@@ -35,16 +38,13 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
             Err(error) if complete == 0 => return Err(indefinite(&error)),
             Ok(None) | Err(_) => break,
         }
-        let mut documents = Deserializer::from_slice(&bytes[complete..]).into_iter::<IgnoredAny>();
-        let mut length = 0;
-        while let Some(Ok(_)) = documents.next() {
-            length = documents.byte_offset();
-        }
-        complete += length;
+
+        complete += length_of_documents(&bytes[complete..]);
         if complete > 0 {
             deadline.get_or_insert_with(|| Instant::now() + wait);
         }
     }
+
     // Without a length, the end of the connection is no proof that the store sent nothing more.
     let rest = serde_json::from_slice::<IgnoredAny>(&bytes[complete..]);
     if rest.is_err_and(|error| error.is_eof()) && response.status().is_success() {
@@ -54,6 +54,16 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
         bytes.truncate(complete);
     }
     Ok(Response::new(response.status().as_u16(), String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Returns the length of the complete JSON documents at the start of `bytes`.
+fn length_of_documents(bytes: &[u8]) -> usize {
+    let mut documents = Deserializer::from_slice(bytes).into_iter::<IgnoredAny>();
+    let mut length = 0;
+    while let Some(Ok(_)) = documents.next() {
+        length = documents.byte_offset();
+    }
+    length
 }
 
 /// Joins the events of the documents in a response, which `fields` extracts. An error document ends
@@ -67,19 +77,22 @@ pub(super) fn events(
     let Some(documents) = documents.ok().filter(|documents| documents.len() > 1) else {
         return fields(response);
     };
-    let (mut events, mut compacted) = (Vec::new(), None);
+
+    let mut events = Vec::new();
+    let mut compacted = None;
     for (index, document) in documents.iter().enumerate() {
-        match fields(&Response::new(response.status, document.to_string())) {
-            Ok(answer) => {
-                match answer.events {
-                    Some(Json::Array(more)) => events.extend(more),
-                    _ => return Ok(answer),
-                }
-                compacted = answer.compacted.filter(|revision| !revision.is_null()).or(compacted);
-            }
+        let answer = match fields(&Response::new(response.status, document.to_string())) {
+            Ok(answer) => answer,
             Err(outcome) if index == 0 || outcome.as_invalid().is_some() => return Err(outcome),
             Err(_) => break,
+        };
+
+        match answer.events {
+            Some(Json::Array(more)) => events.extend(more),
+            // Without a list of events the answer is malformed, which its outcome will report.
+            _ => return Ok(answer),
         }
+        compacted = answer.compacted.filter(|revision| !revision.is_null()).or(compacted);
     }
     Ok(Answer { events: Some(Json::Array(events)), compacted, ..Answer::default() })
 }

@@ -34,22 +34,13 @@ pub(crate) const FAULT: Scope = Scope::Node(&["pid"]);
 /// The scope of the user's checks.
 pub(crate) const CHECK: Scope = Scope::Node(&["run"]);
 
+/// Returns whether a key of a request holds a part of what is sent over HTTP.
 fn is_sent(key: &str) -> bool {
     ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
 }
 
 /// Returns the scope of the string at a path of keys.
 pub(crate) fn scope(path: &[&str]) -> Scope {
-    let of_operator = |key: &str, more| match is_sent(key) || ["command", "log"].contains(&key) {
-        true => Scope::Node(more),
-        false => Scope::Constant(&[]),
-    };
-    let of_client = |key: &str, kind| match key {
-        "value" | "values" | "context" | "token" | "holder" | "results" => Scope::Client(kind),
-        "condition" | "missing" | "steps" => Scope::Step,
-        key if is_sent(key) => Scope::Client(kind),
-        _ => Scope::Constant(&[]),
-    };
     match path {
         ["name" | "like" | "about" | "install" | "include" | "refuses" | "when", ..]
         | ["conformance" | "copies" | "explore", ..]
@@ -65,21 +56,40 @@ pub(crate) fn scope(path: &[&str]) -> Scope {
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["process" | "paused"] => Scope::Node(&[]),
         ["add" | "promote-learner" | "remove", key, ..] => {
-            of_operator(key, &["timeout-ms", "member"])
+            scope_in_node_request(key, &["timeout-ms", "member"])
         }
-        ["owner", key, ..] => of_operator(key, &["timeout-ms", "key"]),
+        ["owner", key, ..] => scope_in_node_request(key, &["timeout-ms", "key"]),
         ["ready" | "status" | "promote" | "members", key, ..]
         | ["after" | "after-each", _, key, ..]
         | ["tasks", _, "steps", _, key, ..]
         | ["tasks", _, "observe", key, ..]
         | ["kinds", _, "ready" | "status", key, ..]
-        | ["services", _, "ready", key, ..] => of_operator(key, &["timeout-ms"]),
+        | ["services", _, "ready", key, ..] => scope_in_node_request(key, &["timeout-ms"]),
         ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
-            of_client(key, serde_json::from_value(Json::from(*kind)).ok())
+            scope_in_client_request(key, serde_json::from_value(Json::from(*kind)).ok())
         }
-        ["login", key, ..] => of_client(key, None),
+        ["login", key, ..] => scope_in_client_request(key, None),
         ["headers", _] => Scope::Client(None),
         ["consistency", ..] => Scope::Consistency,
+        _ => Scope::Constant(&[]),
+    }
+}
+
+/// Returns the scope of a key of a probe or an administrative request, which can also have `more` names.
+fn scope_in_node_request(key: &str, more: &'static [&'static str]) -> Scope {
+    if is_sent(key) || ["command", "log"].contains(&key) {
+        Scope::Node(more)
+    } else {
+        Scope::Constant(&[])
+    }
+}
+
+/// Returns the scope of a key of a client's request for a kind of operation.
+fn scope_in_client_request(key: &str, kind: Option<OpKind>) -> Scope {
+    match key {
+        "value" | "values" | "context" | "token" | "holder" | "results" => Scope::Client(kind),
+        "condition" | "missing" | "steps" => Scope::Step,
+        key if is_sent(key) => Scope::Client(kind),
         _ => Scope::Constant(&[]),
     }
 }

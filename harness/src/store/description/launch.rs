@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::exits::ExitsByDesign;
 use super::files::{FilePattern, FileRole, Snapshots};
 use super::node_kinds::NodeKind;
-use super::request;
-use super::request::Request;
+use super::request::{self, Request};
 use super::services::Services;
 use crate::config::Either;
 

@@ -13,20 +13,26 @@ pub(crate) fn merge(description: &mut Json, patch: &Json) {
 }
 
 fn merge_at(path: &[&str], value: &mut Json, patch: &Json) {
-    let patch = match (path, patch) {
-        (_, Json::Object(patch)) => patch,
+    match (path, patch) {
+        (_, Json::Object(patch)) => merge_map(path, value, patch),
         // The short form of a setting only changes its default.
-        (["set", _], default) => return merge_at(path, value, &json!({ "default": default })),
-        _ => return *value = patch.clone(),
-    };
+        (["set", _], default) => merge_at(path, value, &json!({ "default": default })),
+        _ => *value = patch.clone(),
+    }
+}
+
+/// Applies a patch that is a map. Any other `value` is first replaced by an empty map.
+fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
     if !value.is_object() {
         *value = Json::Object(Map::new());
     }
     let map = value.as_object_mut().expect("it was made a map");
+
     let alternatives = alternatives(path);
     if alternatives.iter().any(|key| patch.get(*key).is_some_and(|given| !given.is_null())) {
         map.retain(|key, _| !alternatives.contains(&key.as_str()));
     }
+
     for (key, patch) in patch {
         // Below `when`, a `null` belongs to a patch that is applied later.
         if patch.is_null() && !matches!(path, ["when", _, _, ..]) {

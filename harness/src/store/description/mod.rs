@@ -3,6 +3,11 @@
 //!
 //! A description needs `run` (or `compose`, or `addresses` for an external cluster) and a client
 //! (`http` or `driver`). The other keys enable more faults, workloads and gates.
+//!
+//! A [`Description`] is one map in YAML. Its keys are grouped into parts with a file each, such as
+//! [`General`], [`Launch`] and [`ClientSpec`]; keys with a larger value, such as a request, have a file
+//! too. `keys` says which placeholders each key can have, `merge` applies the patches of `like` and
+//! `when`, and `unset` omits unset keys when a description is written.
 
 mod admin;
 mod client;
@@ -41,13 +46,15 @@ pub use self::client::{ClientSpec, Routing};
 pub use self::containers::Containers;
 pub use self::external::External;
 pub use self::general::{General, Quantity, Setting};
-use self::keys::Scope;
 pub use self::launch::{Launch, Links, Service};
-use self::merge::merge;
 pub use self::status::Status;
+
+use self::keys::Scope;
+use self::merge::merge;
 use self::unset::strip;
-use super::{Sidecar, template};
-use crate::config::from_json;
+use super::Sidecar;
+use super::template::{self, Values};
+use crate::config::{self, DocumentError, from_json};
 
 /// The script that assigns [`Launch::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";
@@ -102,8 +109,8 @@ impl<'de> Deserialize<'de> for Description {
 
 impl Description {
     /// Reads a description without following `like`.
-    pub fn parse(text: &str) -> Result<Description, crate::config::DocumentError> {
-        crate::config::parse("target", text).map(|(description, _)| description)
+    pub fn parse(text: &str) -> Result<Description, DocumentError> {
+        config::parse("target", text).map(|(description, _)| description)
     }
 
     /// Returns the operations and read levels that the store's clients support.
@@ -111,10 +118,13 @@ impl Description {
         // With many leaders every node answers from its own data, so an ordinary read is local.
         let is_always_local = self.general.leaders == Leaders::Many;
         if self.client.driver.is_some() {
-            let is_implied = is_always_local && !self.client.can.contains(&Capability::LocalRead);
-            let implied = is_implied.then_some(Capability::LocalRead);
-            return self.client.can.iter().copied().chain(implied).collect();
+            let mut capabilities = self.client.can.clone();
+            if is_always_local && !capabilities.contains(&Capability::LocalRead) {
+                capabilities.push(Capability::LocalRead);
+            }
+            return capabilities;
         }
+
         let has = |kinds: &[OpKind]| kinds.iter().all(|kind| self.client.http.contains_key(kind));
         let reads = |consistency: &str| self.client.consistency.contains_key(consistency);
         let offered = [
@@ -135,20 +145,30 @@ impl Description {
             (Capability::Watch, has(&[OpKind::Watch])),
             (Capability::Log, has(&[OpKind::Send, OpKind::Poll])),
         ];
-        offered.into_iter().filter_map(|(capability, has)| has.then_some(capability)).collect()
+        offered
+            .into_iter()
+            .filter(|(_, is_offered)| *is_offered)
+            .map(|(capability, _)| capability)
+            .collect()
     }
 
     /// Returns `name`, or else the name of the node program.
     pub fn name(&self) -> String {
+        let name = self.general.name.clone().or_else(|| self.program_name());
+        name.unwrap_or_else(|| "cluster".to_string())
+    }
+
+    /// Returns the file name of the node program, or of its script if the program is an interpreter.
+    fn program_name(&self) -> Option<String> {
         const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
-        let words = self.node_commands().next().unwrap_or_default().split_whitespace();
-        let words = words.map(|word| word.trim_matches(['\'', '"']));
-        let mut words = words.filter(|word| !word.starts_with('-'));
-        let program = words.find(|word| !INTERPRETERS.contains(word));
-        let path = program.and_then(|word| template::path(template::names(word).first()?));
-        let program = path.as_deref().or(program);
-        let program = program.and_then(|program| Path::new(program).file_name()?.to_str());
-        self.general.name.as_deref().or(program).unwrap_or("cluster").to_string()
+        let line = self.node_commands().next()?;
+        let mut words = line.split_whitespace().map(|word| word.trim_matches(['\'', '"']));
+        let word = words.find(|word| !word.starts_with('-') && !INTERPRETERS.contains(word))?;
+
+        // A path with special characters is written as a placeholder.
+        let decoded = template::names(word).into_iter().next().and_then(template::path);
+        let program = Path::new(decoded.as_deref().unwrap_or(word));
+        Some(program.file_name()?.to_str()?.to_string())
     }
 
     /// Returns the command lines of the members: `run`, and those of the kinds.
@@ -231,31 +251,31 @@ impl Description {
 
     /// Returns `invariants`, or else those that the status has the fields for.
     pub(super) fn checked_invariants(&self) -> Vec<Invariant> {
-        let has_fields = |invariant: &Invariant| match invariant {
-            Invariant::ElectionSafety => self.status.epoch.is_some() && self.reports_leader(),
-            Invariant::MonotonicEpoch => self.status.epoch.is_some(),
+        match &self.status.invariants {
+            Some(listed) => listed.clone(),
+            None => Invariant::ALL
+                .into_iter()
+                .filter(|invariant| self.has_fields_for(invariant))
+                .collect(),
+        }
+    }
+
+    fn has_fields_for(&self, invariant: &Invariant) -> bool {
+        let Status { epoch, applied, committed, .. } = &self.status;
+        match invariant {
+            Invariant::ElectionSafety => epoch.is_some() && self.reports_leader(),
+            Invariant::MonotonicEpoch => epoch.is_some(),
             // One field for both is only the end of the node's log, which a new leader may cut off.
-            Invariant::MonotonicCommit => {
-                self.status.committed.is_some() && self.status.committed != self.status.applied
-            }
-        };
-        let default = || Invariant::ALL.into_iter().filter(has_fields).collect();
-        self.status.invariants.clone().unwrap_or_else(default)
+            Invariant::MonotonicCommit => committed.is_some() && committed != applied,
+        }
     }
 
     /// Returns the default number of nodes, if the description implies one.
     pub fn size(&self) -> Option<u16> {
-        let given = self
-            .external
-            .addresses
-            .len()
-            .max(self.external.urls.len())
-            .max(self.launch.services.nodes().len());
-        let addresses = u16::try_from(given).ok();
-        self.general
-            .nodes
-            .or(addresses.filter(|count| *count > 0))
-            .or(node_kinds::size(&self.launch.kinds))
+        let External { addresses, urls, .. } = &self.external;
+        let longest_list = addresses.len().max(urls.len()).max(self.launch.services.nodes().len());
+        let listed = u16::try_from(longest_list).ok().filter(|count| *count > 0);
+        self.general.nodes.or(listed).or(node_kinds::size(&self.launch.kinds))
     }
 
     /// Expands settings and environment variables in the keys that are the same for every node and
@@ -269,23 +289,21 @@ impl Description {
         settings: &BTreeMap<String, String>,
     ) -> Result<Description, String> {
         let values = |name: &str| Some(Json::String(template::setting(settings.get(name)?)));
-        let mut variables =
+        let mut environment =
             settings.values().try_for_each(|value| template::require_environment(value));
+
         let mut json = to_json(self);
         keys::visit(&mut json, &mut |_, scope, text| {
-            if variables.is_ok() && !matches!(scope, Scope::Prose | Scope::Setting) {
-                variables = template::require_environment(text);
+            // The visitor cannot fail, so the first error is kept for later.
+            if environment.is_ok() && !matches!(scope, Scope::Prose | Scope::Setting) {
+                environment = template::require_environment(text);
             }
             if let Scope::Constant(later) = scope {
-                *text = template::replace(text, |placeholder| {
-                    match later.contains(&placeholder.name) {
-                        true => placeholder.renamed(placeholder.name),
-                        false => template::plain(&placeholder.value(&values)),
-                    }
-                });
+                *text = expand_except(text, &values, later);
             }
         });
-        variables?;
+
+        environment?;
         from_json(&json)
     }
 
@@ -294,26 +312,21 @@ impl Description {
     pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, String> {
         let mut json = to_json(self);
         for (name, value) in settings {
-            let Some(patches) = self.general.when.get(name) else { continue };
-            if let Some(patch) =
-                patches.get(value).or(patches.get("*").filter(|_| !value.is_empty()))
-            {
+            if let Some(patch) = self.patch_for(name, value) {
                 merge(&mut json, patch);
             }
         }
         let mut whole: Description = from_json(&json)?;
+
         for request in whole.client.http.values_mut() {
             let create = request.create.take();
             request.create = create.map(|create| Box::new(create.over(request)));
         }
+
         if !whole.general.leaders.is_one() {
-            let Status { leader, role, epoch, applied, committed, lag, .. } = &mut whole.status;
-            for pointer in [leader, role, epoch, applied, committed, lag] {
-                *pointer = None;
-            }
-            (whole.admin.promote, whole.status.owner) = (None, None);
-            (whole.status.group, whole.status.replicas) = (None, None);
+            whole.remove_single_leader_keys();
         }
+        // With many leaders an ordinary read is local.
         if whole.general.leaders == Leaders::Many
             && let Some(ordinary) = whole.client.consistency.get("linearizable").cloned()
         {
@@ -321,17 +334,51 @@ impl Description {
         }
         Ok(whole)
     }
+
+    /// Returns the patch of `when` for the value of a setting. `*` matches any value but the empty one.
+    fn patch_for(&self, setting: &str, value: &str) -> Option<&Json> {
+        let patches = self.general.when.get(setting)?;
+        match patches.get(value) {
+            None if !value.is_empty() => patches.get("*"),
+            exact => exact,
+        }
+    }
+
+    fn remove_single_leader_keys(&mut self) {
+        let Status { leader, role, epoch, applied, committed, lag, group, replicas, .. } =
+            &mut self.status;
+        for pointer in [leader, role, epoch, applied, committed, lag, group, replicas] {
+            *pointer = None;
+        }
+        self.status.owner = None;
+        self.admin.promote = None;
+    }
+}
+
+/// Expands a template, but keeps the placeholders with the names in `later`.
+fn expand_except(text: &str, values: Values<'_>, later: &[&str]) -> String {
+    template::replace(text, |placeholder| {
+        if later.contains(&placeholder.name) {
+            placeholder.renamed(placeholder.name)
+        } else {
+            template::plain(&placeholder.value(values))
+        }
+    })
 }
 
 /// Serializes a description without its unset keys.
 pub(crate) fn to_json(description: &Description) -> Json {
     let mut json = serde_json::to_value(description).expect("plain data");
     strip(&mut json);
-    if let (Json::Object(keys), Leaders::One) = (&mut json, description.general.leaders) {
-        keys.retain(|key, _| key != "leaders");
-    }
-    if let (Json::Object(keys), Routing::Mixed) = (&mut json, description.client.routing) {
-        keys.retain(|key, _| key != "routing");
+
+    // These two keys have a default that is not empty.
+    if let Json::Object(keys) = &mut json {
+        if description.general.leaders == Leaders::One {
+            keys.retain(|key, _| key != "leaders");
+        }
+        if description.client.routing == Routing::Mixed {
+            keys.retain(|key, _| key != "routing");
+        }
     }
     json
 }

@@ -71,6 +71,7 @@ impl Description {
         keys.to_string()
     }
 
+    /// Returns the placeholders for real addresses of peers in the command lines of nodes.
     pub(crate) fn real_addresses(&self) -> Vec<RealAddress<'_>> {
         let of_kinds = self.launch.kinds.iter().map(|kind| ("kinds", &kind.run));
         let lines =
@@ -79,11 +80,9 @@ impl Description {
         let mut found = Vec::new();
         for (key, line) in lines {
             for name in line.iter().flat_map(|line| template::names(line)) {
-                found.extend(self.proxied_form(name).map(|advice| RealAddress {
-                    key,
-                    name,
-                    advice,
-                }));
+                if let Some(advice) = self.proxied_form(name) {
+                    found.push(RealAddress { key, name, advice });
+                }
             }
         }
         found
@@ -99,12 +98,10 @@ impl Description {
 
         match rest.rsplit('.').next()? {
             "client" | "peer" => Some("`dial` instead of `client` or `peer`".to_string()),
-            last => self
-                .launch
-                .ports
-                .iter()
-                .any(|port| port == last)
-                .then(|| format!("`{{{name}.dial}}`")),
+            last if self.launch.ports.iter().any(|port| port == last) => {
+                Some(format!("`{{{name}.dial}}`"))
+            }
+            _ => None,
         }
     }
 }

@@ -55,18 +55,27 @@ pub(crate) fn assign(kinds: &[NodeKind], size: u16) -> impl Iterator<Item = (Nod
 
 /// Returns why the kinds cannot form a cluster of `size` nodes.
 pub(crate) fn problem(kinds: &[NodeKind], size: u16) -> Option<String> {
-    let fixed = fixed_nodes(kinds);
-    let open: Vec<&NodeKind> = kinds.iter().filter(|kind| kind.nodes.is_none()).collect();
     if kinds.is_empty() {
         return None;
-    } else if let Some(empty) = kinds.iter().find(|kind| kind.nodes == Some(0)) {
+    }
+    if let Some(empty) = kinds.iter().find(|kind| kind.nodes == Some(0)) {
         return Some(format!("the kind `{}` needs at least one node", empty.name));
-    } else if !kinds.iter().any(|kind| kind.clients) {
+    }
+    if !kinds.iter().any(|kind| kind.clients) {
         return Some("every kind has `clients: false`, so no node would get operations".into());
-    } else if !kinds.iter().any(|kind| kind.data) {
+    }
+    if !kinds.iter().any(|kind| kind.data) {
         return Some("every kind has `data: false`, so no node would hold a replica".into());
     }
-    match open[..] {
+
+    size_problem(kinds, size)
+}
+
+/// Returns why the kinds' numbers of nodes cannot add up to `size`.
+fn size_problem(kinds: &[NodeKind], size: u16) -> Option<String> {
+    let fixed = fixed_nodes(kinds);
+    let without_number: Vec<&NodeKind> = kinds.iter().filter(|kind| kind.nodes.is_none()).collect();
+    match without_number[..] {
         [] if fixed != size => Some(format!(
             "the kinds have {fixed} nodes, but the cluster has {size}; omit `nodes` in the kind \
              that should get the rest"

@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json};
 
 use super::unset::strip;
 use crate::config::from_json;
@@ -176,7 +176,7 @@ impl Check {
     pub(crate) fn holds(&self, answer: &Response) -> bool {
         self.0.iter().all(|(key, wanted)| match (key.as_str(), wanted) {
             ("status", Json::Array(several)) => several.contains(&answer.status.into()),
-            ("status", one) => one.as_u64() == Some(answer.status.into()),
+            ("status", single) => single.as_u64() == Some(answer.status.into()),
             ("text", wanted) => answer.text.contains(&template::plain(wanted)),
             (pointer, wanted) => {
                 let found = answer.find(pointer);
@@ -315,30 +315,42 @@ impl Request {
 
     /// Returns this request with its unset keys taken from `base`.
     pub(crate) fn over(&self, base: &Request) -> Request {
-        let given = |request: &Request| {
-            let mut json = serde_json::to_value(request).expect("plain data");
-            strip(&mut json);
-            json.as_object().cloned().unwrap_or_default()
-        };
-        let (mut whole, own) = (given(&Request { create: None, ..base.clone() }), given(self));
+        let mut whole = Request { create: None, ..base.clone() }.given_keys();
+        // A method of its own replaces that of `base`.
         if self.line().is_some() {
             whole.retain(|key, _| !KINDS.contains(&key.as_str()));
         }
-        whole.extend(own);
+
+        whole.extend(self.given_keys());
         from_json(&Json::Object(whole)).expect("two requests make one")
+    }
+
+    /// Serializes the request without its unset keys.
+    fn given_keys(&self) -> Map<String, Json> {
+        let mut json = serde_json::to_value(self).expect("plain data");
+        strip(&mut json);
+        json.as_object().cloned().unwrap_or_default()
     }
 
     /// Returns the names of the placeholders in everything that is sent.
     pub(crate) fn names(&self) -> Vec<&str> {
-        let texts = self.headers.values().chain(self.form.values()).chain(&self.command);
-        let texts = texts.flat_map(|text| template::names(text));
-        let path = self.line().map_or_else(Vec::new, |(_, path)| template::names(path));
-        let json = self.body.iter().chain(&self.condition).chain(&self.missing);
-        let json = json.chain(self.steps.values()).flat_map(template::names_in);
-        texts.chain(path).chain(json).collect()
+        let mut names = Vec::new();
+        for text in self.headers.values().chain(self.form.values()).chain(&self.command) {
+            names.extend(template::names(text));
+        }
+        if let Some((_, path)) = self.line() {
+            names.extend(template::names(path));
+        }
+
+        let conditions = self.condition.iter().chain(&self.missing);
+        for json in self.body.iter().chain(conditions).chain(self.steps.values()) {
+            names.extend(template::names_in(json));
+        }
+        names
     }
 
-    /// Builds the HTTP request; `None` if this is another kind of request.
+    /// Builds the HTTP request from a node's base URL and the headers of all requests; `None` if this is
+    /// another kind of request.
     pub(crate) fn build(
         &self,
         client: &Client,
@@ -350,12 +362,14 @@ impl Request {
         let path = template::url(path, values, "consistency");
         let url = if path.starts_with("http") { path } else { format!("{base}{path}") };
         let mut request = client.request(method, url).timeout(limit);
+
         for (name, value) in headers.iter().chain(&self.headers) {
             let value = template::text(value, values);
             if !value.is_empty() {
                 request = request.header(name, value);
             }
         }
+
         if !self.form.is_empty() {
             let encode = |text: &str| template::url(text, values, "");
             let pairs = self.form.iter().map(|(name, text)| format!("{name}={}", encode(text)));

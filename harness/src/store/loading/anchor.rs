@@ -56,7 +56,7 @@ enum Meaning {
 }
 
 impl Meaning {
-    fn of_word(word: &str, file: &Path) -> Meaning {
+    fn guess(word: &str, file: &Path) -> Meaning {
         let extension = file.extension().and_then(|extension| extension.to_str()).unwrap_or("");
         let is_outside = word.starts_with('/') || word.starts_with("../");
 
@@ -103,6 +103,7 @@ fn is_command(path: &[&str]) -> bool {
     matches!(path, ["env" | "vars", _]) || keys::is_command_line(path, keys::scope(path))
 }
 
+/// Rewrites the words that name files, and collects the files that nodes need a copy of.
 struct Anchors<'a> {
     directory: &'a Path,
     /// The files to copy into each node's directory, by their names there.
@@ -110,15 +111,17 @@ struct Anchors<'a> {
 }
 
 impl Anchors<'_> {
+    /// Returns the replacement for the word at `position` of the command at `path`.
     fn rewrite(&mut self, path: &[&str], position: usize, word: &str) -> String {
         let Some(file) = file_named(word, self.directory) else { return word.to_string() };
+
         let has_no_program = matches!(path, ["first"] | ["env" | "vars", _]);
         let is_for_node =
             has_no_program || matches!(path, [.., "run"] | ["spare"] | ["sidecars", _]);
         let meaning = if position == 0 && !has_no_program {
             Meaning::Original
         } else {
-            Meaning::of_word(word, &file)
+            Meaning::guess(word, &file)
         };
 
         let place = format!("`{word}` in `{}`", path.join("."));

@@ -41,22 +41,25 @@ static EMBEDDED: LazyLock<KnownTargets> = LazyLock::new(|| {
 fn load(store: &str, text: &str) -> Result<Description, String> {
     let (mut own, document) =
         config::parse::<Description>(store, text).map_err(|error| error.to_string())?;
-    let file = |store: &str, name: &str| {
-        embedded::file(store, name).map(String::from).ok_or(format!("there is no {store}/{name}"))
+    let read = |name: &str| embedded_file(store, name);
+
+    let Some(like) = own.general.like.take() else {
+        let mut whole = to_json(&own);
+        inline_files(&mut whole, &read)?;
+        return from_json(&whole);
     };
-    let (mut whole, mut json) = match own.general.like.take() {
-        Some(like) => {
-            let base = load(&like, &file(&like, "target.yaml")?)?;
-            let own = serde_json::to_value(own).expect("plain data");
-            (Some(to_json(&base)), document.root.written_in(&own))
-        }
-        None => (None, to_json(&own)),
-    };
-    inline_files(&mut json, &|name| file(store, name))?;
-    if let Some(whole) = &mut whole {
-        merge(whole, &json);
-    }
-    from_json(&whole.unwrap_or(json))
+
+    let base = load(&like, &embedded_file(&like, "target.yaml")?)?;
+    let mut patch = document.root.written_in(&serde_json::to_value(own).expect("plain data"));
+    inline_files(&mut patch, &read)?;
+
+    let mut whole = to_json(&base);
+    merge(&mut whole, &patch);
+    from_json(&whole)
+}
+
+fn embedded_file(store: &str, name: &str) -> Result<String, String> {
+    embedded::file(store, name).map(String::from).ok_or(format!("there is no {store}/{name}"))
 }
 
 /// Prepares a suite's target for runs: finds its programs, and runs its `version` and `check`.
@@ -151,6 +154,7 @@ pub(crate) fn predicted(profile: &str, set: &str) -> Option<Vec<PredictedAnomaly
     struct Prediction {
         may_show: Vec<PredictedAnomaly>,
     }
+
     let mut command = Command::new(program().ok()?);
     command.args(["node", "--predict", "3", "--profile", profile, "--set", set]);
     let output = command.output().ok().filter(|output| output.status.success())?;

@@ -12,6 +12,11 @@ use crate::store::description::merge::merge;
 use crate::store::description::{Description, LOCAL_KEYS, to_json};
 use crate::store::template;
 
+/// The keys that need local processes in addition to [`LOCAL_KEYS`], separated by spaces. Scripts, and
+/// requests that run them, expect the programs and the data on this machine.
+const MORE_LOCAL_KEYS: &str = "nodes kinds services env files vars before host version check install console \
+    backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
+
 /// An unresolved description and its position in a file.
 pub(crate) struct Source<'a> {
     /// The file that contains it.
@@ -30,65 +35,73 @@ impl Source<'_> {
         kinds: &KnownTargets,
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
-        let directory = Path::new(&self.document.file).parent().unwrap_or(Path::new(""));
-        let anchored = |mut json| {
-            anchor_files(&mut json, directory);
-            inline_files(&mut json, &|name| read(&directory.join(name))).map(|()| json).map_err(
-                |why| {
-                    self.error(
-                        "include",
-                        why,
-                        "name a file in the directory of the description".into(),
-                    )
-                },
-            )
-        };
         let whole = match &self.own.general.like {
-            Some(like) => {
-                let base = self.base(like, directory, kinds, including)?;
-                let mut whole = to_json(&base);
-                if base.has_own_processes() && !self.own.has_own_processes() {
-                    keep_clients_only(&mut whole, self.own);
-                }
-                let mut own = self.own.clone();
-                own.general.like = None;
-                let own = serde_json::to_value(own);
-                let written = self.document.root.follow(&self.at);
-                merge(&mut whole, &anchored(written.written_in(&own.expect("plain data")))?);
-                whole
-            }
-            None => anchored(to_json(self.own))?,
+            Some(like) => self.inherit(&self.base(like, kinds, including)?)?,
+            None => self.resolve_files(to_json(self.own))?,
         };
         from_json(&whole)
             .map_err(|why| self.error("like", why, "docs/targets.md explains `like`".into()))
     }
 
+    /// Returns `base`, patched with the keys that are written here.
+    fn inherit(&self, base: &Description) -> Result<Json, DocumentError> {
+        let mut whole = to_json(base);
+        if base.has_own_processes() && !self.own.has_own_processes() {
+            keep_clients_only(&mut whole, self.own);
+        }
+
+        let mut own = self.own.clone();
+        own.general.like = None;
+        let with_defaults = serde_json::to_value(own).expect("plain data");
+        let written = self.document.root.follow(&self.at).written_in(&with_defaults);
+
+        merge(&mut whole, &self.resolve_files(written)?);
+        Ok(whole)
+    }
+
+    /// Makes the paths of the user's files absolute, and inlines the included files.
+    fn resolve_files(&self, mut description: Json) -> Result<Json, DocumentError> {
+        let directory = self.directory();
+        anchor_files(&mut description, directory);
+
+        let help = "name a file in the directory of the description";
+        inline_files(&mut description, &|name| read(&directory.join(name)))
+            .map_err(|why| self.error("include", why, help.into()))?;
+        Ok(description)
+    }
+
+    /// Returns the resolved description that `like` names: a known target, or else a file.
     fn base(
         &self,
         like: &str,
-        directory: &Path,
         kinds: &KnownTargets,
         including: &[PathBuf],
     ) -> Result<Description, DocumentError> {
         if let Some(kind) = kinds.get(like) {
             return Ok(kind.clone());
         }
-        let file = directory.join(like);
-        let including =
-            [including, Path::new(&self.document.file).canonicalize().ok().as_slice()].concat();
-        if file.canonicalize().is_ok_and(|file| including.contains(&file)) {
+
+        let file = self.directory().join(like);
+        let mut chain = including.to_vec();
+        if let Ok(own_file) = Path::new(&self.document.file).canonicalize() {
+            chain.push(own_file);
+        }
+        if file.canonicalize().is_ok_and(|file| chain.contains(&file)) {
             let message = format!("`like: {like}` leads back to this description");
             return Err(self.error("like", message, "remove one `like` of the cycle".into()));
         }
-        in_file(&file, kinds, &including)?.ok_or_else(|| {
-            let help =
+
+        in_file(&file, kinds, &chain)?.ok_or_else(|| {
+            let fallback =
                 "name a target of `splitbrain list targets`, or a .yaml file beside this one";
-            self.error(
-                "like",
-                format!("there is no description `{like}`"),
-                similar(like, kinds.names(), help).unwrap_or_default(),
-            )
+            let help = similar(like, kinds.names(), fallback).unwrap_or_default();
+            self.error("like", format!("there is no description `{like}`"), help)
         })
+    }
+
+    /// Returns the directory to which the paths in the description are relative.
+    fn directory(&self) -> &Path {
+        Path::new(&self.document.file).parent().unwrap_or(Path::new(""))
     }
 
     fn error(&self, key: &str, message: String, help: String) -> DocumentError {
@@ -100,30 +113,15 @@ impl Source<'_> {
 /// Removes from a description how it starts local processes, and the settings that only this used.
 /// `heir` starts the nodes in another way.
 fn keep_clients_only(base: &mut Json, heir: &Description) {
-    /// Scripts, and requests that run them, expect the programs and the data on this machine.
-    const ALSO: &str = "nodes kinds services env files vars before host version check install console \
-        backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
-    fn remove_from(keys: &mut Json) {
-        let Json::Object(keys) = keys else { return };
-        keys.retain(|key, _| {
-            !LOCAL_KEYS.contains(&key.as_str()) && !ALSO.split(' ').any(|local| local == key)
-        });
-        if let Some(Json::Object(when)) = keys.get_mut("when") {
-            when.retain(|_, patches| {
-                let mut patches: Vec<_> = patches.as_object_mut().into_iter().flatten().collect();
-                patches.iter_mut().for_each(|(_, patch)| remove_from(patch));
-                patches
-                    .iter()
-                    .any(|(_, patch)| patch.as_object().is_some_and(|keys| !keys.is_empty()))
-            });
-        }
-    }
-    remove_from(base);
+    remove_local_keys(base);
+
     // Switches of the built-in store are passed on its command line, so they are gone too.
     let settings = base["set"].clone();
     if let Some(Json::Object(when)) = base.get_mut("when") {
         when.retain(|name, _| settings.get(name).is_some());
     }
+
+    // Remove the settings that nothing uses any more.
     let rest = base.clone();
     if let Some(Json::Object(settings)) = base.get_mut("set") {
         settings.retain(|name, _| {
@@ -132,6 +130,24 @@ fn keep_clients_only(base: &mut Json, heir: &Description) {
                 || heir.uses_setting(name)
         });
     }
+}
+
+/// Removes the keys that need local processes, from a description and from its patches. A setting whose
+/// patches all become empty is removed from `when`.
+fn remove_local_keys(description: &mut Json) {
+    let Json::Object(keys) = description else { return };
+    keys.retain(|key, _| !is_local_key(key));
+
+    let Some(Json::Object(when)) = keys.get_mut("when") else { return };
+    when.retain(|_, patches| {
+        let Json::Object(patches) = patches else { return false };
+        patches.values_mut().for_each(remove_local_keys);
+        patches.values().filter_map(Json::as_object).any(|patch| !patch.is_empty())
+    });
+}
+
+fn is_local_key(key: &str) -> bool {
+    LOCAL_KEYS.contains(&key) || MORE_LOCAL_KEYS.split(' ').any(|local| local == key)
 }
 
 /// Returns whether a name has the extension of a YAML file.
@@ -148,10 +164,12 @@ pub(crate) fn in_file(
     if !is_yaml(file) || !file.is_file() {
         return Ok(None);
     }
+
     let text = std::fs::read_to_string(file).unwrap_or_default();
     let (own, document) = config::parse::<Description>(&file.display().to_string(), &text)?;
-    let mut whole = Source { document: &document, at: config::Path::root(), own: &own }
-        .whole(kinds, including)?;
+    let source = Source { document: &document, at: config::Path::root(), own: &own };
+    let mut whole = source.whole(kinds, including)?;
+
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     whole.general.name = own.general.name.or(stem);
     Ok(Some(whole))
@@ -164,12 +182,12 @@ pub(super) fn inline_files(
 ) -> Result<(), String> {
     let names = description.as_object_mut().and_then(|keys| keys.remove("include"));
     for name in names.iter().filter_map(Json::as_array).flatten().filter_map(Json::as_str) {
-        let text = match name.contains('/') {
-            true => Err("expected a file name, got a path".to_string()),
-            false if description["files"].get(name).is_some() => {
-                Err("it is already in `files`".into())
-            }
-            false => read(name),
+        let text = if name.contains('/') {
+            Err("expected a file name, got a path".to_string())
+        } else if description["files"].get(name).is_some() {
+            Err("it is already in `files`".to_string())
+        } else {
+            read(name)
         };
         description["files"][name] =
             text.map_err(|why| format!("cannot include `{name}`: {why}"))?.into();

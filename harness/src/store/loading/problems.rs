@@ -4,21 +4,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use serde_json::Value as Json;
 use splitbrain_workloads::operation::{NodeId, OpKind};
 
+pub(crate) use super::placeholders::NameChecker;
+use super::placeholders::reserved_names;
 use super::spec::TargetSpec;
-use crate::config::{self, Problem, nearest};
+use crate::config::{self, Problem};
 use crate::results::nofollow;
-use crate::store::description::keys::{self, Scope};
 use crate::store::description::network_needs::RealAddress;
-use crate::store::description::node_kinds;
 use crate::store::description::request::Request;
 use crate::store::description::{
-    ClientSpec, Containers, Description, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
-    REDIRECT_BY_LOCATION, Status, VARS_FILE, to_json,
+    ClientSpec, Containers, Description, External, LOCAL_KEYS, Launch, Links, REDIRECT_BY_DRIVER,
+    REDIRECT_BY_LOCATION, Status, VARS_FILE, keys, node_kinds, to_json,
 };
-use crate::store::template;
-use crate::store::template::{operators, shell};
+use crate::store::template::{self, operators, shell};
 
 /// Validates a description with the target's settings, and with each patch of `when`. `switches`
 /// are the names that `{set}` passes on.
@@ -27,35 +27,87 @@ pub(crate) fn problems(
     description: &Description,
     switches: &[String],
 ) -> Vec<Problem> {
-    let of = |settings: &BTreeMap<String, String>| match description.with(settings) {
-        Ok(description) => NameChecker { description: &description, spec, switches }.problems(),
+    let problems_with = |settings: &BTreeMap<String, String>| match description.with(settings) {
+        Ok(patched) => validate(&patched, spec, switches),
         Err(why) => vec![problem(&["when"], why)],
     };
-    let mut all = of(&spec.all_settings());
+
+    let mut all = problems_with(&spec.all_settings());
     for (name, patches) in &description.general.when {
-        let setting = description.general.set.get(name);
         for value in patches.keys() {
             let mut settings = spec.all_settings();
             settings.insert(name.clone(), value.clone());
-            let mut found = of(&settings);
+            let mut found = problems_with(&settings);
             found.retain(|problem| !all.contains(problem));
-            let never = match setting {
-                None if !switches.contains(name) => Some(format!("`{name}` is no setting")),
-                _ if value == "*" => None,
-                Some(setting) if !setting.values.is_empty() && !setting.values.contains(value) => {
-                    (*value != setting.default).then(|| format!("`{name}` cannot be `{value}`"))
-                }
-                _ => None,
-            };
-            let never = never.map(|why| problem(&[], format!("this never applies: {why}")));
+            if let Some(why) = why_never_applied(description, switches, name, value) {
+                found.push(problem(&[], format!("this never applies: {why}")));
+            }
+
+            // The new problems are reported inside the patch that causes them.
             let at = config::Path::of(&["when", name, value]);
-            let found = found.into_iter().chain(never);
-            all.extend(found.map(|found| Problem { path: at.join(&found.path), ..found }));
+            all.extend(found.into_iter().map(|new| Problem { path: at.join(&new.path), ..new }));
         }
     }
     all
 }
 
+/// Returns why the patch for a value of a setting can never apply, if that is so.
+fn why_never_applied(
+    description: &Description,
+    switches: &[String],
+    name: &str,
+    value: &str,
+) -> Option<String> {
+    let Some(setting) = description.general.set.get(name) else {
+        let is_switch = switches.iter().any(|switch| switch == name);
+        return if is_switch { None } else { Some(format!("`{name}` is no setting")) };
+    };
+
+    let is_possible = value == "*"
+        || value == setting.default
+        || setting.values.is_empty()
+        || setting.values.iter().any(|allowed| allowed == value);
+    if is_possible { None } else { Some(format!("`{name}` cannot be `{value}`")) }
+}
+
+/// Returns the problems of a description to which the patches of `when` have been applied.
+fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -> Vec<Problem> {
+    let mut validator = Validator { description, nodes: spec.nodes, problems: Vec::new() };
+
+    validator.check_required_keys();
+    validator.check_read_siblings();
+    validator.check_no_replica();
+    validator.check_stream_pointers();
+    validator.check_redirect();
+    validator.check_tasks();
+    validator.check_addresses();
+    validator.check_settings_and_variables();
+    validator.check_file_names();
+    validator.check_shared_network();
+    validator.check_read_levels();
+
+    validator.check_external_commands();
+    if description.containers.compose.is_some() {
+        validator.check_compose_conflicts();
+        validator.check_compose_services();
+        validator.check_compose_settings();
+    } else {
+        validator.check_no_compose_keys();
+    }
+
+    validator.check_groups();
+    validator.check_kinds_and_ports();
+    validator.check_names_of_kinds_and_ports();
+    validator.check_request_kinds();
+    validator.check_status_pointers();
+    validator.check_request_pointers();
+
+    validator.check_placeholders(&NameChecker { description, spec, switches });
+    validator.check_shell_operators();
+    validator.problems
+}
+
+/// Creates a problem at a path of keys. Within a list, a key that is a number is an index.
 fn problem(keys: &[&str], message: String) -> Problem {
     let is_list = matches!(
         keys,
@@ -71,502 +123,451 @@ fn problem(keys: &[&str], message: String) -> Problem {
     }
 }
 
-/// Checks the keys and placeholders of one target.
-pub(crate) struct NameChecker<'a> {
-    /// The description with the patches of `when` applied.
-    pub(crate) description: &'a Description,
-    pub(crate) spec: &'a TargetSpec,
-    pub(crate) switches: &'a [String],
+/// Collects the problems of one description.
+struct Validator<'a> {
+    description: &'a Description,
+    /// The size of the cluster.
+    nodes: u16,
+    problems: Vec<Problem>,
 }
 
-const LISTS: [&str; 3] = ["all", "others", "spares"];
-const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
-const RELATIVES: [&str; 4] = ["seed", "previous", "next", "member"];
-const OF_A_PROCESS: [&str; 5] = ["node", "id", "folder", "data", "log"];
-const BEFORE_CLUSTER: [&str; 5] = ["installed", "nodes", "set", "splitbrain", "user"];
-const OF_THE_CLUSTER: [&str; 2] = ["cluster", "cluster.password"];
-
-impl NameChecker<'_> {
-    fn problems(&self) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        let mut add = |keys: &[&str], what: String| {
-            let problem = problem(keys, what);
-            if !problems.contains(&problem) {
-                problems.push(problem);
-            }
-        };
-        self.check_keys(&mut add);
-        self.check_compose(&mut add);
-        self.check_groups(&mut add);
-        self.check_kinds_and_ports(&mut add);
-        self.check_answers(&mut add);
-        keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
-            self.unknown_in(text, scope).into_iter().for_each(|what| add(path, what));
-        });
-        keys::visit(&mut to_json(self.description), &mut |path, scope, text| {
-            if keys::is_command_line(path, scope)
-                && let Some(found) = operators::problem(text)
-            {
-                problems.push(Problem { help: found.help, ..problem(path, found.message) });
-            }
-        });
-        problems
+impl Validator<'_> {
+    /// Adds a problem at a path of keys, unless it is already known.
+    fn add(&mut self, keys: &[&str], message: impl Into<String>) {
+        let problem = problem(keys, message.into());
+        if !self.problems.contains(&problem) {
+            self.problems.push(problem);
+        }
     }
 
-    fn check_keys(&self, add: &mut impl FnMut(&[&str], String)) {
-        let Launch { run, files, sidecars, services, .. } = &self.description.launch;
-        let addresses = &self.description.external.addresses;
-        let ClientSpec { http, driver, .. } = &self.description.client;
-        let kinds = &self.description.launch.kinds;
+    /// Checks that there is a way to start the nodes, and one to send operations.
+    fn check_required_keys(&mut self) {
+        let description = self.description;
+        let Launch { run, kinds, .. } = &description.launch;
         let has_own_commands = !kinds.is_empty() && kinds.iter().all(|kind| kind.run.is_some());
-        if run.is_none() && !has_own_commands && self.description.has_own_processes() {
-            add(&["name"], "a target needs `run`, the command that starts a node".into());
+        if run.is_none() && !has_own_commands && description.has_own_processes() {
+            self.add(&["name"], "a target needs `run`, the command that starts a node");
         }
+
+        let ClientSpec { http, driver, .. } = &description.client;
         let has_registers = http.contains_key(&OpKind::Read) && http.contains_key(&OpKind::Write);
         if driver.is_none() && !has_registers {
-            add(&["http"], "a target needs `http` with `read` and `write`, or a `driver`".into());
+            self.add(&["http"], "a target needs `http` with `read` and `write`, or a `driver`");
         }
-        if let Some(read) = http.get(&OpKind::ReadSiblings)
-            && (read.values.is_none() || read.context.is_none())
-        {
-            let what = "`read-siblings` needs the pointers `values` and `context`";
-            add(&["http", "read-siblings"], what.into());
+    }
+
+    fn check_read_siblings(&mut self) {
+        let Some(read) = self.description.client.http.get(&OpKind::ReadSiblings) else { return };
+        if read.values.is_none() || read.context.is_none() {
+            let message = "`read-siblings` needs the pointers `values` and `context`";
+            self.add(&["http", "read-siblings"], message);
         }
-        let no_replica = &self.description.client.no_replica.0;
-        if let Some(read) = http.get(&OpKind::Read).filter(|_| !no_replica.is_empty()) {
-            let by_default = BTreeMap::from([("status".to_string(), 404.into())]);
-            let absent = if read.absent.is_given() { &read.absent.0 } else { &by_default };
-            if no_replica.iter().all(|(key, wanted)| absent.get(key) == Some(wanted)) {
-                let what = "`no-replica` also matches the answer for an absent key, so a node \
-                            that has lost a key would not be compared; add a condition";
-                add(&["no-replica"], what.into());
-            }
+    }
+
+    /// Checks that `no-replica` has a condition that the answer for an absent key does not have.
+    fn check_no_replica(&mut self) {
+        let ClientSpec { http, no_replica, .. } = &self.description.client;
+        let Some(read) = http.get(&OpKind::Read) else { return };
+        if !no_replica.is_given() {
+            return;
         }
-        for (kind, request) in http {
+
+        let by_default = BTreeMap::from([("status".to_string(), Json::from(404))]);
+        let absent = if read.absent.is_given() { &read.absent.0 } else { &by_default };
+        if no_replica.0.iter().all(|(key, wanted)| absent.get(key) == Some(wanted)) {
+            let message = "`no-replica` also matches the answer for an absent key, so a node \
+                           that has lost a key would not be compared; add a condition";
+            self.add(&["no-replica"], message);
+        }
+    }
+
+    /// Checks that the requests for watches and logs have the pointers that their answers need.
+    fn check_stream_pointers(&mut self) {
+        let description = self.description;
+        for (kind, request) in &description.client.http {
             let Request { results, key, revision, offset, value, .. } = request;
-            let (pointers, names): (&[_], _) = match kind {
-                OpKind::Watch => (
-                    &[results, revision, key, value],
-                    "pointers `results`, `revision`, `key` and `value`",
-                ),
-                OpKind::Send => (&[offset], "pointer `offset`"),
-                OpKind::Poll => {
-                    (&[results, offset, value], "pointers `results`, `offset` and `value`")
+            let needed = match kind {
+                OpKind::Watch if [results, revision, key, value].contains(&&None) => {
+                    "pointers `results`, `revision`, `key` and `value`"
+                }
+                OpKind::Send if offset.is_none() => "pointer `offset`",
+                OpKind::Poll if [results, offset, value].contains(&&None) => {
+                    "pointers `results`, `offset` and `value`"
                 }
                 _ => continue,
             };
-            if pointers.contains(&&None) {
-                add(&["http", kind.name()], format!("`{kind}` needs the {names}"));
-            }
+            self.add(&["http", kind.name()], format!("`{kind}` needs the {needed}"));
         }
-        match (self.description.client.redirect.as_deref(), driver) {
-            (None, _)
-            | (Some(REDIRECT_BY_DRIVER), Some(_))
-            | (Some(REDIRECT_BY_LOCATION), None) => {}
-            // With a driver, a pointer that `like` has inherited counts as `driver`.
-            (Some(pointer), _) if pointer.is_empty() || pointer.starts_with(['/', '{']) => {}
-            (Some(other), None) => {
-                add(&["redirect"], format!("expected a JSON pointer or `location`, got `{other}`"))
-            }
-            (Some(other), Some(_)) => add(
-                &["redirect"],
-                format!("expected `driver` for a target with a driver, got `{other}`"),
-            ),
+    }
+
+    fn check_redirect(&mut self) {
+        let ClientSpec { redirect, driver, .. } = &self.description.client;
+        let Some(redirect) = redirect.as_deref() else { return };
+
+        // With a driver, a pointer that `like` has inherited counts as `driver`.
+        if redirect.is_empty() || redirect.starts_with(['/', '{']) {
+            return;
         }
-        for (name, _) in
-            self.description.admin.tasks.iter().filter(|(_, task)| task.steps.is_empty())
-        {
-            add(&["tasks", name], format!("the task `{name}` has no step"));
+
+        if driver.is_some() && redirect != REDIRECT_BY_DRIVER {
+            let message = format!("expected `driver` for a target with a driver, got `{redirect}`");
+            self.add(&["redirect"], message);
+        } else if driver.is_none() && redirect != REDIRECT_BY_LOCATION {
+            let message = format!("expected a JSON pointer or `location`, got `{redirect}`");
+            self.add(&["redirect"], message);
         }
-        let (given, nodes) = (addresses.len(), self.spec.nodes);
-        if given > 0 && given != usize::from(nodes) {
-            add(
-                &["addresses"],
-                format!("expected one address for each of {nodes} nodes, got {given}"),
-            );
-        }
-        let urls = self.description.external.urls.len();
-        if urls > 0 && (urls != usize::from(nodes) || given > 0 || driver.is_none()) {
-            let what = format!(
-                "expected one URL for each of {nodes} nodes, a `driver` and no `addresses`"
-            );
-            add(&["urls"], what);
-        }
-        let is_apart = self.description.launch.links == Links::Namespaces;
-        if is_apart && given > 0 {
-            add(&["links"], "nodes at given `addresses` cannot be put into namespaces".into());
-        }
-        if self.description.general.set.contains_key("splitbrain") {
-            add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting".into());
-        }
-        if !self.description.launch.include.is_empty() {
-            add(&["include"], "`include` cannot depend on a setting; use `files`".into());
-        }
-        for name in
-            self.description.launch.vars.keys().filter(|name| !shell::is_variable_name(name))
-        {
-            add(&["vars", name], format!("`{name}` is not the name of a shell variable"));
-        }
-        if files.contains_key(VARS_FILE) && !self.description.launch.vars.is_empty() {
-            add(&["vars"], format!("`vars` would replace the file `{VARS_FILE}`"));
-        }
-        let files = files.keys().map(|name| ("files", name));
-        let processes = sidecars.keys().map(|name| ("sidecars", name));
-        for (key, name) in
-            files.chain(processes).chain(services.keys().map(|name| ("services", name)))
-        {
-            if !nofollow::stays_below(Path::new(name)) {
-                add(
-                    &[key, name],
-                    format!("`{name}` leads out of the node's directory; use a plain name"),
-                );
-            } else if !template::names(name).is_empty() {
-                add(&[key, name], format!("the name `{name}` cannot have a name in braces"));
-            }
-        }
-        if let Some(why) = self.description.needs_shared_network() {
-            for RealAddress { key, name, advice } in self.description.real_addresses() {
-                add(
-                    &[key],
-                    format!(
-                        "`{{{name}}}` leads past the proxies, so links could not be cut; write {advice}"
-                    ),
-                );
-            }
-            if is_apart {
-                add(&["links"], format!("each namespace has its own address, but {why}"));
-            }
-        }
-        for row in self.description.client.consistency.keys() {
-            if !["linearizable", "local", "session", "bounded"].contains(&row.as_str()) {
-                let expected = "expected `linearizable`, `local`, `session` or `bounded`";
-                add(&["consistency", row], format!("{expected}, got `{row}`"));
+    }
+
+    fn check_tasks(&mut self) {
+        let description = self.description;
+        for (name, task) in &description.admin.tasks {
+            if task.steps.is_empty() {
+                self.add(&["tasks", name], format!("the task `{name}` has no step"));
             }
         }
     }
 
-    /// Checks the keys of a target with `compose`, and that no other target has them.
-    fn check_compose(&self, add: &mut impl FnMut(&[&str], String)) {
-        let Containers { compose, dependencies, .. } = &self.description.containers;
-        let Launch { services, links, .. } = &self.description.launch;
-        let set = &self.description.general.set;
-        let mut keys = to_json(self.description);
-        if *links == Links::default() {
-            keys["links"].take();
+    /// Checks the `addresses` and `urls` of an external cluster.
+    fn check_addresses(&mut self) {
+        let description = self.description;
+        let External { addresses, urls, .. } = &description.external;
+        let nodes = usize::from(self.nodes);
+
+        let given = addresses.len();
+        if given > 0 && given != nodes {
+            let message = format!("expected one address for each of {nodes} nodes, got {given}");
+            self.add(&["addresses"], message);
         }
-        let given = |names: &[&'static str]| -> Vec<&'static str> {
-            names.iter().copied().filter(|key| !keys[*key].is_null()).collect()
-        };
-        let external = given(&["process", "paused"]);
-        for key in external.into_iter().filter(|_| self.description.external.addresses.is_empty()) {
-            add(&[key], format!("`{key}` needs `addresses`"));
+
+        let has_driver = description.client.driver.is_some();
+        if !urls.is_empty() && (urls.len() != nodes || given > 0 || !has_driver) {
+            let message = format!(
+                "expected one URL for each of {nodes} nodes, a `driver` and no `addresses`"
+            );
+            self.add(&["urls"], message);
         }
-        if self.description.external.paused.is_some() && self.description.external.process.is_none()
-        {
-            add(&["paused"], "`paused` needs `process`".into());
+
+        if given > 0 && description.launch.links == Links::Namespaces {
+            self.add(&["links"], "nodes at given `addresses` cannot be put into namespaces");
         }
-        if compose.is_none() {
-            let list = (!services.nodes().is_empty()).then_some("services");
-            for key in given(&["client-port", "dependencies"]).into_iter().chain(list) {
-                add(&[key], format!("`{key}` in this form needs `compose`, a Compose file"));
+    }
+
+    fn check_settings_and_variables(&mut self) {
+        let description = self.description;
+        let Launch { include, vars, files, .. } = &description.launch;
+
+        if description.general.set.contains_key("splitbrain") {
+            self.add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting");
+        }
+        // Loading has inlined `include`, so only a patch can have brought it back.
+        if !include.is_empty() {
+            self.add(&["include"], "`include` cannot depend on a setting; use `files`");
+        }
+
+        for name in vars.keys().filter(|name| !shell::is_variable_name(name)) {
+            self.add(&["vars", name], format!("`{name}` is not the name of a shell variable"));
+        }
+        if files.contains_key(VARS_FILE) && !vars.is_empty() {
+            self.add(&["vars"], format!("`vars` would replace the file `{VARS_FILE}`"));
+        }
+    }
+
+    /// Checks the names that become a part of a path.
+    fn check_file_names(&mut self) {
+        let Launch { files, sidecars, services, .. } = &self.description.launch;
+        for name in files.keys() {
+            self.check_file_name("files", name);
+        }
+        for name in sidecars.keys() {
+            self.check_file_name("sidecars", name);
+        }
+        for name in services.keys() {
+            self.check_file_name("services", name);
+        }
+    }
+
+    fn check_file_name(&mut self, key: &str, name: &str) {
+        if !nofollow::stays_below(Path::new(name)) {
+            let message = format!("`{name}` leads out of the node's directory; use a plain name");
+            self.add(&[key, name], message);
+        } else if !template::names(name).is_empty() {
+            self.add(&[key, name], format!("the name `{name}` cannot have a name in braces"));
+        }
+    }
+
+    /// If the nodes must share the machine's network, checks that nothing needs namespaces.
+    fn check_shared_network(&mut self) {
+        let description = self.description;
+        let Some(why) = description.needs_shared_network() else { return };
+
+        for RealAddress { key, name, advice } in description.real_addresses() {
+            let message = format!(
+                "`{{{name}}}` leads past the proxies, so links could not be cut; write {advice}"
+            );
+            self.add(&[key], message);
+        }
+        if description.launch.links == Links::Namespaces {
+            self.add(&["links"], format!("each namespace has its own address, but {why}"));
+        }
+    }
+
+    fn check_read_levels(&mut self) {
+        let description = self.description;
+        for level in description.client.consistency.keys() {
+            if !["linearizable", "local", "session", "bounded"].contains(&level.as_str()) {
+                let expected = "expected `linearizable`, `local`, `session` or `bounded`";
+                self.add(&["consistency", level], format!("{expected}, got `{level}`"));
             }
-            return;
         }
+    }
+
+    /// Checks the commands that observe the nodes of an external cluster.
+    fn check_external_commands(&mut self) {
+        let description = self.description;
+        let External { addresses, process, paused, .. } = &description.external;
+        if addresses.is_empty() {
+            for key in given_keys(description, &["process", "paused"]) {
+                self.add(&[key], format!("`{key}` needs `addresses`"));
+            }
+        }
+        if paused.is_some() && process.is_none() {
+            self.add(&["paused"], "`paused` needs `process`");
+        }
+    }
+
+    /// Checks that a target without `compose` has none of the keys that need it.
+    fn check_no_compose_keys(&mut self) {
+        let mut misplaced = given_keys(self.description, &["client-port", "dependencies"]);
+        if !self.description.launch.services.nodes().is_empty() {
+            misplaced.push("services");
+        }
+
+        for key in misplaced {
+            self.add(&[key], format!("`{key}` in this form needs `compose`, a Compose file"));
+        }
+    }
+
+    /// Checks that a target with `compose` has no other way to start or control its nodes.
+    fn check_compose_conflicts(&mut self) {
         let others = ["addresses", "start", "kill", "pause", "resume", "logs", "before"];
-        for key in [given(&LOCAL_KEYS), given(&others)].concat() {
-            add(&[key], format!("`{key}` cannot be used with `compose`, which starts the nodes"));
-        }
-        if self.description.launch.kinds.iter().any(|kind| kind.run.is_some()) {
-            add(
-                &["kinds"],
-                "a kind cannot have `run` with `compose`, which starts the nodes".into(),
+        let conflicting = [&LOCAL_KEYS[..], &others[..]].concat();
+        for key in given_keys(self.description, &conflicting) {
+            self.add(
+                &[key],
+                format!("`{key}` cannot be used with `compose`, which starts the nodes"),
             );
         }
-        match (services.nodes().len(), usize::from(self.spec.nodes)) {
-            (0, _) => add(&["compose"], "`compose` needs `services`, a list of the nodes".into()),
-            (given, nodes) if given == nodes => {}
-            (given, nodes) => add(
-                &["services"],
-                format!("expected one service for each of {nodes} nodes, got {given}"),
-            ),
+
+        if self.description.launch.kinds.iter().any(|kind| kind.run.is_some()) {
+            let message = "a kind cannot have `run` with `compose`, which starts the nodes";
+            self.add(&["kinds"], message);
         }
+    }
+
+    /// Checks that each node is one service of the Compose file.
+    fn check_compose_services(&mut self) {
+        let description = self.description;
+        let services = description.launch.services.nodes();
+        let given = services.len();
+        let nodes = usize::from(self.nodes);
+        if given == 0 {
+            self.add(&["compose"], "`compose` needs `services`, a list of the nodes");
+        } else if given != nodes {
+            let message = format!("expected one service for each of {nodes} nodes, got {given}");
+            self.add(&["services"], message);
+        }
+
+        let Containers { dependencies, .. } = &description.containers;
         let mut seen = BTreeSet::new();
-        for name in services.nodes().iter().chain(dependencies).filter(|name| !seen.insert(*name)) {
-            add(&["services"], format!("the service `{name}` is listed twice"));
+        for name in services.iter().chain(dependencies) {
+            if !seen.insert(name) {
+                self.add(&["services"], format!("the service `{name}` is listed twice"));
+            }
         }
-        // A report would name it as a setting of the store.
-        for name in set.keys().filter(|name| !self.description.uses_setting(name)) {
+    }
+
+    /// Checks that every setting has an effect. A report would name it as a setting of the store.
+    fn check_compose_settings(&mut self) {
+        let description = self.description;
+        for name in description.general.set.keys().filter(|name| !description.uses_setting(name)) {
             let help =
                 format!("pass it to the Compose file with `env: {{ NAME: \"{{{name}}}\" }}`");
-            add(&["set", name], format!("the setting `{name}` would have no effect; {help}"));
+            self.add(&["set", name], format!("the setting `{name}` would have no effect; {help}"));
         }
     }
 
     /// Checks that the keys of a sharded store come together.
-    fn check_groups(&self, add: &mut impl FnMut(&[&str], String)) {
+    fn check_groups(&mut self) {
         let Status { group, replicas, owner, .. } = &self.description.status;
         for (key, is_given) in [("replicas", replicas.is_some()), ("owner", owner.is_some())] {
             if is_given && group.is_none() {
-                add(&[key], format!("`{key}` needs `group`, a pointer to the group of a replica"));
+                self.add(
+                    &[key],
+                    format!("`{key}` needs `group`, a pointer to the group of a replica"),
+                );
             }
         }
         if group.is_some() && owner.as_ref().is_none_or(|owner| owner.kinds().is_empty()) {
-            add(&["group"], "`group` needs `owner`, a request for the group of `{key}`".into());
+            self.add(&["group"], "`group` needs `owner`, a request for the group of `{key}`");
         }
     }
 
-    fn check_kinds_and_ports(&self, add: &mut impl FnMut(&[&str], String)) {
-        let Launch { kinds, ports, sidecars, services, .. } = &self.description.launch;
-        let set = &self.description.general.set;
-        let addresses = &self.description.external.addresses;
-        if let Some(what) = node_kinds::problem(kinds, self.spec.nodes) {
-            add(&["kinds"], what);
+    fn check_kinds_and_ports(&mut self) {
+        let description = self.description;
+        if let Some(message) = node_kinds::problem(&description.launch.kinds, self.nodes) {
+            self.add(&["kinds"], message);
         }
-        if !ports.is_empty() && !addresses.is_empty() {
-            add(&["ports"], "nodes at given `addresses` cannot be given more ports".into());
+        if !description.launch.ports.is_empty() && !description.external.addresses.is_empty() {
+            self.add(&["ports"], "nodes at given `addresses` cannot be given more ports");
         }
-        // The names of kinds and ports become part of placeholders, where they must be unambiguous.
-        let others = ["kind", "port", "host", "ipv6", "env", "pid", "run", "timeout-ms"];
-        let built_in: [&[&str]; _] = [
-            &LISTS,
-            &RELATIVES,
-            &ADDRESSES,
-            &OF_A_PROCESS,
-            &BEFORE_CLUSTER,
-            &OF_THE_CLUSTER,
-            &others,
-        ];
-        let mut taken = built_in.concat();
-        taken.extend(sidecars.keys().chain(services.keys()).chain(set.keys()).map(String::as_str));
+    }
+
+    /// The names of kinds and ports become part of placeholders, where they must be unambiguous.
+    fn check_names_of_kinds_and_ports(&mut self) {
+        let description = self.description;
+        let Launch { kinds, ports, sidecars, services, .. } = &description.launch;
+
+        let mut taken: Vec<&str> = reserved_names();
+        let settings = description.general.set.keys();
+        taken.extend(sidecars.keys().chain(services.keys()).chain(settings).map(String::as_str));
+
         let kinds = kinds.iter().map(|kind| ("kinds", kind.name.as_str()));
-        for (key, name) in kinds.chain(ports.iter().map(|port| ("ports", port.as_str()))) {
-            if template::names(&format!("{{{name}}}")) != [name] || name.contains('.') {
-                add(&[key], format!("expected a name of letters, digits and `-`, got `{name}`"));
+        let ports = ports.iter().map(|port| ("ports", port.as_str()));
+        for (key, name) in kinds.chain(ports) {
+            let is_placeholder = template::names(&format!("{{{name}}}")) == [name];
+            if !is_placeholder || name.contains('.') {
+                self.add(
+                    &[key],
+                    format!("expected a name of letters, digits and `-`, got `{name}`"),
+                );
             } else if taken.contains(&name) || name.parse::<NodeId>().is_ok() {
-                add(&[key], format!("`{name}` already has a meaning in braces; use another name"));
+                self.add(
+                    &[key],
+                    format!("`{name}` already has a meaning in braces; use another name"),
+                );
             }
             taken.push(name);
         }
     }
 
-    fn is_kind(&self, name: &str) -> bool {
-        self.description.launch.kinds.iter().any(|kind| kind.name == name)
-    }
-
-    fn is_port(&self, name: &str) -> bool {
-        self.description.launch.ports.iter().any(|port| port == name)
-    }
-
-    /// Checks that each request has one kind, and that pointers have the form of RFC 6901.
-    fn check_answers(&self, add: &mut impl FnMut(&[&str], String)) {
-        let description = self.description;
-        let mut pointers = vec![
-            (vec!["id"], &description.status.id),
-            (vec!["group"], &description.status.group),
-            (vec!["replicas"], &description.status.replicas),
-            (vec!["leader"], &description.status.leader),
-            (vec!["role"], &description.status.role),
-            (vec!["epoch"], &description.status.epoch),
-            (vec!["applied"], &description.status.applied),
-            (vec!["committed"], &description.status.committed),
-            (vec!["lag"], &description.status.lag),
-            (vec!["seconds-behind"], &description.status.seconds_behind),
-            (vec!["voters"], &description.status.voters),
-            (vec!["learners"], &description.status.learners),
-        ];
-        pointers.extend(
-            description.status.owner.iter().map(|owner| (vec!["owner", "group"], &owner.group)),
-        );
-        let http: Vec<(String, &Request)> = description
-            .client
-            .http
-            .iter()
-            .map(|(kind, request)| (kind.to_string(), request))
-            .collect();
-        let Status { ready, request: status, .. } = &description.status;
-        let promote = &description.admin.promote;
-        let login = &description.client.login;
-        let single = [("ready", ready), ("status", status), ("promote", promote), ("login", login)];
-        let single =
-            single.into_iter().filter_map(|(key, given)| Some((vec![key], given.as_ref()?)));
-        let steps = description.launch.after.iter().map(|request| (vec!["after"], request));
-        let of_each =
-            description.launch.after_each.iter().map(|request| (vec!["after-each"], request));
-        let of_clients = http.iter().map(|(kind, request)| (vec!["http", kind.as_str()], *request));
-        let of_kinds = description.launch.kinds.iter().flat_map(|kind| [&kind.ready, &kind.status]);
-        let single = single.chain(of_kinds.flatten().map(|request| (vec!["kinds"], request)));
-        let of_tasks = description.admin.tasks.iter().flat_map(|(name, task)| {
-            let steps =
-                task.steps.iter().map(move |step| (vec!["tasks", name.as_str(), "steps"], step));
-            steps.chain([(vec!["tasks", name.as_str(), "observe"], &task.observe)])
-        });
-        for (path, request) in single.chain(steps).chain(of_each).chain(of_tasks).chain(of_clients)
-        {
+    /// Checks that each request has at most one method, command, driver operation or log text.
+    fn check_request_kinds(&mut self) {
+        for (path, request) in requests(self.description) {
             if let [first, second, ..] = request.kinds()[..] {
-                add(&path, format!("a request has either `{first}` or `{second}`, not both"));
-            }
-            let Request {
-                value, values, version, context, key, revision, compacted, offset, ..
-            } = request;
-            let own = [
-                ("value", value),
-                ("values", values),
-                ("version", version),
-                ("context", context),
-                ("key", key),
-                ("revision", revision),
-                ("compacted", compacted),
-                ("offset", offset),
-            ];
-            pointers.extend(own.map(|(key, pointer)| ([&path[..], &[key]].concat(), pointer)));
-        }
-        for (path, pointer) in pointers {
-            let Some(text) = pointer else { continue };
-            if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
-                add(&path, format!("`{text}` is no JSON pointer; write `/{text}`"));
+                self.add(&path, format!("a request has either `{first}` or `{second}`, not both"));
             }
         }
     }
 
-    /// Returns a message for each placeholder in a template that is not valid in its scope.
-    pub(crate) fn unknown_in(&self, text: &str, scope: Scope) -> Vec<String> {
-        if scope == Scope::Prose {
-            return Vec::new();
-        }
-        let mut messages = Vec::new();
-        for name in template::names(text).into_iter().filter(|name| !self.has(name, scope)) {
-            let (place, candidates) = self.names(scope);
-            let advice = match nearest(name, candidates) {
-                _ if name == "pid" && matches!(scope, Scope::Node(["pid"])) => {
-                    "the nodes of this target are no processes of this machine".to_string()
-                }
-                _ if name.starts_with("env.") => {
-                    "a variable has letters, digits and `_`".to_string()
-                }
-                Some(meant) => format!("did you mean `{{{meant}}}`?"),
-                None if scope == Scope::Setting => {
-                    format!("write `{{{name}:literal}}` for the text")
-                }
-                None => {
-                    format!("a setting needs `set`, and `{{{name}:literal}}` is the text itself")
-                }
-            };
-            messages.push(format!("`{{{name}}}` means nothing {place}; {advice}"));
-        }
-        for word in text.split_whitespace() {
-            let groups =
-                template::names(word).into_iter().filter_map(|name| name.split('.').next());
-            let groups: BTreeSet<&str> =
-                groups.filter(|group| LISTS.contains(group) || self.is_kind(group)).collect();
-            if groups.len() > 1 {
-                messages.push(format!("`{word}` has lists of different nodes; use only one of `all`, `others`, `spares` and the kinds"));
-            }
-        }
-        for (written, name) in template::near_misses(text) {
-            if name == "env" {
-                messages.push(format!("`{{{written}}}` means nothing; write `{{env.NAME}}`"));
-            } else if self.has(&name, scope) {
-                let filters = "`:base64`, `:number` or `:literal`";
-                let advice = format!("write `{{{name}}}`, alone or with {filters}");
-                messages.push(format!("`{{{written}}}` means nothing; {advice}"));
-            }
-        }
-        messages
-    }
-
-    fn has(&self, name: &str, scope: Scope) -> bool {
-        if let Some(variable) = name.strip_prefix(template::ENVIRONMENT) {
-            return shell::is_variable_name(variable);
-        }
-        // A command could signal an unrelated process that has this ID here.
-        let compose = &self.description.containers.compose;
-        let process = &self.description.external.process;
-        if name == "pid" && (compose.is_some() || process.is_some()) {
-            return false;
-        }
-        let is_of_a_process = match scope {
-            Scope::Node(more) => self.is_of_a_process(name, more.contains(&"member")),
-            _ => false,
-        };
-        is_of_a_process || template::path(name).is_some() || self.names(scope).1.contains(&name)
-    }
-
-    /// Returns a phrase for a scope in messages, and its names, except those of other processes.
-    fn names(&self, scope: Scope) -> (&'static str, Vec<&str>) {
-        let (place, mut names) = match scope {
-            Scope::Prose | Scope::Setting => return ("in the value of a setting", Vec::new()),
-            Scope::Constant(more) => ("here, where only settings are filled in", more.to_vec()),
-            Scope::BeforeCluster => {
-                ("before there is a cluster", [&BEFORE_CLUSTER[..], &["folder"]].concat())
-            }
-            Scope::Node(more) => {
-                let names = [more, &ADDRESSES, &OF_A_PROCESS, &BEFORE_CLUSTER, &OF_THE_CLUSTER];
-                ("in a command, a file or a request to a node", names.concat())
-            }
-            Scope::Client(kind) => ("in this request", self.of_client(kind)),
-            Scope::Step => {
-                ("in a transaction", [&["key", "value", "by"][..], &OF_THE_CLUSTER].concat())
-            }
-            Scope::Consistency => ("in `consistency`", vec!["seen", "max-staleness-ms"]),
-        };
-        names.extend(self.description.general.set.keys().chain(self.switches).map(String::as_str));
-        (place, names)
-    }
-
-    /// Returns the names that have a value in the request for `kind`, or in any request if that is
-    /// `None`.
-    fn of_client(&self, kind: Option<OpKind>) -> Vec<&'static str> {
-        use OpKind::*;
-        let ClientSpec { consistency, login, seen, http, .. } = &self.description.client;
-        let is = |kinds: &[OpKind]| kind.is_none_or(|kind| kinds.contains(&kind));
-        let reads = [Read, List, ReadList, ReadGuarded, ReadSiblings];
-        let has_versions = http.get(&Read).is_some_and(|read| read.version.is_some());
-        let names: [(bool, &[&str]); _] = [
-            (true, &["key", "prefix", "lock", "resource", "timeout-ms", "deadline-us"]),
-            (true, &OF_THE_CLUSTER),
-            (is(&[Write, CompareAndSet, Append, WriteGuarded, WriteSiblings, Send]), &["value"]),
-            (is(&[Watch, Poll]), &["from"]),
-            (is(&[Watch]), &["wait-ms"]),
-            (is(&[WriteSiblings]), &["context"]),
-            (is(&[List, Watch]), &["after"]),
-            (is(&[CompareAndSet]), &["expect"]),
-            (is(&[CompareAndSet]) && has_versions, &["version"]),
-            (is(&[Increment, Add]), &["by"]),
-            (is(&[Acquire, Renew, Release]), &["holder"]),
-            (is(&[Acquire]), &["ttl-ms"]),
-            (is(&[Renew, Release, WriteGuarded]), &["token"]),
-            (is(&[Transaction]), &["conditions", "then", "else"]),
-            (is(&reads) && !consistency.is_empty(), &["consistency"]),
-            (login.is_some(), &["login"]),
-            (seen.is_some(), &["seen"]),
+    fn check_status_pointers(&mut self) {
+        let status = &self.description.status;
+        let pointers = [
+            ("id", &status.id),
+            ("group", &status.group),
+            ("replicas", &status.replicas),
+            ("leader", &status.leader),
+            ("role", &status.role),
+            ("epoch", &status.epoch),
+            ("applied", &status.applied),
+            ("committed", &status.committed),
+            ("lag", &status.lag),
+            ("seconds-behind", &status.seconds_behind),
+            ("voters", &status.voters),
+            ("learners", &status.learners),
         ];
-        names.into_iter().filter(|(has, _)| *has).flat_map(|(_, names)| names).copied().collect()
-    }
+        for (key, pointer) in pointers {
+            self.check_pointer(&[key], pointer.as_deref());
+        }
 
-    /// Returns whether a name has the form `[NODES.][PROCESS.]PROPERTY[.host|.port]`.
-    fn is_of_a_process(&self, name: &str, has_member: bool) -> bool {
-        let Launch { services, sidecars, .. } = &self.description.launch;
-        let members = self.spec.nodes + self.spec.spares();
-        let processes = usize::from(members) + self.description.numbered_sidecars(members).len();
-        let is_node = |word: &str| {
-            LISTS.contains(&word)
-                || self.is_kind(word)
-                || (RELATIVES.contains(&word) && (word != "member" || has_member))
-                || word.parse::<NodeId>().is_ok_and(|node| usize::from(node.0) <= processes)
-        };
-        let parts: Vec<&str> = name.split('.').collect();
-        let parts = &parts[usize::from(is_node(parts[0]))..];
-        let is_sidecar = |word: &&str| services.contains_key(*word) || sidecars.contains_key(*word);
-        match parts[usize::from(parts.first().is_some_and(is_sidecar))..] {
-            ["kind"] => !self.description.launch.kinds.is_empty(),
-            [port, ref rest @ ..] if self.is_port(port) => matches!(
-                rest,
-                [] | ["dial" | "advertised" | "host" | "ipv6" | "port"]
-                    | ["dial" | "advertised", "host" | "ipv6" | "port"]
-            ),
-            [property] => ADDRESSES.contains(&property) || OF_A_PROCESS.contains(&property),
-            [address, "host" | "ipv6" | "port"] => ADDRESSES.contains(&address),
-            _ => false,
+        if let Some(owner) = &status.owner {
+            self.check_pointer(&["owner", "group"], owner.group.as_deref());
         }
     }
+
+    fn check_request_pointers(&mut self) {
+        for (path, request) in requests(self.description) {
+            let pointers = [
+                ("value", &request.value),
+                ("values", &request.values),
+                ("version", &request.version),
+                ("context", &request.context),
+                ("key", &request.key),
+                ("revision", &request.revision),
+                ("compacted", &request.compacted),
+                ("offset", &request.offset),
+            ];
+            for (key, pointer) in pointers {
+                self.check_pointer(&[&path[..], &[key]].concat(), pointer.as_deref());
+            }
+        }
+    }
+
+    /// Checks that a pointer has the form of RFC 6901, or begins with a filter or a placeholder.
+    fn check_pointer(&mut self, path: &[&str], pointer: Option<&str>) {
+        let Some(text) = pointer else { return };
+        if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
+            self.add(path, format!("`{text}` is no JSON pointer; write `/{text}`"));
+        }
+    }
+
+    fn check_placeholders(&mut self, names: &NameChecker<'_>) {
+        let mut json = to_json(self.description);
+        keys::visit(&mut json, &mut |path, scope, text| {
+            for message in names.unknown_in(text, scope) {
+                self.add(path, message);
+            }
+        });
+    }
+
+    fn check_shell_operators(&mut self) {
+        let mut json = to_json(self.description);
+        keys::visit(&mut json, &mut |path, scope, text| {
+            if keys::is_command_line(path, scope)
+                && let Some(found) = operators::problem(text)
+            {
+                self.problems.push(Problem { help: found.help, ..problem(path, found.message) });
+            }
+        });
+    }
+}
+
+/// Returns those of the top-level `keys` that a description sets.
+fn given_keys(description: &Description, keys: &[&'static str]) -> Vec<&'static str> {
+    let mut json = to_json(description);
+    // `links` is serialized even if it has its default.
+    if description.launch.links == Links::default() {
+        json["links"].take();
+    }
+    keys.iter().copied().filter(|key| !json[*key].is_null()).collect()
+}
+
+/// Returns the requests that are validated, each with the keys at which its problems are reported.
+fn requests(description: &Description) -> Vec<(Vec<&str>, &Request)> {
+    let Description { launch, status, admin, client, .. } = description;
+    let mut requests = Vec::new();
+
+    let single = [
+        ("ready", &status.ready),
+        ("status", &status.request),
+        ("promote", &admin.promote),
+        ("login", &client.login),
+    ];
+    for (key, request) in single {
+        requests.extend(request.iter().map(|request| (vec![key], request)));
+    }
+    for kind in &launch.kinds {
+        requests
+            .extend(kind.ready.iter().chain(&kind.status).map(|request| (vec!["kinds"], request)));
+    }
+
+    requests.extend(launch.after.iter().map(|step| (vec!["after"], step)));
+    requests.extend(launch.after_each.iter().map(|step| (vec!["after-each"], step)));
+    for (name, task) in &admin.tasks {
+        let name = name.as_str();
+        requests.extend(task.steps.iter().map(|step| (vec!["tasks", name, "steps"], step)));
+        requests.push((vec!["tasks", name, "observe"], &task.observe));
+    }
+
+    requests.extend(client.http.iter().map(|(kind, request)| (vec!["http", kind.name()], request)));
+    requests
 }

@@ -68,14 +68,14 @@ impl TargetSpec {
         only_set.general.nodes = description.general.nodes;
         only_set.general.set = description.general.set.clone();
 
+        let nodes = description.general.nodes.unwrap_or(0);
         if description != only_set {
-            let nodes = description.general.nodes.unwrap_or(0);
             let named = TargetSpec::of_kind(description.name());
             return TargetSpec { nodes, own: Some(Arc::new(description)), ..named };
         }
+
         let set =
             description.general.set.into_iter().map(|(name, setting)| (name, setting.default));
-        let nodes = description.general.nodes.unwrap_or(0);
         TargetSpec { nodes, set: set.collect(), ..TargetSpec::of_kind("") }
     }
 
@@ -86,9 +86,10 @@ impl TargetSpec {
         kinds: &KnownTargets,
     ) -> TargetSpec {
         // Only the built-in store has switches. A description passes them on with `{set}`.
+        let known_switches = kinds.iter().find_map(|kind| kind.general.switches.clone());
         let passes_switches = description.mentions(|name| name == "set");
-        let switches =
-            kinds.iter().find_map(|kind| kind.general.switches.clone()).filter(|_| passes_switches);
+        let switches = if passes_switches { known_switches } else { None };
+
         for switch in switches.iter().flatten() {
             // A name that the description itself uses remains a setting.
             if description.general.set.contains_key(switch)
@@ -99,6 +100,7 @@ impl TargetSpec {
             }
         }
         description.general.switches = switches;
+
         self.sort_settings(&description);
         TargetSpec { kind: description.name(), own: Some(Arc::new(description)), ..self }
     }
@@ -115,10 +117,12 @@ impl TargetSpec {
         if !self.kind.is_empty() {
             return self;
         }
+
         let mut changed = base.clone();
         if self.nodes > 0 {
             changed.nodes = self.nodes;
         }
+
         let is_setting = |name: &String| {
             base.kind_in(kinds).is_some_and(|kind| kind.general.set.contains_key(name))
         };
@@ -173,11 +177,13 @@ impl Serialize for TargetSpec {
             }
             return to_json(&description).serialize(serializer);
         }
+
         let TargetSpec { kind, nodes, settings, set, .. } = self;
         serializer.collect_map([(kind, Body { nodes: *nodes, settings, set })])
     }
 }
 
+/// The map below the name of a target that is written by name.
 #[derive(Serialize)]
 struct Body<'a> {
     nodes: u16,

@@ -4,6 +4,9 @@
 //! and `${name}` is left to the shell. A filter can follow a colon: `base64`, `number` for a JSON
 //! number, or `literal` for the placeholder's own text. The caller supplies the values, except for
 //! `{env.NAME}` and for paths such as `{file:///My%20Projects/kv}`.
+//!
+//! This file expands text, URLs and JSON. [`shell`] inserts values into scripts safely, and
+//! [`operators`] finds command lines that would need a shell.
 
 pub(crate) mod operators;
 pub(crate) mod shell;
@@ -39,23 +42,34 @@ pub(super) struct Placeholder<'t> {
 
 /// Returns every word in braces that could be a placeholder, with the offset of its opening brace.
 fn braced(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    text.match_indices('{').filter_map(|(open, _)| {
-        let inside = &text[open + 1..];
-        let more = if inside.starts_with(FILE) { "-._:/%" } else { "-._:" };
-        let end = inside.find(|c: char| !c.is_ascii_alphanumeric() && !more.contains(c))?;
-        let is_word = inside.starts_with(|c: char| c.is_ascii_alphabetic());
-        let is_shell_variable = text[..open].ends_with('$');
-        (is_word && inside[end..].starts_with('}') && !is_shell_variable)
-            .then(|| (open, &inside[..end]))
-    })
+    text.match_indices('{').filter_map(|(open, _)| Some((open, word_in_braces(text, open)?)))
+}
+
+/// Returns the word between the brace at `open` and its closing brace, if it could be a placeholder.
+fn word_in_braces(text: &str, open: usize) -> Option<&str> {
+    let inside = &text[open + 1..];
+    let is_shell_variable = text[..open].ends_with('$');
+    if is_shell_variable || !inside.starts_with(|c: char| c.is_ascii_alphabetic()) {
+        return None;
+    }
+
+    let punctuation = if inside.starts_with(FILE) { "-._:/%" } else { "-._:" };
+    let end = inside.find(|c: char| !c.is_ascii_alphanumeric() && !punctuation.contains(c))?;
+    let (word, rest) = inside.split_at(end);
+    if rest.starts_with('}') { Some(word) } else { None }
 }
 
 /// Splits a word in braces into name and filter; `None` if it is not a placeholder.
 fn parse(word: &str) -> Option<(&str, Option<&str>)> {
-    match word.split_once(':').filter(|_| !word.starts_with(FILE)) {
-        _ if !word.starts_with(|c: char| c.is_ascii_lowercase()) && !word.ends_with(":literal") => {
-            None
-        }
+    if !word.starts_with(|c: char| c.is_ascii_lowercase()) && !word.ends_with(":literal") {
+        return None;
+    }
+    // The colon in a path does not begin a filter.
+    if word.starts_with(FILE) {
+        return Some((word, None));
+    }
+
+    match word.split_once(':') {
         Some((name, filter @ ("base64" | "number" | "literal"))) => Some((name, Some(filter))),
         Some(_) => None,
         None => Some((word, None)),
@@ -98,10 +112,10 @@ pub(crate) fn is_plain(path: &Path) -> bool {
 
 /// Returns a template that expands to this absolute path as a single argument.
 pub(super) fn of_path(path: &Path) -> String {
-    match is_plain(path) {
-        true => path.display().to_string(),
-        false => format!("{{{FILE}{}}}", utf8_percent_encode(&path.to_string_lossy(), SPECIAL)),
+    if is_plain(path) {
+        return path.display().to_string();
     }
+    format!("{{{FILE}{}}}", utf8_percent_encode(&path.to_string_lossy(), SPECIAL))
 }
 
 /// Decodes a placeholder name that is a path.

@@ -38,23 +38,33 @@ fn is_one_of(word: &str, programs: &[&str]) -> bool {
 
 /// Returns whether `argument` is a script when it follows `words`, as after `sh -ec`.
 pub(crate) fn is_script_after(words: &[String], argument: &str) -> bool {
-    let is_option = |word: &str| word.starts_with(['-', '+']);
-    let is_c = |word: &str| word.starts_with('-') && !word.starts_with("--") && word.contains('c');
     if words.iter().any(|word| is_one_of(word, &SHELL_CALLERS))
         && words.last().is_some_and(|last| last == "-c" || last == "--command")
     {
         return true;
     }
+
     let Some(shell) = words.iter().rposition(|word| is_one_of(word, &SHELLS)) else { return false };
-    let (mut has_c, mut needs_argument) = (false, false);
-    for word in &words[shell + 1..] {
+    awaits_script(&words[shell + 1..]) && !is_option(argument)
+}
+
+/// Returns whether the arguments of a shell are all options, are complete, and include `-c`.
+fn awaits_script(arguments: &[String]) -> bool {
+    let mut has_c = false;
+    let mut needs_argument = false;
+    for word in arguments {
         if !is_option(word) && !needs_argument {
             return false;
         }
-        has_c |= is_c(word);
+        has_c |= word.starts_with('-') && !word.starts_with("--") && word.contains('c');
+        // As in `-o pipefail`.
         needs_argument = is_option(word) && word.ends_with(['o', 'O']);
     }
-    has_c && !needs_argument && !is_option(argument)
+    has_c && !needs_argument
+}
+
+fn is_option(word: &str) -> bool {
+    word.starts_with(['-', '+'])
 }
 
 /// Returns whether a file is a shell script: by its name, by its shebang, or because one of the
@@ -65,18 +75,20 @@ pub(crate) fn is_script_file<'t>(
     mut callers: impl Iterator<Item = &'t str>,
 ) -> bool {
     let interpreter = text.lines().next().and_then(|line| line.strip_prefix("#!"));
-    let is_called_in = |caller: &str| {
-        let words = caller.split(|c: char| c.is_whitespace() || "\"';&|()".contains(c));
-        let words: Vec<&str> =
-            words.filter(|word| !word.is_empty() && !word.starts_with('-')).collect();
-        words.windows(2).any(|pair| {
-            let is_shell = is_one_of(pair[0], &SHELLS) || [".", "source"].contains(&pair[0]);
-            is_shell && is_one_of(pair[1], &[name])
-        })
-    };
     name.rsplit_once('.').is_some_and(|(_, extension)| SHELLS.contains(&extension))
         || interpreter.is_some_and(|line| line.split(' ').any(|word| is_one_of(word, &SHELLS)))
-        || callers.any(is_called_in)
+        || callers.any(|caller| passes_to_shell(caller, name))
+}
+
+/// Returns whether a text runs the file `name` with a shell, as `bash -e dir/name` and `. name` do.
+fn passes_to_shell(text: &str, name: &str) -> bool {
+    let words = text.split(|c: char| c.is_whitespace() || "\"';&|()".contains(c));
+    let operands: Vec<&str> =
+        words.filter(|word| !word.is_empty() && !word.starts_with('-')).collect();
+    operands.windows(2).any(|pair| {
+        let is_shell = is_one_of(pair[0], &SHELLS) || [".", "source"].contains(&pair[0]);
+        is_shell && is_one_of(pair[1], &[name])
+    })
 }
 
 /// Returns whether a string is a valid variable name.
@@ -96,47 +108,100 @@ fn is_plain(value: &str) -> bool {
 ///
 /// For a value in a position where even a quoted variable would be unsafe.
 pub(crate) fn script(parts: &[Part]) -> Result<String, String> {
-    let (mut marked, mut variables) = (String::new(), VecDeque::new());
-    let mut values: Vec<&str> = Vec::new();
+    let mut marked = MarkedScript::default();
     for part in parts {
-        let variable = match part {
+        marked.push(part)?;
+    }
+
+    let assignments = marked.assignments();
+    let MarkedScript { text, variables, .. } = marked;
+    let body = Scanner { rest: &text, out: String::new(), variables }.copy_script()?;
+
+    // The assignments share the first line of code, because a shebang must stay in front.
+    let start = if body.starts_with("#!") { body.find('\n').map_or(0, |end| end + 1) } else { 0 };
+    let (shebang, code) = body.split_at(start);
+    Ok(format!("{shebang}{assignments}{code}"))
+}
+
+/// A script with a [`MARK`] wherever a variable is needed.
+#[derive(Default)]
+struct MarkedScript<'p> {
+    text: String,
+    /// The variable for each mark, in order.
+    variables: VecDeque<String>,
+    /// The distinct values that need a variable: those of `splitbrain_1`, `splitbrain_2` and so on.
+    values: Vec<&'p str>,
+}
+
+impl<'p> MarkedScript<'p> {
+    fn push(&mut self, part: &'p Part) -> Result<(), String> {
+        match part {
             Part::Code(text) | Part::Value(text) if text.contains(MARK) => {
                 return Err("a script cannot contain a zero byte".to_string());
             }
-            Part::Code(text) => {
-                marked.push_str(text);
-                continue;
-            }
-            Part::Value(text) if is_plain(text) => {
-                marked.push_str(text);
-                continue;
-            }
+            Part::Code(text) => self.text.push_str(text),
+            Part::Value(text) if is_plain(text) => self.text.push_str(text),
             Part::Value(text) => {
-                if !values.contains(&text.as_str()) {
-                    values.push(text);
-                }
-                let number = values.iter().take_while(|known| *known != text).count() + 1;
-                format!("splitbrain_{number}")
+                let number = self.number_value(text);
+                self.push_variable(format!("splitbrain_{number}"));
             }
             // `sudo` removes variables. The script must then fail instead of using an empty string.
-            Part::Variable(name) => format!("{name}?"),
-        };
-        marked.push(MARK);
-        variables.push_back(variable);
+            Part::Variable(name) => self.push_variable(format!("{name}?")),
+        }
+        Ok(())
     }
-    let body = Scanner { rest: &marked, out: String::new(), variables }.script()?;
-    let assignments = values
-        .iter()
-        .zip(1..)
-        .map(|(value, number)| format!("splitbrain_{number}='{}'; ", value.replace('\'', r"'\''")));
-    let start = if body.starts_with("#!") { body.find('\n').map_or(0, |end| end + 1) } else { 0 };
-    Ok([&body[..start], &assignments.collect::<String>(), &body[start..]].concat())
+
+    fn push_variable(&mut self, variable: String) {
+        self.text.push(MARK);
+        self.variables.push_back(variable);
+    }
+
+    /// Returns the number of the variable for a value. A new value gets the next one.
+    fn number_value(&mut self, value: &'p str) -> usize {
+        if let Some(index) = self.values.iter().position(|known| *known == value) {
+            return index + 1;
+        }
+        self.values.push(value);
+        self.values.len()
+    }
+
+    /// Returns the commands that assign the values to their variables.
+    fn assignments(&self) -> String {
+        let mut commands = String::new();
+        for (value, number) in self.values.iter().zip(1..) {
+            commands += &format!("splitbrain_{number}='{}'; ", value.replace('\'', r"'\''"));
+        }
+        commands
+    }
+}
+
+/// The quoting at a place of a script.
+#[derive(Clone, Copy)]
+enum Quoting {
+    Unquoted,
+    /// In single quotes, which must be closed before a variable and opened again after it.
+    Single,
+    /// In double quotes or a here-document, where a variable needs no quotes of its own.
+    Expanding,
+}
+
+impl Quoting {
+    /// Returns the code that expands a variable to a single word at such a place.
+    fn expansion(self, variable: &str) -> String {
+        match self {
+            Quoting::Unquoted => format!("\"${{{variable}}}\""),
+            Quoting::Single => format!("'\"${{{variable}}}\"'"),
+            Quoting::Expanding => format!("${{{variable}}}"),
+        }
+    }
 }
 
 /// Copies a script, and writes a quoted variable in place of each [`MARK`].
 struct Scanner<'s> {
+    /// The text that is not copied yet.
     rest: &'s str,
     out: String,
+    /// The variables for the marks in `rest`.
     variables: VecDeque<String>,
 }
 
@@ -150,26 +215,27 @@ struct HereDocument {
 }
 
 impl Scanner<'_> {
-    fn script(mut self) -> Result<String, String> {
-        self.commands(None)?;
+    fn copy_script(mut self) -> Result<String, String> {
+        self.copy_commands(None)?;
         Ok(self.out)
     }
 
-    /// Copies the next character. A mark becomes its variable, enclosed in `before` and `after`.
-    fn next(&mut self, (before, after): (&str, &str)) -> Option<char> {
+    /// Copies the next character and returns it. A mark becomes its variable.
+    fn copy_char(&mut self, quoting: Quoting) -> Option<char> {
         let c = self.rest.chars().next()?;
         self.rest = &self.rest[c.len_utf8()..];
         match c {
             MARK => {
-                let name = self.variables.pop_front().expect("each mark has a variable");
-                self.out.push_str(&format!("{before}${{{name}}}{after}"));
+                let variable = self.variables.pop_front().expect("each mark has a variable");
+                self.out.push_str(&quoting.expansion(&variable));
             }
             c => self.out.push(c),
         }
         Some(c)
     }
 
-    fn skip(&mut self, text: &str) -> bool {
+    /// Copies `text` if it comes next, and returns whether it does.
+    fn accept(&mut self, text: &str) -> bool {
         let Some(rest) = self.rest.strip_prefix(text) else { return false };
         self.rest = rest;
         self.out.push_str(text);
@@ -177,39 +243,61 @@ impl Scanner<'_> {
     }
 
     /// Copies unquoted code, up to and including `end`.
-    fn commands(&mut self, end: Option<char>) -> Result<(), String> {
-        const QUOTES: (&str, &str) = ("\"", "\"");
-        let mut pending = Vec::new();
-        // Where the current simple command begins, and whether its current word is read as code again.
-        let (mut start, mut is_code) = (self.out.len(), false);
+    fn copy_commands(&mut self, end: Option<char>) -> Result<(), String> {
+        // The here-documents that the current line has announced.
+        let mut announced = Vec::new();
+        // The offset in `out` of the current simple command.
+        let mut command_start = self.out.len();
+        // Whether the current word is read as code again, as an argument of `eval` is.
+        let mut is_evaluated = false;
+
         loop {
-            let starts_word = self.out.len() == start || self.out.ends_with(ends_word);
+            let starts_word = self.out.len() == command_start || self.out.ends_with(ends_word);
             if starts_word {
-                is_code = evaluates(&self.words_from(start), self.rest);
+                is_evaluated = evaluates(&self.words_from(command_start), self.rest);
             }
-            let unused = self.variables.len();
-            let c = self.next(QUOTES);
+
+            let marks_left = self.variables.len();
+            let Some(c) = self.copy_char(Quoting::Unquoted) else { return Ok(()) };
             match c {
-                None => return Ok(()),
-                c if c == end => return Ok(()),
-                Some('\\') => drop(self.next(QUOTES)),
-                Some('#') if starts_word => {
-                    while !self.rest.starts_with('\n') && self.next(QUOTES).is_some() {}
+                _ if Some(c) == end => return Ok(()),
+                '\\' => drop(self.copy_char(Quoting::Unquoted)),
+                '#' if starts_word => {
+                    self.copy_comment();
                     continue;
                 }
-                Some('\'') => while self.next(("'\"", "\"'")).is_some_and(|c| c != '\'') {},
-                Some('"') => self.expanding('"')?,
-                Some('`') => self.commands(Some('`'))?,
-                Some('(') => self.parentheses()?,
-                Some('<') if self.skip("<<") => {}
-                Some('<') if self.skip("<") => pending.push(self.delimiter(start)),
-                Some('\n') => pending.drain(..).try_for_each(|next| self.here_document(&next))?,
-                Some(_) => {}
+                '\'' => self.copy_single_quoted(),
+                '"' => self.copy_expanding('"')?,
+                '`' => self.copy_commands(Some('`'))?,
+                '(' => self.copy_parentheses()?,
+                // `<<<` is a here-string, whose word is ordinary code.
+                '<' if self.accept("<<") => {}
+                '<' if self.accept("<") => announced.push(self.parse_delimiter(command_start)),
+                '\n' => announced.drain(..).try_for_each(|next| self.copy_here_document(&next))?,
+                _ => {}
             }
-            if c.is_some_and(|c| ";&|)\n".contains(c)) {
-                start = self.out.len();
-            } else if is_code && self.variables.len() < unused {
+
+            let has_copied_variable = self.variables.len() < marks_left;
+            if ";&|)\n".contains(c) {
+                command_start = self.out.len();
+            } else if is_evaluated && has_copied_variable {
                 return Err(misplaced("code for `eval`, `trap`, `ssh` or another shell"));
+            }
+        }
+    }
+
+    /// Copies the rest of the line, without its newline.
+    fn copy_comment(&mut self) {
+        while !self.rest.is_empty() && !self.rest.starts_with('\n') {
+            self.copy_char(Quoting::Unquoted);
+        }
+    }
+
+    /// Copies text in single quotes, up to and including the closing one.
+    fn copy_single_quoted(&mut self) {
+        while let Some(c) = self.copy_char(Quoting::Single) {
+            if c == '\'' {
+                break;
             }
         }
     }
@@ -220,13 +308,14 @@ impl Scanner<'_> {
     }
 
     /// Copies the code after an opening parenthesis: commands, or arithmetic after a second one.
-    fn parentheses(&mut self) -> Result<(), String> {
-        if !self.skip("(") {
-            return self.commands(Some(')'));
+    fn copy_parentheses(&mut self) -> Result<(), String> {
+        if !self.accept("(") {
+            return self.copy_commands(Some(')'));
         }
+
         let mut depth = 2;
         while depth > 0 {
-            match self.next(("", "")) {
+            match self.copy_char(Quoting::Expanding) {
                 None => break,
                 // Bash executes commands in the value of a variable here.
                 Some(MARK) => return Err(misplaced("`$((...))`")),
@@ -239,12 +328,12 @@ impl Scanner<'_> {
     }
 
     /// Copies text in double quotes or a line of a here-document, up to and including `end`.
-    fn expanding(&mut self, end: char) -> Result<(), String> {
-        while let Some(c) = self.next(("", "")).filter(|c| *c != end) {
+    fn copy_expanding(&mut self, end: char) -> Result<(), String> {
+        while let Some(c) = self.copy_char(Quoting::Expanding).filter(|c| *c != end) {
             match c {
-                '\\' => drop(self.next(("", ""))),
-                '`' => self.commands(Some('`'))?,
-                '$' if self.skip("(") => self.parentheses()?,
+                '\\' => drop(self.copy_char(Quoting::Expanding)),
+                '`' => self.copy_commands(Some('`'))?,
+                '$' if self.accept("(") => self.copy_parentheses()?,
                 _ => {}
             }
         }
@@ -252,10 +341,11 @@ impl Scanner<'_> {
     }
 
     /// Parses the delimiter after `<<`, in the command that begins at `start`.
-    fn delimiter(&self, start: usize) -> HereDocument {
+    fn parse_delimiter(&self, start: usize) -> HereDocument {
         let word = self.rest.strip_prefix('-').unwrap_or(self.rest).trim_start_matches([' ', '\t']);
         let word = word.split(ends_word).next().unwrap_or_default();
         let delimiter = word.replace(['\'', '"', '\\'], "");
+
         let command = self.words_from(start);
         let reader = command.iter().rfind(|word| !word.starts_with(['-', '<']));
         let is_code =
@@ -263,19 +353,26 @@ impl Scanner<'_> {
         HereDocument { is_quoted: delimiter != word, delimiter, is_code }
     }
 
-    fn here_document(&mut self, document: &HereDocument) -> Result<(), String> {
+    /// Copies the text of a here-document, up to and including the line with its delimiter.
+    fn copy_here_document(&mut self, document: &HereDocument) -> Result<(), String> {
         while let Some(line) = self.rest.split_inclusive('\n').next() {
             if line.trim_matches(['\t', '\n']) == document.delimiter {
-                self.skip(line);
+                self.accept(line);
                 break;
-            } else if document.is_code && line.contains(MARK) {
+            }
+
+            let has_variable = line.contains(MARK);
+            if has_variable && document.is_code {
                 return Err(misplaced("a here-document for another shell"));
-            } else if !document.is_quoted {
-                self.expanding('\n')?;
-            } else if line.contains(MARK) {
+            }
+            if has_variable && document.is_quoted {
                 return Err(misplaced("a here-document with a quoted delimiter"));
+            }
+
+            if document.is_quoted {
+                self.accept(line);
             } else {
-                self.skip(line);
+                self.copy_expanding('\n')?;
             }
         }
         Ok(())

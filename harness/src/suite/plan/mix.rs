@@ -15,16 +15,20 @@ use crate::suite::mix::{Mix, Quiet, weight};
 pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
     let last = duration.minus(limits::TAIL);
     let mut faults = Vec::new();
-    let mut free = limits::LEAD_IN;
+    let mut previous_end = limits::LEAD_IN;
+
     for _ in 0..mix.at_most {
         let pause = rng.random_range(0..=mix.pause.as_millis().saturating_mul(2));
         let Some(FaultSpec { fault, schedule }) = weighted_choice(mix, rng) else { break };
         let fault = fault.randomized(nodes, rng);
-        let (at, before) = place(free.plus(Time::from_millis(pause)), longest(schedule), mix.quiet);
-        free = at.plus(longest(schedule));
-        if free > last {
+
+        let earliest = previous_end.plus(Time::from_millis(pause));
+        let (at, before) = place(earliest, longest(schedule), mix.quiet);
+        previous_end = at.plus(longest(schedule));
+        if previous_end > last {
             break;
         }
+
         let planned = PlannedFault::new(fault, Start::At(at), schedule);
         faults.push(PlannedFault { before, drawn: true, ..planned });
     }
@@ -36,12 +40,15 @@ fn weighted_choice<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> 
     if all == 0 {
         return None;
     }
+
     let mut drawn = rng.random_range(0..all);
-    mix.faults.iter().find(|spec| {
-        let is_chosen = drawn < weight(spec);
-        drawn = drawn.saturating_sub(weight(spec));
-        is_chosen
-    })
+    for spec in &mix.faults {
+        if drawn < weight(spec) {
+            return Some(spec);
+        }
+        drawn -= weight(spec);
+    }
+    None
 }
 
 /// Returns the earliest start, from `from` on, at which a fault of length `span` overlaps no quiet
@@ -49,6 +56,8 @@ fn weighted_choice<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> 
 fn place(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
     let Some(Quiet { every, lasts }) = quiet else { return (from, None) };
     let begins = |number: u32| Time::from_millis(every.as_millis().saturating_mul(number));
+
+    // Wait for the end of the last window that has begun. There is no window 0 at the start of the load.
     let number = from.as_millis() / every.as_millis().max(1);
     let ends = begins(number).plus(lasts);
     let at = if number > 0 && from < ends { ends } else { from };
@@ -56,6 +65,7 @@ fn place(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
     if at.plus(span) <= before {
         return (at, Some(before));
     }
+
     // Validation ensures that the fault fits between two windows.
     let at = begins(number + 1).plus(lasts);
     (at, Some(begins(number + 2).minus(limits::QUIET_HEAL)))

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 
 use glob::Pattern;
 use rand::RngExt;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::{Expectation, FaultId, KnownBug, Purpose, Requirement};
 use splitbrain_workloads::history::level::Level;
 use splitbrain_workloads::seed::{Seed, Stream};
@@ -115,13 +116,14 @@ impl PlannedRun {
 
     /// Returns the parts of the plan that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
+        let of_faults = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
+        let tracer = self.records_functions.then_some(Instrument::Tracer);
         let awaited = self.faults.iter().flat_map(|planned| planned.start.calls());
-        let calls = awaited.chain(self.traced_calls.iter().copied());
-        let needed = self.faults.iter().filter_map(|planned| planned.fault.needs().instrument());
-        let needed = needed.chain(self.records_functions.then_some(Instrument::Tracer));
+        let of_calls = awaited.chain(self.traced_calls.iter().copied()).map(Instrument::Calls);
+
         ClusterSpec {
             polling: self.polling(),
-            instruments: needed.chain(calls.map(Instrument::Calls)).collect(),
+            instruments: of_faults.chain(tracer).chain(of_calls).collect(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
             hosts: self.hosts.clone(),
         }
@@ -130,15 +132,8 @@ impl PlannedRun {
 
 /// The error that no run of a suite matches a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error(
-    "no run of the suite `{suite}` matches `{pattern}`\n  = note: its runs are {names}\n  = help: {help}"
-)]
-pub struct NoMatchingRun {
-    pattern: String,
-    suite: String,
-    names: String,
-    help: String,
-}
+#[error(transparent)]
+pub struct NoMatchingRun(Diagnostic);
 
 /// Plans the runs of a suite, in the order of execution. `only` is a glob pattern on their names; a
 /// selected canary brings its control and its fault-free run along.
@@ -150,61 +145,79 @@ pub fn expand(
     seed: Seed,
     only: Option<&str>,
 ) -> Result<Vec<PlannedRun>, NoMatchingRun> {
-    let mut planned: Vec<PlannedRun> = Vec::new();
     // A malformed pattern matches nothing.
     let pattern = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
+
+    let mut planned: Vec<PlannedRun> = Vec::new();
     for run in suite.runs.iter().filter(|run| pattern.matches(&run.name)) {
         // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
-        let Some(target) = main.control.clone() else {
-            planned.push(main);
-            continue;
-        };
-        let control = PlannedRun {
-            name: control_name(&main.name),
-            purpose: Purpose::Control { of: main.name.clone() },
-            target,
-            gates: Gates::default(),
-            liveness: None,
-            require: Vec::new(),
-            known: Vec::new(),
-            // A control proves something only if it passes the whole run.
-            stop: Stop::AtEnd,
-            expect: Expectation::Pass,
-            control: None,
-            ..main.clone()
-        };
-        let fault_free = PlannedRun {
-            name: fault_free_name(&main.name),
-            purpose: Purpose::FaultFree { of: main.name.clone() },
-            duration: main.duration.min(limits::FAULT_FREE),
-            backup: None,
-            faults: Vec::new(),
-            target: main.target.clone(),
-            ..control.clone()
-        };
-        let is_planned = planned.iter().any(|run| {
-            matches!(run.purpose, Purpose::FaultFree { .. })
-                && run.target == fault_free.target
-                && run.workload == fault_free.workload
-                && run.checks == fault_free.checks
-        });
-        // A canary that fails without faults could fail its fault-free run too.
-        let needs_fault_free = match main.expect {
-            Expectation::FailWithoutFaults(_) => false,
-            Expectation::FailCheck(_) => !main.faults.is_empty(),
-            Expectation::Pass | Expectation::Fail(_) => true,
-        };
+        let supporting = supporting_runs(&main, &planned);
         planned.push(main);
-        planned.push(control);
-        if needs_fault_free && !is_planned {
-            planned.push(fault_free);
-        }
+        planned.extend(supporting);
     }
-    match (planned.is_empty(), only) {
-        (true, Some(pattern)) => Err(no_match(suite, pattern)),
-        _ => Ok(planned),
+
+    if planned.is_empty()
+        && let Some(pattern) = only
+    {
+        return Err(no_match(suite, pattern));
+    }
+    Ok(planned)
+}
+
+/// Returns the control of a canary, and its fault-free run unless an `earlier` one serves it too. An ordinary run
+/// has neither.
+fn supporting_runs(canary: &PlannedRun, earlier: &[PlannedRun]) -> Vec<PlannedRun> {
+    let Some(protected) = &canary.control else { return Vec::new() };
+    let control = plan_control(canary, protected);
+
+    let is_shared = earlier.iter().any(|run| {
+        matches!(run.purpose, Purpose::FaultFree { .. })
+            && run.target == canary.target
+            && run.workload == canary.workload
+            && run.checks == canary.checks
+    });
+    if is_shared || !needs_fault_free_run(canary) {
+        return vec![control];
+    }
+
+    let fault_free = PlannedRun {
+        name: fault_free_name(&canary.name),
+        purpose: Purpose::FaultFree { of: canary.name.clone() },
+        duration: canary.duration.min(limits::FAULT_FREE),
+        backup: None,
+        faults: Vec::new(),
+        target: canary.target.clone(),
+        ..control.clone()
+    };
+    vec![control, fault_free]
+}
+
+/// Returns the same run as a canary on the `protected` target, where it must pass.
+fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
+    PlannedRun {
+        name: control_name(&canary.name),
+        purpose: Purpose::Control { of: canary.name.clone() },
+        target: protected.clone(),
+        gates: Gates::default(),
+        liveness: None,
+        require: Vec::new(),
+        known: Vec::new(),
+        // A control proves something only if it passes the whole run.
+        stop: Stop::AtEnd,
+        expect: Expectation::Pass,
+        control: None,
+        ..canary.clone()
+    }
+}
+
+/// A canary that fails without faults could fail its fault-free run too, and therefore has none.
+fn needs_fault_free_run(canary: &PlannedRun) -> bool {
+    match canary.expect {
+        Expectation::FailWithoutFaults(_) => false,
+        Expectation::FailCheck(_) => !canary.faults.is_empty(),
+        Expectation::Pass | Expectation::Fail(_) => true,
     }
 }
 
@@ -227,14 +240,16 @@ fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
         (None, Some(name)) => format!("did you mean `{name}`?"),
         (None, None) => "`*` matches anything, as in `leader-*`".to_string(),
     };
-    NoMatchingRun {
-        pattern: pattern.to_string(),
-        suite: suite.suite.clone(),
-        names: names.join(", "),
-        help,
-    }
+
+    let message = format!(
+        "no run of the suite `{}` matches `{pattern}`\n  = note: its runs are {}",
+        suite.suite,
+        names.join(", ")
+    );
+    NoMatchingRun(Diagnostic::new(message, help))
 }
 
+/// Plans one run on `target`. Unless the run has a seed, it derives one from `seed`.
 fn plan(
     suite: &Suite,
     run: &Run,
@@ -245,6 +260,7 @@ fn plan(
     let Defaults { clients, rate, duration, timeout, checks } = run.load(suite);
     let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
     let Run { workload, alongside, .. } = run.adapted_to(&target, kinds);
+
     PlannedRun {
         name: run.name.clone(),
         purpose: match run.expect {
@@ -279,6 +295,7 @@ fn plan(
     }
 }
 
+/// Returns the scheduled faults of a run and those of its mix, numbered in the order of their starts.
 fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
     let mut faults = Vec::new();
     for FaultSpec { fault, schedule } in &run.faults {
@@ -286,8 +303,10 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
             faults.push(PlannedFault::new(fault.randomized(nodes, rng), start, schedule));
         }
     }
-    let drawn = run.mix.iter().flat_map(|drawn| mix::draw(drawn, nodes, duration, rng));
-    faults.extend(drawn);
+    if let Some(mix) = &run.mix {
+        faults.extend(mix::draw(mix, nodes, duration, rng));
+    }
+
     // The sort is stable, so faults with the same start keep the order of the suite.
     faults.sort_by_key(|fault| fault.start.earliest());
     for (number, fault) in (1..).zip(&mut faults) {
@@ -296,9 +315,11 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
     faults
 }
 
+/// Returns the start of each fault that a schedule yields.
 fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
     let first = schedule.at.unwrap_or(limits::LEAD_IN);
     let at_most = schedule.at_most.unwrap_or(duration);
+
     if let Some(condition) = schedule.when.clone() {
         return vec![Start::When { condition, from: first, at_most }];
     }
@@ -308,17 +329,17 @@ fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
         return vec![Start::When { condition, from, at_most }];
     }
     let Some(every) = schedule.every else { return vec![Start::At(first)] };
+
     let last = latest_repetition(schedule, duration);
     let jitter = schedule.jitter.unwrap_or(Time::ZERO).as_millis();
-    (0..repetitions(schedule, duration))
-        .map(|number| {
-            let regular =
-                u64::from(first.as_millis()) + number as u64 * u64::from(every.as_millis());
-            let regular = Time::from_millis(u32::try_from(regular).unwrap_or(u32::MAX));
-            let shifted = regular.plus(Time::from_millis(rng.random_range(0..=jitter)));
-            Start::At(shifted.min(last))
-        })
-        .collect()
+    let mut starts = Vec::new();
+    for number in 0..repetitions(schedule, duration) {
+        let millis = u64::from(first.as_millis()) + number as u64 * u64::from(every.as_millis());
+        let regular = Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX));
+        let delay = Time::from_millis(rng.random_range(0..=jitter));
+        starts.push(Start::At(regular.plus(delay).min(last)));
+    }
+    starts
 }
 
 fn end(schedule: &Schedule) -> End {
@@ -330,11 +351,8 @@ fn end(schedule: &Schedule) -> End {
 
 /// Returns the longest time that a fault can be active.
 pub(super) fn longest(schedule: &Schedule) -> Time {
-    match schedule.until {
-        Some(_) => schedule.at_most,
-        None => schedule.lasts,
-    }
-    .unwrap_or(Time::ZERO)
+    let limit = if schedule.until.is_some() { schedule.at_most } else { schedule.lasts };
+    limit.unwrap_or(Time::ZERO)
 }
 
 /// Returns the latest start at which a repeated fault is still healed before the tail of the run.
@@ -412,12 +430,11 @@ impl PlannedFault {
     /// Creates a fault; the caller numbers it after sorting.
     fn new(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFault {
         let Schedule { before, keep, follow, otherwise, drawn, .. } = *schedule;
-        let (id, end) = (FaultId(0), end(schedule));
         PlannedFault {
-            id,
+            id: FaultId(0),
             fault,
             start,
-            end,
+            end: end(schedule),
             before,
             keep,
             follow,
@@ -440,6 +457,7 @@ impl PlannedFault {
             label: self.label.clone(),
             ..Schedule::default()
         };
+
         match &self.start {
             Start::At(at) => schedule.at = Some(*at),
             Start::When { condition, from, at_most } => {
@@ -451,6 +469,7 @@ impl PlannedFault {
                 schedule.at_most = Some(*at_most);
             }
         }
+
         match &self.end {
             End::After(time) => schedule.lasts = Some(*time),
             End::Until { condition, at_most } => {

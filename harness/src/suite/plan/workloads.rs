@@ -1,7 +1,5 @@
 //! Divides a run with several workloads into one plan for each.
 
-use splitbrain_workloads::workload::WorkloadSpec;
-
 use super::PlannedRun;
 use crate::config::units::Rate;
 use crate::suite::checks::Checks;
@@ -22,17 +20,19 @@ impl PlannedRun {
             ..self.clone()
         };
 
-        let further = |workload: &WorkloadSpec| PlannedRun {
-            workload: workload.clone(),
-            seed: self.seed.child(workload.name()),
-            gates: Gates::default(),
-            checks: Checks::new(),
-            backup: None,
-            require: Vec::new(),
-            known: Vec::new(),
-            ..first.clone()
-        };
-        let mut plans: Vec<PlannedRun> = self.alongside.iter().map(further).collect();
+        let mut plans = Vec::new();
+        for workload in &self.alongside {
+            plans.push(PlannedRun {
+                workload: workload.clone(),
+                seed: self.seed.child(workload.name()),
+                gates: Gates::default(),
+                checks: Checks::new(),
+                backup: None,
+                require: Vec::new(),
+                known: Vec::new(),
+                ..first.clone()
+            });
+        }
         plans.insert(0, first);
         plans
     }

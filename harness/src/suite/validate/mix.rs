@@ -3,6 +3,7 @@
 use super::schedule;
 use crate::config::units::Time;
 use crate::config::{Path, Problems};
+use crate::suite::fault::FaultSpec;
 use crate::suite::mix::{Mix, weight};
 use crate::suite::{Run, limits, plan};
 
@@ -15,8 +16,9 @@ pub(super) fn check(
 ) {
     let Some(mix) = &run.mix else { return };
     let path = run_path.key("mix");
-    let many = format!("`at_most` of {} faults is out of range", mix.at_most);
-    problems.range(path.key("at_most"), many, usize::from(mix.at_most), 1..=limits::FAULTS_MAX);
+
+    let message = format!("`at_most` of {} faults is out of range", mix.at_most);
+    problems.range(path.key("at_most"), message, usize::from(mix.at_most), 1..=limits::FAULTS_MAX);
     if mix.pause > duration {
         problems
             .add(path.key("pause"), format!("a `pause` of {} is longer than the run", mix.pause))
@@ -28,38 +30,44 @@ pub(super) fn check(
             .add(path.key("faults"), "the `mix` has no faults")
             .help("add one, such as `- kill: { node: leader, for: 1s, weight: 3 }`");
     }
+
     for (index, spec) in mix.faults.iter().enumerate() {
-        let kind = spec.fault.kind();
-        let path = path.key("faults").index(index).key(kind);
+        let path = path.key("faults").index(index).key(spec.fault.kind());
         schedule::check_parameters(problems, &path, spec, nodes);
-        let times = [
-            ("at", spec.schedule.at.is_some()),
-            ("every", spec.schedule.every.is_some()),
-            ("jitter", spec.schedule.jitter.is_some()),
-            ("when", spec.schedule.when.is_some()),
-            ("trigger", spec.schedule.trigger.is_some()),
-            ("before", spec.schedule.before.is_some()),
-            ("otherwise", spec.schedule.otherwise.is_some()),
-            ("drawn", spec.schedule.drawn),
-        ];
-        for (key, _) in times.iter().filter(|(_, given)| *given) {
-            problems
-                .add(path.name(key), format!("a fault in a `mix` cannot have `{key}`"))
-                .label("the mix chooses its faults and their times at random")
-                .help("remove it, or move the fault to `faults`");
-        }
-        let heavy = "`weight` is out of range";
-        problems.range(path.key("weight"), heavy, weight(spec), 1..=limits::WEIGHT_MAX);
+        check_unscheduled(problems, &path, spec);
+        let message = "`weight` is out of range";
+        problems.range(path.key("weight"), message, weight(spec), 1..=limits::WEIGHT_MAX);
+
         schedule::check_end(problems, &path, spec, duration);
         schedule::check_length(problems, &path, spec, nodes);
         schedule::check_conditions(problems, &path, spec, nodes);
-        fits(problems, &path, mix, plan::longest(&spec.schedule), duration);
+        check_fit(problems, &path, mix, plan::longest(&spec.schedule), duration);
     }
     check_quiet(problems, &path, mix, run);
 }
 
+/// Checks that a fault has none of the keys that the mix decides.
+fn check_unscheduled(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
+    let times = [
+        ("at", spec.schedule.at.is_some()),
+        ("every", spec.schedule.every.is_some()),
+        ("jitter", spec.schedule.jitter.is_some()),
+        ("when", spec.schedule.when.is_some()),
+        ("trigger", spec.schedule.trigger.is_some()),
+        ("before", spec.schedule.before.is_some()),
+        ("otherwise", spec.schedule.otherwise.is_some()),
+        ("drawn", spec.schedule.drawn),
+    ];
+    for (key, _) in times.iter().filter(|(_, given)| *given) {
+        problems
+            .add(path.name(key), format!("a fault in a `mix` cannot have `{key}`"))
+            .label("the mix chooses its faults and their times at random")
+            .help("remove it, or move the fault to `faults`");
+    }
+}
+
 /// Checks that a fault of length `span` can be placed at all.
-fn fits(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, duration: Time) {
+fn check_fit(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, duration: Time) {
     let room = duration.minus(limits::LEAD_IN).minus(limits::TAIL);
     if span > room {
         problems
@@ -70,6 +78,7 @@ fn fits(problems: &mut Problems, path: &Path, mix: &Mix, span: Time, duration: T
             .help("make the fault shorter, or the `duration` of the run longer");
         return;
     }
+
     let Some(quiet) = mix.quiet else { return };
     let room = quiet.every.minus(quiet.lasts).minus(limits::QUIET_HEAL);
     if span > room && quiet.lasts < quiet.every {
@@ -91,6 +100,7 @@ fn check_quiet(problems: &mut Problems, path: &Path, mix: &Mix, run: &Run) {
             .label("expected `for` above 0s and below `every`")
             .help("write for example `quiet: { every: 10s, for: 3s }`");
     }
+
     if !run.faults.is_empty() {
         problems
             .add(path.name("quiet"), "`quiet` works only if all faults of the run are in the `mix`")

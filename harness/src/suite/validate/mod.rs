@@ -32,44 +32,55 @@ use crate::store::loading::spec::TargetSpec;
 pub(crate) fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
     let mut problems = Problems::default();
     let root = Path::root();
-    if suite.version != FORMAT_VERSION {
-        let version = suite.version;
-        let unknown =
-            format!("the suite has version {version}, which this splitbrain does not know");
-        problems
-            .add(root.key("version"), unknown)
-            .label(format!("expected {FORMAT_VERSION}"))
-            .help("use the release of splitbrain that the suite was written for");
-    }
+
+    check_version(&mut problems, suite.version);
     check_name(&mut problems, root.key("suite"), "suite", &suite.suite);
     if let Some(spec) = &suite.target {
         target::check(&mut problems, &root.key("target"), spec, kinds);
     }
+
     let Defaults { clients, rate, duration, timeout, .. } = suite.defaults;
-    let (clients, rate, path) = (Some(clients), Some(rate), root.key("defaults"));
-    check_load(&mut problems, &path, clients, rate, Some(duration), Some(timeout));
-    if suite.runs.is_empty() {
-        problems
-            .add(root.key("runs"), "a suite needs at least one run")
-            .help("a run is `- name: first`, `workload: register`, and its `faults`");
-    }
-    if suite.runs.len() > limits::RUNS_MAX {
-        let message =
-            format!("a suite has at most {} runs, got {}", limits::RUNS_MAX, suite.runs.len());
-        problems.add(root.key("runs"), message).help("split it into several suites");
-    }
+    let path = root.key("defaults");
+    check_load(&mut problems, &path, Some(clients), Some(rate), Some(duration), Some(timeout));
+    check_run_count(&mut problems, suite.runs.len());
+
     let is_convergent = |run: &Run| run.level(suite).is_some_and(|level| level.is_convergent());
     if suite.conflicts.is_some() && !suite.runs.iter().any(is_convergent) {
         report_unused_conflicts(&mut problems, &root);
     }
+
     let mut names = BTreeSet::new();
     for (index, run) in suite.runs.iter().enumerate() {
         let path = root.key("runs").index(index);
         check_unique_name(&mut problems, &path, run, &mut names);
         check_run(&mut problems, &path, suite, run, kinds);
     }
+
     unused::check_changed(&mut problems, suite, kinds);
     problems.0
+}
+
+fn check_version(problems: &mut Problems, version: u32) {
+    if version != FORMAT_VERSION {
+        let message =
+            format!("the suite has version {version}, which this splitbrain does not know");
+        problems
+            .add(Path::root().key("version"), message)
+            .label(format!("expected {FORMAT_VERSION}"))
+            .help("use the release of splitbrain that the suite was written for");
+    }
+}
+
+fn check_run_count(problems: &mut Problems, count: usize) {
+    let path = Path::root().key("runs");
+    if count == 0 {
+        problems
+            .add(path, "a suite needs at least one run")
+            .help("a run is `- name: first`, `workload: register`, and its `faults`");
+    } else if count > limits::RUNS_MAX {
+        let message = format!("a suite has at most {} runs, got {count}", limits::RUNS_MAX);
+        problems.add(path, message).help("split it into several suites");
+    }
 }
 
 fn report_unused_conflicts(problems: &mut Problems, path: &Path) {
@@ -89,50 +100,46 @@ fn check_unique_name(
     if run.expect != Expectation::Pass {
         taken.extend([plan::control_name(&run.name), plan::fault_free_name(&run.name)]);
     }
+
     for name in taken {
-        if !names.insert(name.clone()) {
-            let message = match name == run.name {
-                true => format!("two runs would have the name `{name}`"),
-                false => format!(
-                    "the name `{name}` is needed for a run that belongs to this canary, but \
-                     another run has it"
-                ),
-            };
-            problems
-                .add(path.key("name"), message)
-                .help("each run gets a directory with its name, so give every run another name");
+        if names.insert(name.clone()) {
+            continue;
         }
+
+        let message = if name == run.name {
+            format!("two runs would have the name `{name}`")
+        } else {
+            format!(
+                "the name `{name}` is needed for a run that belongs to this canary, but another run \
+                 has it"
+            )
+        };
+        problems
+            .add(path.key("name"), message)
+            .help("each run gets a directory with its name, so give every run another name");
     }
 }
 
 fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kinds: &KnownTargets) {
     check_name(problems, path.key("name"), "run", &run.name);
     check_load(problems, path, run.clients, run.rate, run.duration, run.timeout);
-    let load = run.load(suite);
-    if load.timeout > load.duration {
-        let message =
-            format!("the timeout of {} is longer than the load of {}", load.timeout, load.duration);
-        let place = match (run.timeout, run.duration) {
-            (Some(_), _) => path.key("timeout"),
-            (None, Some(_)) => path.key("duration"),
-            (None, None) => Path::root().key("defaults").key("timeout"),
-        };
-        problems
-            .add(place, message)
-            .help("make the timeout shorter than the run, or no operation can ever time out");
-    }
+    check_timeout(problems, path, suite, run);
     workload::check_parameters(problems, &path.key("workload"), &run.workload);
+
     let level = run.level(suite);
     if run.conflicts.is_some() && !level.is_some_and(|level| level.is_convergent()) {
         report_unused_conflicts(problems, path);
     }
+
+    // From here on, the workloads are checked as they will run on the target.
     let spec = run.target.as_ref().or(suite.target.as_ref());
     let adapted = spec.map(|spec| run.adapted_to(spec, kinds));
     let run = adapted.as_ref().unwrap_or(run);
     let key = if run.consistency.is_some() { "consistency" } else { "workload" };
     workload::check_level(problems, path.key(key), &run.workload, level);
-    if let Some(spec) = &run.target {
-        target::check(problems, &path.key("target"), spec, kinds);
+
+    if let Some(own) = &run.target {
+        target::check(problems, &path.key("target"), own, kinds);
     }
     let Some(spec) = spec else {
         problems
@@ -141,47 +148,90 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
             .help("add for example `target: store`; `splitbrain list targets` prints all");
         return;
     };
-    let kind = spec.kind_in(kinds);
+    check_run_on_target(problems, path, suite, run, spec, kinds);
+}
+
+/// Makes the other checks of a run that has a target. If the target is unknown, those of what it supports are
+/// left out.
+fn check_run_on_target(
+    problems: &mut Problems,
+    path: &Path,
+    suite: &Suite,
+    run: &Run,
+    spec: &TargetSpec,
+    kinds: &KnownTargets,
+) {
+    let level = run.level(suite);
+    let duration = run.load(suite).duration;
+
     // What a target supports can depend on its settings.
+    let kind = spec.kind_in(kinds);
     let settings = spec.with_defaults(kinds).all_settings();
-    let description = kind.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
-    let description = description.unwrap_or_default();
+    let configured = kind.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
+    let empty = Description::default();
+    let description = configured.as_ref().unwrap_or(&empty);
+
     if let Some(kind) = kind {
-        workload::check_needs(problems, &path.key("workload"), &run.workload, (spec, &description));
-        workload::check_alongside(problems, path, run, (spec, &description), level);
-        target::check_faults(problems, path, run, &description);
+        workload::check_needs(problems, &path.key("workload"), &run.workload, spec, description);
+        workload::check_alongside(problems, path, run, spec, description, level);
+        target::check_faults(problems, path, run, description);
         target::check_spares(problems, path, run, spec);
-        target::check_files(problems, path, run, &description);
+        target::check_files(problems, path, run, description);
+
         let switches = kind.general.switches.as_deref().unwrap_or_default();
-        let known = NameChecker { description: &description, spec, switches };
+        let known = NameChecker { description, spec, switches };
         target::check_commands(problems, path, run, &known);
         checks::check(problems, path, suite, run, &known);
     }
-    regions::check(problems, path, suite, run, (spec, &description));
-    schedule::check(problems, path, run, (spec, &description), load.duration);
-    mix::check(problems, path, run, spec.nodes, load.duration);
-    require::check(problems, path, run, description.general.leaders, load.duration);
-    if let Some(bound) = run.liveness.filter(|bound| bound.is_zero() || *bound >= load.duration) {
+
+    regions::check(problems, path, suite, run, spec, description);
+    schedule::check(problems, path, run, spec, description, duration);
+    mix::check(problems, path, run, spec.nodes, duration);
+    require::check(problems, path, run, description.general.leaders, duration);
+
+    check_liveness(problems, path, run, duration);
+    check_backup(problems, path, run, spec, configured.as_ref(), duration);
+    check_gates(problems, path, run, spec, configured.as_ref(), level);
+    check_stop(problems, path, run.stop);
+    check_canary(problems, path, run, spec, level, kinds);
+}
+
+/// Checks that an operation can time out within the load.
+fn check_timeout(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run) {
+    let Defaults { timeout, duration, .. } = run.load(suite);
+    if timeout <= duration {
+        return;
+    }
+
+    let place = match (run.timeout, run.duration) {
+        (Some(_), _) => path.key("timeout"),
+        (None, Some(_)) => path.key("duration"),
+        (None, None) => Path::root().key("defaults").key("timeout"),
+    };
+    problems
+        .add(place, format!("the timeout of {timeout} is longer than the load of {duration}"))
+        .help("make the timeout shorter than the run, or no operation can ever time out");
+}
+
+fn check_liveness(problems: &mut Problems, path: &Path, run: &Run, duration: Time) {
+    let Some(bound) = run.liveness else { return };
+    if bound.is_zero() || bound >= duration {
         problems
             .add(path.key("liveness"), format!("a `liveness` of {bound} can never be checked"))
-            .label(format!("expected more than 0s and less than the load of {}", load.duration))
+            .label(format!("expected more than 0s and less than the load of {duration}"))
             .help("make it shorter, or make the `duration` of the run longer");
     }
-    let description = kind.map(|_| &description);
-    check_backup(problems, path, run, (spec, description), load.duration);
-    check_gates(problems, path, run, (spec, description), level);
-    if let Stop::Proven(kind) = run.stop
-        && !is_provable_early(kind)
-    {
+}
+
+fn check_stop(problems: &mut Problems, path: &Path, stop: Stop) {
+    let Stop::Proven(kind) = stop else { return };
+    if !is_provable_early(kind) {
+        let message = format!("{kind} can only be proven after the run, by the final reads");
         problems
-            .add(
-                path.key("stop"),
-                format!("{kind} can only be proven after the run, by the final reads"),
-            )
+            .add(path.key("stop"), message)
             .label("expected an anomaly that can be proven while the run is active")
             .help("remove `stop`, so that the run goes to its end");
     }
-    check_canary(problems, path, run, (spec, level), kinds);
 }
 
 /// Checks that the backup of a run can be made and compared. An unknown target has no description.
@@ -189,10 +239,12 @@ fn check_backup(
     problems: &mut Problems,
     path: &Path,
     run: &Run,
-    (target, description): (&TargetSpec, Option<&Description>),
+    target: &TargetSpec,
+    description: Option<&Description>,
     duration: Time,
 ) {
     let Some(at) = run.backup else { return };
+
     let (label, help) = if at >= duration {
         (format!("it would begin at {at}, when the load has ended"), "make it earlier")
     } else if !backup::can_answer(&run.workload.first_reads(Default::default())) {
@@ -204,6 +256,7 @@ fn check_backup(
     } else {
         return;
     };
+
     let message = "the store cannot be backed up in this run";
     problems.add(path.key("backup"), message).label(label).help(help);
 }
@@ -213,68 +266,100 @@ fn check_gates(
     problems: &mut Problems,
     path: &Path,
     run: &Run,
-    (target, description): (&TargetSpec, Option<&Description>),
+    target: &TargetSpec,
+    description: Option<&Description>,
     level: Option<Level>,
 ) {
     for metric in run.gates.iter().map(|gate| gate.metric) {
-        let is_counted =
-            || run.workload.checkers(level).iter().any(|checker| checker.name == "lost-write");
-        let (label, help) = if metric.needs_faults() && run.is_fault_free() {
-            let label = "it measures faults, but this run has none".to_string();
-            (label, "add a fault, or remove the gate")
-        } else if metric.needs_lost_writes() && !is_counted() {
-            let label = format!("the workload `{}` has no checker lost-write", run.workload.name());
-            (label, "choose another workload, or remove the gate")
-        } else if metric.needs_lost_writes()
-            && matches!(run.workload, WorkloadSpec::Register(_))
+        let mut obstacle = obstacle_in_run(metric, run, level);
+        if obstacle.is_none()
+            && let Some(description) = description
+        {
+            obstacle = obstacle_in_description(metric, &target.kind, description);
+        }
+
+        if let Some(GateObstacle { label, help }) = obstacle {
+            let message = format!("the gate `{metric}` has nothing to measure");
+            problems.add(path.key("gates").name(metric.name()), message).label(label).help(help);
+        }
+    }
+}
+
+/// The reason why a gate has nothing to measure.
+struct GateObstacle {
+    /// What is missing.
+    label: String,
+    /// What the user can do about it.
+    help: &'static str,
+}
+
+/// Returns why the faults, the workload or the level of a run give a metric no value, if that is so.
+fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<GateObstacle> {
+    if metric.needs_faults() && run.is_fault_free() {
+        return Some(GateObstacle {
+            label: "it measures faults, but this run has none".to_string(),
+            help: "add a fault, or remove the gate",
+        });
+    }
+
+    if metric.needs_lost_writes() {
+        if !run.workload.checkers(level).iter().any(|checker| checker.name == "lost-write") {
+            return Some(GateObstacle {
+                label: format!("the workload `{}` has no checker lost-write", run.workload.name()),
+                help: "choose another workload, or remove the gate",
+            });
+        }
+        if matches!(run.workload, WorkloadSpec::Register(_))
             && let Some(level) = level.filter(|level| !level.is_strongest())
         {
-            let label = format!("under `{level}` an overwritten write may have been lost before");
-            (label, "choose the workload `set`, which overwrites nothing, or remove the gate")
-        } else if let Some(known) = description.filter(|known| !known.general.leaders.is_one())
-            && matches!(metric, Metric::LeaderChanges | Metric::Lag | Metric::Recovery)
-        {
-            let label = format!(
-                "it needs one leader, but {} has `leaders: {}`",
-                target.kind,
-                known.general.leaders.name()
-            );
-            (label, "remove the gate; `convergence` limits how long the nodes may differ")
-        } else if metric == Metric::DiscardedWrites
-            && level.is_none_or(|level| level.conflicts().is_none())
-        {
-            let label = "the level of this run allows no conflicts".to_string();
-            (label, "write `consistency: eventual` or `regular`, or remove the gate")
-        } else if metric == Metric::Convergence
-            && description
-                .is_some_and(|known| !known.capabilities().contains(&Capability::LocalRead))
-        {
-            let label = format!("the description of {} has no local reads", target.kind);
-            (
-                label,
-                "add `consistency: { local: ... }` or `can: [local-read]` to it, or remove the gate",
-            )
-        } else if metric == Metric::LeaderChanges
-            && description.is_some_and(|known| !known.reports_leader())
-        {
-            let label = format!("the description of {} does not identify the leader", target.kind);
-            (label, "add `leader` or `role` to the description, or remove the gate")
-        } else if metric == Metric::Lag
-            && description.is_some_and(|known| known.status.committed.is_none())
-        {
-            let label = format!("the description of {} has no log positions", target.kind);
-            (label, "add `applied` and `committed` to the description, or remove the gate")
-        } else {
-            continue;
-        };
-        problems
-            .add(
-                path.key("gates").name(metric.name()),
-                format!("the gate `{metric}` has nothing to measure"),
-            )
-            .label(label)
-            .help(help);
+            return Some(GateObstacle {
+                label: format!("under `{level}` an overwritten write may have been lost before"),
+                help: "choose the workload `set`, which overwrites nothing, or remove the gate",
+            });
+        }
     }
+
+    if metric == Metric::DiscardedWrites && level.is_none_or(|level| level.conflicts().is_none()) {
+        return Some(GateObstacle {
+            label: "the level of this run allows no conflicts".to_string(),
+            help: "write `consistency: eventual` or `regular`, or remove the gate",
+        });
+    }
+    None
+}
+
+/// Returns what the description of the target `name` lacks for a metric, if anything.
+fn obstacle_in_description(
+    metric: Metric,
+    name: &str,
+    description: &Description,
+) -> Option<GateObstacle> {
+    let leaders = description.general.leaders;
+    let obstacle = match metric {
+        Metric::LeaderChanges | Metric::Lag | Metric::Recovery if !leaders.is_one() => {
+            GateObstacle {
+                label: format!("it needs one leader, but {name} has `leaders: {}`", leaders.name()),
+                help: "remove the gate; `convergence` limits how long the nodes may differ",
+            }
+        }
+        Metric::Convergence if !description.capabilities().contains(&Capability::LocalRead) => {
+            GateObstacle {
+                label: format!("the description of {name} has no local reads"),
+                help: "add `consistency: { local: ... }` or `can: [local-read]` to it, or remove \
+                       the gate",
+            }
+        }
+        Metric::LeaderChanges if !description.reports_leader() => GateObstacle {
+            label: format!("the description of {name} does not identify the leader"),
+            help: "add `leader` or `role` to the description, or remove the gate",
+        },
+        Metric::Lag if description.status.committed.is_none() => GateObstacle {
+            label: format!("the description of {name} has no log positions"),
+            help: "add `applied` and `committed` to the description, or remove the gate",
+        },
+        _ => return None,
+    };
+    Some(obstacle)
 }
 
 /// Checks `expect` and `control`. An expected failure proves something only if the control passes.
@@ -282,31 +367,15 @@ fn check_canary(
     problems: &mut Problems,
     path: &Path,
     run: &Run,
-    (spec, level): (&TargetSpec, Option<Level>),
+    spec: &TargetSpec,
+    level: Option<Level>,
     kinds: &KnownTargets,
 ) {
     if let Some(control) = &run.control {
         target::check(problems, &path.key("control"), control, kinds);
     }
-    if let Some(kind) = run.expect.anomaly().filter(|kind| !run.workload.can_find(*kind, level)) {
-        let workload = run.workload.name();
-        problems
-            .add(
-                path.key("expect"),
-                format!("no checker of the workload `{workload}` can find {kind}"),
-            )
-            .help(format!(
-                "`splitbrain explain {workload}` names its checkers; choose another workload or \
-                 anomaly"
-            ));
-    }
-    let forbids_loss =
-        |gate: &Gate| gate.metric == Metric::LostWrites && gate.bound == Bound::Count(0);
-    if run.expect.anomaly() == Some(AnomalyKind::LostWrite) && run.gates.iter().any(forbids_loss) {
-        problems
-            .add(path.key("gates"), "the gate `lost-writes` forbids what the canary must show")
-            .help("allow some, for example `lost-writes: \"<= 100\"`, or remove the gate");
-    }
+    check_expected_anomaly(problems, path, run, level);
+
     match (&run.expect, &run.control) {
         (Expectation::Pass, None) => {}
         (Expectation::Pass, Some(_)) => {
@@ -329,6 +398,7 @@ fn check_canary(
             target::check_control(problems, &path.key("control"), spec, control, kinds);
         }
     }
+
     if matches!(run.expect, Expectation::Fail(_)) && run.is_fault_free() {
         problems
             .add(path.key("expect"), format!("the canary `{}` has no faults", run.name))
@@ -340,23 +410,59 @@ fn check_canary(
     }
 }
 
-fn check_name(problems: &mut Problems, path: Path, what: &str, name: &str) {
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let starts = name.chars().next().is_some_and(|c| c.is_ascii_alphanumeric());
-    let valid: String = name.chars().map(|c| if fits(c) { c } else { '-' }).collect();
-    let valid: String =
-        valid.trim_start_matches(['-', '_', '.']).chars().take(limits::NAME_MAX).collect();
-    let valid = if valid.is_empty() { "first" } else { &valid };
-    if !starts || !name.chars().all(fits) || name.len() > limits::NAME_MAX {
-        problems
-            .add(path, format!("`{name}` is not a valid name for a {what}"))
-            .label(format!(
-                "expected 1 to {} characters a-z, A-Z, 0-9, `-`, `_` or `.`, starting with a \
-                 letter or digit",
-                limits::NAME_MAX
-            ))
-            .help(format!("write for example `{valid}`; a directory gets this name"));
+/// Checks that a checker can find the anomaly that a canary expects, and that no gate forbids it.
+fn check_expected_anomaly(problems: &mut Problems, path: &Path, run: &Run, level: Option<Level>) {
+    let Some(kind) = run.expect.anomaly() else { return };
+
+    if !run.workload.can_find(kind, level) {
+        let workload = run.workload.name();
+        let message = format!("no checker of the workload `{workload}` can find {kind}");
+        problems.add(path.key("expect"), message).help(format!(
+            "`splitbrain explain {workload}` names its checkers; choose another workload or anomaly"
+        ));
     }
+
+    let forbids_loss =
+        |gate: &Gate| gate.metric == Metric::LostWrites && gate.bound == Bound::Count(0);
+    if kind == AnomalyKind::LostWrite && run.gates.iter().any(forbids_loss) {
+        problems
+            .add(path.key("gates"), "the gate `lost-writes` forbids what the canary must show")
+            .help("allow some, for example `lost-writes: \"<= 100\"`, or remove the gate");
+    }
+}
+
+/// Checks that the name of a suite, a run or a check can be that of a directory. `what` says which it is.
+fn check_name(problems: &mut Problems, path: Path, what: &str, name: &str) {
+    let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(is_allowed_in_name)
+        && name.len() <= limits::NAME_MAX;
+    if is_valid {
+        return;
+    }
+
+    problems
+        .add(path, format!("`{name}` is not a valid name for a {what}"))
+        .label(format!(
+            "expected 1 to {} characters a-z, A-Z, 0-9, `-`, `_` or `.`, starting with a letter or \
+             digit",
+            limits::NAME_MAX
+        ))
+        .help(format!("write for example `{}`; a directory gets this name", suggest_name(name)));
+}
+
+fn is_allowed_in_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
+}
+
+/// Returns a valid name that resembles `name`.
+fn suggest_name(name: &str) -> String {
+    let replaced: String =
+        name.chars().map(|c| if is_allowed_in_name(c) { c } else { '-' }).collect();
+    let trimmed = replaced.trim_start_matches(['-', '_', '.']);
+    if trimmed.is_empty() {
+        return "first".to_string();
+    }
+    trimmed.chars().take(limits::NAME_MAX).collect()
 }
 
 /// Checks the ranges of those keys of a load that are given.
@@ -376,6 +482,7 @@ fn check_load(
         let message = format!("{rate} operations per second is out of range");
         problems.range(path.key("rate"), message, rate, 1..=limits::RATE_MAX);
     }
+
     for (key, time, range) in [
         ("duration", duration, limits::DURATION_MIN..=limits::DURATION_MAX),
         ("timeout", timeout, limits::TIMEOUT_MIN..=limits::TIMEOUT_MAX),

@@ -1,5 +1,6 @@
 //! Refuses a fault that would be skipped because another one holds its node for too long.
 
+use crate::config::units::Time;
 use crate::config::{Path, Problems};
 use crate::faults::{MAX_WAIT, Resource, Selector};
 use crate::suite::Run;
@@ -10,13 +11,11 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run) {
     if run.seed.is_some() {
         return;
     }
+
     for (index, spec) in run.faults.iter().enumerate() {
-        let others = run.faults.iter().enumerate().filter(|(other, _)| *other != index);
-        let mut earlier = others.filter(|(other, first)| {
-            (first.schedule.at, *other) < (spec.schedule.at, index) && blocks(first, spec)
-        });
-        let Some((_, first)) = earlier.next() else { continue };
-        let (kind, other) = (spec.fault.kind(), first.fault.kind());
+        let Some(blocker) = find_blocker(&run.faults, index) else { continue };
+        let kind = spec.fault.kind();
+        let other = blocker.fault.kind();
         problems
             .add(
                 run_path.key("faults").index(index).key(kind),
@@ -27,29 +26,49 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run) {
     }
 }
 
+/// Returns the first fault that blocks the one at `index`. Faults with the same start begin in the order of
+/// the list.
+fn find_blocker(faults: &[FaultSpec], index: usize) -> Option<&FaultSpec> {
+    let spec = &faults[index];
+    for (other_index, other) in faults.iter().enumerate() {
+        let is_earlier = (other.schedule.at, other_index) < (spec.schedule.at, index);
+        if is_earlier && blocks(other, spec) {
+            return Some(other);
+        }
+    }
+    None
+}
+
 /// Returns whether `first` certainly holds a node of `second` for longer than `second` can wait.
 fn blocks(first: &FaultSpec, second: &FaultSpec) -> bool {
-    let fixed_start = |spec: &FaultSpec| {
-        let schedule = &spec.schedule;
-        let is_fixed = schedule.when.is_none() && schedule.trigger.is_none() && !schedule.drawn;
-        schedule.at.filter(|_| is_fixed && schedule.every.is_none())
-    };
-    let (Some(began), Some(lasts), Some(begins)) =
-        (fixed_start(first), first.schedule.lasts, fixed_start(second))
-    else {
-        return false;
-    };
+    let Some(began) = fixed_start(first) else { return false };
+    let Some(lasts) = first.schedule.lasts else { return false };
+    let Some(begins) = fixed_start(second) else { return false };
+    let wait = began.plus(lasts).minus(begins);
+
     let share_a_node = match (first.fault.selector(), second.fault.selector()) {
-        (Some(Selector::Node(one)), Some(Selector::Node(other))) => one == other,
+        (Some(Selector::Node(a)), Some(Selector::Node(b))) => a == b,
         (Some(Selector::All), Some(_)) | (Some(_), Some(Selector::All)) => true,
         _ => false,
     };
-    let (held, wanted) = (first.fault.needs(), second.fault.needs());
+
+    let held = first.fault.needs();
+    let wanted = second.fault.needs();
     let may_end_early = first.schedule.before.is_some() || held.ends_early;
     let may_kill = wanted.kills && held.resource() == Resource::Scheduling;
     share_a_node
         && wanted.resource().is_excluded_by(held.resource())
         && !may_kill
         && !may_end_early
-        && began.plus(lasts).minus(begins).duration() > MAX_WAIT
+        && wait.duration() > MAX_WAIT
+}
+
+/// Returns the start of a fault that must begin exactly once, at a fixed time.
+fn fixed_start(spec: &FaultSpec) -> Option<Time> {
+    let schedule = &spec.schedule;
+    let is_fixed = schedule.when.is_none()
+        && schedule.trigger.is_none()
+        && schedule.every.is_none()
+        && !schedule.drawn;
+    if is_fixed { schedule.at } else { None }
 }

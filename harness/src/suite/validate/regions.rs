@@ -5,6 +5,7 @@ use crate::config::{Path, Problems};
 use crate::faults::Selector;
 use crate::store::description::Description;
 use crate::store::loading::spec::TargetSpec;
+use crate::suite::regions::Regions;
 use crate::suite::{Run, Suite};
 
 pub(super) fn check(
@@ -12,7 +13,8 @@ pub(super) fn check(
     run_path: &Path,
     suite: &Suite,
     run: &Run,
-    (target, description): (&TargetSpec, &Description),
+    target: &TargetSpec,
+    description: &Description,
 ) {
     let regions = run.regions.as_ref().or(suite.regions.as_ref());
     if let Some(regions) = regions {
@@ -23,6 +25,7 @@ pub(super) fn check(
         let members = target.nodes + target.spares();
         let all = members + description.service_names().count() as u16;
         problems.add_under(&path, regions.problems(target.nodes, all));
+
         if !description.has_own_processes() {
             let message = "the nodes of this target cannot be put into regions";
             problems
@@ -31,19 +34,33 @@ pub(super) fn check(
                 .help("let splitbrain start them, with `run`");
         }
     }
+
+    check_selected_regions(problems, run_path, run, regions);
+}
+
+/// Checks that each region that a fault selects exists.
+fn check_selected_regions(
+    problems: &mut Problems,
+    run_path: &Path,
+    run: &Run,
+    regions: Option<&Regions>,
+) {
     for (path, spec) in all_faults(run_path, run) {
         let Some(Selector::Region(region)) = spec.fault.selector() else { continue };
-        if regions.is_none_or(|regions| !regions.nodes.contains_key(&region)) {
-            let known = regions.iter().flat_map(|regions| regions.nodes.keys());
-            let known: Vec<String> = known.map(|name| format!("`region {name}`")).collect();
-            let label = match known.is_empty() {
-                true => "the run has no `regions`".to_string(),
-                false => format!("expected one of {}", known.join(", ")),
-            };
-            problems
-                .add(path, format!("there is no region `{region}`"))
-                .label(label)
-                .help("`regions` of a run or a suite names its regions and their nodes");
+        if regions.is_some_and(|regions| regions.nodes.contains_key(&region)) {
+            continue;
         }
+
+        let names = regions.iter().flat_map(|regions| regions.nodes.keys());
+        let selectors: Vec<String> = names.map(|name| format!("`region {name}`")).collect();
+        let label = if selectors.is_empty() {
+            "the run has no `regions`".to_string()
+        } else {
+            format!("expected one of {}", selectors.join(", "))
+        };
+        problems
+            .add(path, format!("there is no region `{region}`"))
+            .label(label)
+            .help("`regions` of a run or a suite names its regions and their nodes");
     }
 }

@@ -5,7 +5,7 @@ use splitbrain_workloads::seed::Seed;
 
 use crate::config::units::Time;
 use crate::config::{Path, Problems};
-use crate::faults::schedule::{Condition, KeepRule};
+use crate::faults::schedule::{Condition, KeepRule, Schedule};
 use crate::faults::trigger::During;
 use crate::faults::{ClusterView, Selector, VictimKinds};
 use crate::store::description::Description;
@@ -13,36 +13,18 @@ use crate::store::loading::spec::TargetSpec;
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
 
+/// Checks the scheduled faults of the run at `run_path`.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
     run: &Run,
-    (target, description): (&TargetSpec, &Description),
+    target: &TargetSpec,
+    description: &Description,
     duration: Time,
 ) {
-    let nodes = target.nodes;
-    let members = nodes + target.spares();
-    let others = description.numbered_sidecars(members);
-    let mut planned = 0_usize;
     for (index, spec) in run.faults.iter().enumerate() {
-        let kind = spec.fault.kind();
-        let path = run_path.key("faults").index(index).key(kind);
-        // Sidecars and services are numbered after the nodes. A sidecar has no links of its own.
-        let victims = spec.fault.needs().victims;
-        let last_node = match spec.fault.selector() {
-            Some(Selector::Node(node))
-                if others.get(&node).is_some_and(|process| {
-                    process.of.is_none() || victims == VictimKinds::Processes
-                }) =>
-            {
-                node.0
-            }
-            _ if victims == VictimKinds::LinkEnds => {
-                members + description.service_names().count() as u16
-            }
-            _ => nodes,
-        };
-        check_parameters(problems, &path, spec, last_node);
+        let path = run_path.key("faults").index(index).key(spec.fault.kind());
+        check_parameters(problems, &path, spec, last_selectable(spec, target, description));
         check_before(problems, &path, spec);
         check_labels(problems, &path, spec, run);
         if spec.schedule.weight.is_some() {
@@ -51,24 +33,55 @@ pub(super) fn check(
                 .label("expected only in the faults of a `mix`")
                 .help("remove it, or move the fault into the `mix`");
         }
+
         check_start(problems, &path, spec, duration);
+        check_repetition(problems, &path, spec, duration);
         check_end(problems, &path, spec, duration);
-        check_length(problems, &path, spec, nodes);
-        check_conditions(problems, &path, spec, nodes);
-        planned = planned.saturating_add(plan::repetitions(&spec.schedule, duration));
+        check_length(problems, &path, spec, target.nodes);
+        check_conditions(problems, &path, spec, target.nodes);
     }
+
     super::overlap::check(problems, run_path, run);
-    planned += run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most));
+    check_count(problems, run_path, run, duration);
+}
+
+/// Returns the highest number of a node that a fault may name.
+fn last_selectable(spec: &FaultSpec, target: &TargetSpec, description: &Description) -> u16 {
+    let members = target.nodes + target.spares();
+    let victims = spec.fault.needs().victims;
+
+    // Sidecars and services are numbered after the nodes. A sidecar has no links of its own.
+    if let Some(Selector::Node(node)) = spec.fault.selector()
+        && let Some(process) = description.numbered_sidecars(members).get(&node)
+        && (process.of.is_none() || victims == VictimKinds::Processes)
+    {
+        return node.0;
+    }
+    if victims == VictimKinds::LinkEnds {
+        return members + description.service_names().count() as u16;
+    }
+    target.nodes
+}
+
+/// Returns the number of faults of a run, with all repetitions and the most that its mix can draw.
+pub(super) fn count_faults(run: &Run, duration: Time) -> usize {
+    let repetitions = run.faults.iter().map(|spec| plan::repetitions(&spec.schedule, duration));
+    let scheduled = repetitions.fold(0, usize::saturating_add);
+    scheduled + run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most))
+}
+
+fn check_count(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {
+    let planned = count_faults(run, duration);
     if planned > limits::FAULTS_MAX {
-        let message = format!("{planned} faults are planned");
         problems
-            .add(run_path.key("faults"), message)
+            .add(run_path.key("faults"), format!("{planned} faults are planned"))
             .label(format!("expected at most {} faults in one run", limits::FAULTS_MAX))
             .help("make `every` longer");
     }
 }
 
 pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    check_needed_trigger(problems, path, spec);
     check_trigger(problems, path, spec, nodes);
     check_follow(problems, path, spec);
     check_keep(problems, path, spec, nodes);
@@ -76,9 +89,11 @@ pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &Faul
     problems.add_under(path, spec.fault.problems(nodes));
 }
 
-/// Checks `trigger`, and that a fault which refers to its trigger has one.
-fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let (kind, schedule) = (spec.fault.kind(), &spec.schedule);
+/// Checks that a fault which refers to its trigger has one.
+fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
+
     let is_on_call =
         schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
     if spec.fault.needs().held_call && !is_on_call {
@@ -92,8 +107,15 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
             .label("`source` is the node at which the event of its `trigger` happened")
             .help("add for example `trigger: { event: became-leader }`, or select another node");
     }
+}
+
+/// Checks `trigger`, and the keys beside it.
+fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
     let Some(trigger) = &schedule.trigger else { return };
     problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+
     let is_plain = spec.fault.selector() == Some(Selector::Source)
         && schedule.at.is_none_or(Time::is_zero)
         && schedule.until.is_none()
@@ -104,6 +126,7 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
             .label("other nodes may not exist yet, and the load has not begun")
             .help("select `source`, end the fault with `for`, and remove `at` and `before`");
     }
+
     let others = [("when", schedule.when.is_some()), ("every", schedule.every.is_some())];
     for (key, _) in others.iter().filter(|(_, given)| *given) {
         problems
@@ -134,10 +157,10 @@ fn check_labels(problems: &mut Problems, path: &Path, spec: &FaultSpec, run: &Ru
 fn check_follow(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     if spec.schedule.follow.is_some() && !spec.fault.targets_leader() {
         let kind = spec.fault.kind();
-        let others =
+        let message =
             format!("`follow` needs a fault on the leader, but this {kind} selects other nodes");
         problems
-            .add(path.name("follow"), others)
+            .add(path.name("follow"), message)
             .label("expected `follow` only if the fault selects `leader`")
             .help("select `leader`, or remove `follow`");
     }
@@ -148,9 +171,9 @@ fn check_otherwise(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes
     let Some(node) = spec.schedule.otherwise else { return };
     if !spec.fault.selector().is_some_and(|selector| selector.is_role()) {
         let kind = spec.fault.kind();
-        let no_role = format!("`otherwise` needs a fault on a role, but this {kind} selects none");
+        let message = format!("`otherwise` needs a fault on a role, but this {kind} selects none");
         problems
-            .add(path.name("otherwise"), no_role)
+            .add(path.name("otherwise"), message)
             .label("expected `otherwise` only if the fault selects `leader` or `follower`")
             .help("select `leader` or `follower`, or remove `otherwise`");
     } else {
@@ -173,24 +196,29 @@ const TRIALS: u64 = 16;
 
 /// Checks that a fault with `keep: majority` can leave a majority when no other fault is active.
 fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let whole = ClusterView::healthy(nodes);
-    let leaves_one = |trial| {
-        let mut rng = Seed(trial).stream("validate");
-        let action = spec.fault.randomized(nodes, &mut rng).resolve(&whole, &mut rng);
-        action.is_ok_and(|action| KeepRule::Majority.allows(&whole, &action))
-    };
-    if spec.schedule.keep == Some(KeepRule::Majority) && !(0..TRIALS).any(leaves_one) {
+    if spec.schedule.keep == Some(KeepRule::Majority) && !may_leave_majority(spec, nodes) {
         let kind = spec.fault.kind();
-        let none = format!("this {kind} can never leave a majority of {nodes} nodes");
+        let message = format!("this {kind} can never leave a majority of {nodes} nodes");
         problems
-            .add(path.name("keep"), none)
+            .add(path.name("keep"), message)
             .label("because of `keep: majority` it would always be skipped")
             .help("select fewer nodes, or remove `keep`");
     }
 }
 
+/// Returns whether some choice of victims leaves a majority of a healthy cluster.
+fn may_leave_majority(spec: &FaultSpec, nodes: u16) -> bool {
+    let whole = ClusterView::healthy(nodes);
+    (0..TRIALS).any(|trial| {
+        let mut rng = Seed(trial).stream("validate");
+        let action = spec.fault.randomized(nodes, &mut rng).resolve(&whole, &mut rng);
+        action.is_ok_and(|action| KeepRule::Majority.allows(&whole, &action))
+    })
+}
+
 fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     let Some(before) = spec.schedule.before else { return };
+
     if spec.schedule.every.is_some() {
         problems
             .add(path.name("before"), "`before` and `every` cannot be combined")
@@ -198,18 +226,20 @@ fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
             .help("remove one of them");
     } else if spec.schedule.at.unwrap_or(limits::LEAD_IN) >= before {
         let kind = spec.fault.kind();
-        let later =
+        let label =
             "expected a `before` later than `at`, or later than the first seconds of the run";
         problems
             .add(path.key("before"), format!("this {kind} must begin before it is allowed to"))
-            .label(later)
+            .label(label)
             .help("make `before` later, or `at` earlier");
     }
 }
 
+/// Checks that a fault has a beginning, and that it is within the run.
 fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
+
     if schedule.at.is_none()
         && schedule.every.is_none()
         && schedule.when.is_none()
@@ -220,9 +250,10 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
             .label("expected one of `at`, `every`, `when`, `trigger`")
             .help("for example `at: 2s`");
     }
+
     let prepares = spec.fault.needs().preparation;
     if let Some(at) = schedule.at.filter(|at| at.plus(prepares) >= duration) {
-        let late = match prepares {
+        let message = match prepares {
             Time::ZERO => format!("this {kind} would begin at {at}, after the end of the run"),
             _ => format!(
                 "this {kind} copies the data at {at} and would put it back {prepares} later, after \
@@ -230,29 +261,48 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
             ),
         };
         problems
-            .add(path.key("at"), late)
+            .add(path.key("at"), message)
             .label(format!("expected less than the duration of the run, {duration}"))
             .help("begin it earlier, or make the `duration` of the run longer");
     }
+}
+
+/// Checks `every` and `jitter`.
+fn check_repetition(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
+    let schedule = &spec.schedule;
     if schedule.every.is_some() && schedule.when.is_some() {
         problems
             .add(path.name("when"), "`when` and `every` cannot be combined")
             .label("`every` repeats a fault at fixed times, `when` waits for a condition")
             .help("write the fault several times, each with its own `when`");
     }
-    if let (Some(_), None) = (schedule.jitter, schedule.every) {
+    if schedule.jitter.is_some() && schedule.every.is_none() {
         problems
             .add(path.name("jitter"), "`jitter` has no effect without `every`")
             .label("expected only beside `every`")
             .help("remove it, or write `every` in place of `at`");
     }
-    let Some(every) = schedule.every else { return };
-    if every.is_zero() {
-        zero(problems, path, "every");
-        return;
+
+    match schedule.every {
+        Some(Time::ZERO) => report_zero(problems, path, "every"),
+        Some(every) => check_interval(problems, path, spec, every, duration),
+        None => {}
     }
+}
+
+/// Checks that a repeated fault ends before it begins again, and fits into the run at least once.
+fn check_interval(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    every: Time,
+    duration: Time,
+) {
+    let kind = spec.fault.kind();
+    let schedule = &spec.schedule;
     let span = plan::longest(schedule);
     let busy = span.plus(schedule.jitter.unwrap_or(Time::ZERO));
+
     if every <= busy {
         problems
             .add(path.key("every"), format!("this {kind} would begin again before it has ended"))
@@ -275,7 +325,8 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
 
 /// Checks that the fault lasts long enough to take effect.
 pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let (longest, shortest) = (plan::longest(&spec.schedule), spec.fault.min_duration(nodes));
+    let longest = plan::longest(&spec.schedule);
+    let shortest = spec.fault.min_duration(nodes);
     if !longest.is_zero() && longest < shortest {
         let key = if spec.schedule.lasts.is_some() { "for" } else { "at_most" };
         let kind = spec.fault.kind();
@@ -286,6 +337,7 @@ pub(super) fn check_length(problems: &mut Problems, path: &Path, spec: &FaultSpe
     }
 }
 
+/// Checks `for`, `until` and `at_most`.
 pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
@@ -304,26 +356,12 @@ pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, 
         }
         _ => {}
     }
-    let conditional = schedule.when.is_some() || schedule.until.is_some();
-    match (schedule.at_most, conditional) {
-        (None, true) => {
-            let key = if schedule.until.is_some() { "until" } else { "when" };
-            problems
-                .add(path.name(key), format!("`{key}` needs a time limit"))
-                .label("expected `at_most` beside it")
-                .help("the condition may never become true; add for example `at_most: 10s`");
-        }
-        (Some(_), false) if schedule.trigger.is_none() => {
-            problems
-                .add(path.name("at_most"), "`at_most` has no effect here")
-                .label("expected only beside `when` or `until`")
-                .help("remove it; `for` says how long the fault lasts");
-        }
-        _ => {}
-    }
+
+    check_time_limit(problems, path, schedule);
+
     for (key, time) in [("for", schedule.lasts), ("at_most", schedule.at_most)] {
         match time {
-            Some(Time::ZERO) => zero(problems, path, key),
+            Some(Time::ZERO) => report_zero(problems, path, key),
             Some(time) if time > duration => {
                 problems
                     .add(path.key(key), format!("`{key}` of {time} is longer than the run"))
@@ -335,31 +373,54 @@ pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, 
     }
 }
 
+/// Checks that a condition has `at_most`, and that `at_most` has something to limit.
+fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
+    let has_condition = schedule.when.is_some() || schedule.until.is_some();
+
+    if has_condition && schedule.at_most.is_none() {
+        let key = if schedule.until.is_some() { "until" } else { "when" };
+        problems
+            .add(path.name(key), format!("`{key}` needs a time limit"))
+            .label("expected `at_most` beside it")
+            .help("the condition may never become true; add for example `at_most: 10s`");
+    }
+
+    if schedule.at_most.is_some() && !has_condition && schedule.trigger.is_none() {
+        problems
+            .add(path.name("at_most"), "`at_most` has no effect here")
+            .label("expected only beside `when` or `until`")
+            .help("remove it; `for` says how long the fault lasts");
+    }
+}
+
+/// Checks `when` and `until`.
 pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    let conditions = [("when", &spec.schedule.when), ("until", &spec.schedule.until)];
-    for (key, condition) in conditions {
-        let Some(condition) = condition else { continue };
-        let path = path.key(key);
-        check_condition(problems, &path, condition, nodes);
-        if key == "when" {
-            let victim = [
-                ("acknowledged_by_victim", condition.acknowledged_by_victim.is_some()),
-                ("other_leader", condition.other_leader),
-                ("trigger", condition.trigger.is_some()),
-            ];
-            for (name, _) in victim.iter().filter(|(_, given)| *given) {
-                problems
-                    .add(path.name(name), format!("`{name}` cannot be used in `when`"))
-                    .label("the fault has no victim before it begins")
-                    .help("use it with `until`");
-            }
-        }
-        let acknowledges = condition.acknowledged_by_victim.is_some() && key == "until";
-        if acknowledges && spec.fault.needs().blocks_clients {
-            let kind = spec.fault.kind();
-            let silent = format!("no client gets answers from the victim of this {kind}");
+    if let Some(when) = &spec.schedule.when {
+        let path = path.key("when");
+        check_condition(problems, &path, when, nodes);
+
+        let only_for_until = [
+            ("acknowledged_by_victim", when.acknowledged_by_victim.is_some()),
+            ("other_leader", when.other_leader),
+            ("trigger", when.trigger.is_some()),
+        ];
+        for (name, _) in only_for_until.iter().filter(|(_, given)| *given) {
             problems
-                .add(path.name("acknowledged_by_victim"), silent)
+                .add(path.name(name), format!("`{name}` cannot be used in `when`"))
+                .label("the fault has no victim before it begins")
+                .help("use it with `until`");
+        }
+    }
+
+    if let Some(until) = &spec.schedule.until {
+        let path = path.key("until");
+        check_condition(problems, &path, until, nodes);
+
+        if until.acknowledged_by_victim.is_some() && spec.fault.needs().blocks_clients {
+            let kind = spec.fault.kind();
+            let message = format!("no client gets answers from the victim of this {kind}");
+            problems
+                .add(path.name("acknowledged_by_victim"), message)
                 .label("this condition can never become true")
                 .help("use a partition with `scope: peers`, where clients still reach the victim");
         }
@@ -373,6 +434,7 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
             .label("expected for example `{ other_leader: true }`")
             .help("say what must become true, or remove the condition");
     }
+
     if let Some(trigger) = &condition.trigger {
         problems.add_under(&path.key("trigger"), trigger.problems(nodes));
         if trigger.event.call().is_some() {
@@ -381,6 +443,7 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
                 .help("choose an event that does not begin with `file-`");
         }
     }
+
     if let Some(node) = condition.leader_is {
         check_node(problems, path.key("leader_is"), node, nodes);
     }
@@ -389,17 +452,18 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
             .add(path.name("other_leader"), "a cluster of one node has no other leader")
             .help("raise `nodes` of the target");
     }
+
     let counts = [
         ("acknowledged", condition.acknowledged),
         ("acknowledged_by_victim", condition.acknowledged_by_victim),
     ];
     for (key, count) in counts {
-        let many = format!("`{key}` is out of range");
-        problems.range(path.key(key), many, count.unwrap_or(1), 1..=limits::ACKNOWLEDGED_MAX);
+        let message = format!("`{key}` is out of range");
+        problems.range(path.key(key), message, count.unwrap_or(1), 1..=limits::ACKNOWLEDGED_MAX);
     }
 }
 
-fn zero(problems: &mut Problems, path: &Path, key: &str) {
+fn report_zero(problems: &mut Problems, path: &Path, key: &str) {
     problems
         .add(path.key(key), format!("`{key}` is zero"))
         .label("expected more than 0s")

@@ -17,86 +17,103 @@ use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 
+/// Checks the target at `path`: its name, its size and its settings.
 pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {
     let Some(kind) = spec.kind_in(kinds) else {
-        let names: Vec<String> = kinds.iter().map(Description::name).collect();
-        if spec.kind.is_empty() || like::is_yaml(spec.kind.as_ref()) {
-            let (message, help) = match spec.kind.as_str() {
-                "" => (
-                    "the target has no name".to_string(),
-                    "write for example `target: { store: { nodes: 3 } }`",
-                ),
-                file => (
-                    format!("there is no file `{file}`"),
-                    "its path is relative to the directory of the suite; `splitbrain init` writes one",
-                ),
-            };
-            problems.add(path.name(&spec.kind), message).help(help);
-            return;
-        }
-        let problem = problems
-            .add(path.name(&spec.kind), format!("unknown target `{}`", spec.kind))
-            .label(one_of(&Vec::from_iter(names.iter().map(String::as_str))));
-        problem.help = similar(
-            &spec.kind,
-            names.iter().map(String::as_str),
-            match spec.kind.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) {
-                true => "docs/targets.md says how to test a cluster that you start yourself",
-                false => {
-                    "describe your own store in a file and name that: `splitbrain init` writes one"
-                }
-            },
-        );
+        report_unknown_target(problems, path.name(&spec.kind), &spec.kind, kinds);
         return;
     };
     // A description has its keys right here; the settings of a named target are one level below.
-    let target = path;
-    let path = if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) };
-    let before = problems.0.len();
-    let size = format!("a cluster of {} nodes is out of range", spec.nodes);
+    let keys_path = if spec.own.is_some() { path.clone() } else { path.key(&spec.kind) };
+    let problems_before = problems.0.len();
+
+    let message = format!("a cluster of {} nodes is out of range", spec.nodes);
     let range = 1..=limits::NODES_MAX;
-    if let Some(problem) = problems.range(path.key("nodes"), size, spec.nodes, range) {
+    if let Some(problem) = problems.range(keys_path.key("nodes"), message, spec.nodes, range) {
         problem.help("each node is a process on this machine");
     }
+
     let switches = kind.general.switches.as_deref().unwrap_or_default();
-    if spec.own.is_some() && problems.0.len() == before {
-        problems.add_under(target, problems::problems(&spec.with_defaults(kinds), kind, switches));
+    if spec.own.is_some() && problems.0.len() == problems_before {
+        problems.add_under(path, problems::problems(&spec.with_defaults(kinds), kind, switches));
     }
+
     let known = NameChecker { description: kind, spec, switches };
     for (name, value) in spec.all_settings() {
         for problem in known.unknown_in(&value, Scope::Setting) {
-            problems.add(path.key(&name), problem).help("docs/targets.md explains settings");
+            problems.add(keys_path.key(&name), problem).help("docs/targets.md explains settings");
         }
     }
+    check_settings(problems, &keys_path, spec, kind);
+    check_switches(problems, &keys_path, spec, kind);
+
+    // A suite may be untrusted, so run only a `check` command that ships with the program.
+    let is_ours = kind.general.check.is_some()
+        && kinds.iter().any(|ours| ours.general.check == kind.general.check);
+    if problems.0.len() == problems_before && is_ours {
+        run_check_command(problems, &keys_path, &spec.with_defaults(kinds), kind);
+    }
+}
+
+/// Reports that `name` is neither a known target nor the file of a description.
+fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds: &KnownTargets) {
+    if name.is_empty() {
+        problems
+            .add(path, "the target has no name")
+            .help("write for example `target: { store: { nodes: 3 } }`");
+        return;
+    }
+    if like::is_yaml(name.as_ref()) {
+        problems.add(path, format!("there is no file `{name}`")).help(
+            "its path is relative to the directory of the suite; `splitbrain init` writes one",
+        );
+        return;
+    }
+
+    let is_address = name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let fallback = if is_address {
+        "docs/targets.md says how to test a cluster that you start yourself"
+    } else {
+        "describe your own store in a file and name that: `splitbrain init` writes one"
+    };
+
+    let names: Vec<String> = kinds.iter().map(Description::name).collect();
+    let known: Vec<&str> = names.iter().map(String::as_str).collect();
+    let problem = problems.add(path, format!("unknown target `{name}`")).label(one_of(&known));
+    problem.help = similar(name, known, fallback);
+}
+
+/// Checks that the target has each of the given settings, and that their values are valid.
+fn check_settings(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     for (name, value) in &spec.settings {
         let Some(setting) = kind.general.set.get(name) else {
             add_unknown_setting(problems, path.name(name), name, kind);
             continue;
         };
-        let values: Vec<&str> = setting.values.iter().map(String::as_str).collect();
-        if !values.is_empty() && !value.is_empty() && !values.contains(&value.as_str()) {
-            problems
-                .add(path.key(name), format!("unknown {name} `{value}`"))
-                .label(one_of(&values))
-                .help =
-                similar(value, values.iter().copied(), "`splitbrain list targets` explains each");
-        }
-        // A setting whose default is a number takes only numbers.
-        let is_number = |text: &str| text.parse::<u64>().is_ok();
-        if values.is_empty() && is_number(&setting.default) && !is_number(value) {
-            problems
-                .add(path.key(name), format!("`{name}` is not a number: `{value}`"))
-                .label(format!("expected a whole number, such as {}", setting.default))
-                .help(meaning(name, setting));
-        }
-        check_nodes(problems, &path.key(name), (name, value), setting, spec);
+
+        let path = path.key(name);
+        check_value(problems, &path, name, value, setting);
+        check_nodes(problems, &path, name, value, setting, spec);
     }
-    check_switches(problems, &path, spec, kind);
-    // A suite may be untrusted, so run only a `check` command that ships with the program.
-    let is_ours = kind.general.check.is_some()
-        && kinds.iter().any(|ours| ours.general.check == kind.general.check);
-    if problems.0.len() == before && is_ours {
-        run_check_command(problems, &path, &spec.with_defaults(kinds), kind);
+}
+
+/// Checks that a value is among those that its setting lists, or a number if the setting takes numbers.
+fn check_value(problems: &mut Problems, path: &Path, name: &str, value: &str, setting: &Setting) {
+    let values: Vec<&str> = setting.values.iter().map(String::as_str).collect();
+    if !values.is_empty() && !value.is_empty() && !values.contains(&value) {
+        let problem = problems.add(path.clone(), format!("unknown {name} `{value}`"));
+        problem.label(one_of(&values));
+        problem.help =
+            similar(value, values.iter().copied(), "`splitbrain list targets` explains each");
+    }
+
+    // A setting whose default is a number takes only numbers.
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    if values.is_empty() && is_number(&setting.default) && !is_number(value) {
+        problems
+            .add(path.clone(), format!("`{name}` is not a number: `{value}`"))
+            .label(format!("expected a whole number, such as {}", setting.default))
+            .help(meaning(name, setting));
     }
 }
 
@@ -111,7 +128,8 @@ fn meaning(name: &str, setting: &Setting) -> String {
 fn check_nodes(
     problems: &mut Problems,
     path: &Path,
-    (name, value): (&str, &str),
+    name: &str,
+    value: &str,
     setting: &Setting,
     spec: &TargetSpec,
 ) {
@@ -130,6 +148,7 @@ fn check_nodes(
             .label(format!("expected at most {most}"))
             .help(meaning(name, setting));
     }
+
     let last = nodes + u64::from(spec.spares());
     let is_missing = |word: &&str| {
         let number = word.strip_prefix('n').and_then(|number| number.parse::<u64>().ok());
@@ -151,6 +170,7 @@ fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, ki
         Some((why, help)) => (why, help),
         None => (why.as_str(), "`splitbrain list switches` explains each"),
     };
+
     let at = if spec.set.is_empty() { path.clone() } else { path.key("set") };
     let problem = problems.add(at, format!("the target `{}` refuses these settings", kind.name()));
     problem.label(why.to_string()).help(help);
@@ -159,11 +179,13 @@ fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, ki
 fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &Description) {
     let mut known = vec!["nodes"];
     known.extend(kind.general.set.keys().map(String::as_str));
-    known.extend(kind.general.switches.is_some().then_some("set"));
-    problems
-        .add(path, format!("the target `{}` has no setting `{name}`", kind.name()))
-        .label(one_of(&known))
-        .help = similar(name, known.iter().copied(), "`splitbrain list targets` explains each");
+    if kind.general.switches.is_some() {
+        known.push("set");
+    }
+
+    let message = format!("the target `{}` has no setting `{name}`", kind.name());
+    let problem = problems.add(path, message).label(one_of(&known));
+    problem.help = similar(name, known, "`splitbrain list targets` explains each");
 }
 
 fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
@@ -174,6 +196,7 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
         }
         return;
     };
+
     let known: Vec<&str> = switches.iter().map(String::as_str).collect();
     for name in spec.set.keys().filter(|name| !known.contains(&name.as_str())) {
         let problem = problems.add(
@@ -189,15 +212,15 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
 }
 
 /// Returns every fault of a run, including those of its mix, with its path.
-pub(super) fn all_faults<'r>(
-    path: &Path,
-    run: &'r Run,
-) -> impl Iterator<Item = (Path, &'r FaultSpec)> {
-    let (own, drawn) = (path.key("faults"), path.key("mix").key("faults"));
-    let own = run.faults.iter().enumerate().map(move |(index, spec)| (own.index(index), spec));
-    let of_mix = run.mix.iter().flat_map(|mix| &mix.faults).enumerate();
-    own.chain(of_mix.map(move |(index, spec)| (drawn.index(index), spec)))
-        .map(|(path, spec)| (path.key(spec.fault.kind()), spec))
+pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
+    let mut all = Vec::new();
+    for (index, spec) in run.faults.iter().enumerate() {
+        all.push((path.key("faults").index(index).key(spec.fault.kind()), spec));
+    }
+    for (index, spec) in run.mix.iter().flat_map(|mix| &mix.faults).enumerate() {
+        all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind()), spec));
+    }
+    all
 }
 
 /// Checks that the target supports the faults of a run.
@@ -237,22 +260,20 @@ pub(super) fn check_files(
     description: &Description,
 ) {
     for (path, spec) in all_faults(path, run) {
-        let Some(role) =
-            spec.fault.needs().files.filter(|role| !description.launch.on_disk.contains_key(role))
-        else {
+        let Some(role) = spec.fault.needs().files else { continue };
+        if description.launch.on_disk.contains_key(&role) {
             continue;
-        };
-        let (name, known) = (
-            role.name(),
-            one_of(&Vec::from_iter(description.launch.on_disk.keys().map(|role| role.name()))),
-        );
+        }
+
+        let name = role.name();
+        let known: Vec<&str> = description.launch.on_disk.keys().map(|role| role.name()).collect();
         let message = format!(
             "the target `{}` does not say which files its {name} is in",
             description.name()
         );
         problems
             .add(path.key("files"), message)
-            .label(known)
+            .label(one_of(&known))
             .help("give a pattern of their names, such as `\"wal/*\"`, or add `on-disk` to the description");
     }
 }
@@ -264,9 +285,11 @@ pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec
     if spec.spares() > 0 || spec.settings.contains_key(SPARES) || !can_have {
         return;
     }
-    for (path, FaultSpec { fault, .. }) in
-        all_faults(path, run).filter(|(_, spec)| spec.fault.needs().has(Feature::SpareNode))
-    {
+
+    for (path, FaultSpec { fault, .. }) in all_faults(path, run) {
+        if !fault.needs().has(Feature::SpareNode) {
+            continue;
+        }
         problems
             .add(path, format!("`{}: {}` needs a spare node", fault.kind(), fault.describe()))
             .label("expected a target with a spare")
@@ -285,31 +308,40 @@ pub(super) fn check_control(
     control: &TargetSpec,
     kinds: &KnownTargets,
 ) {
-    let (canary, control) = (canary.with_defaults(kinds), control.with_defaults(kinds));
+    let canary = canary.with_defaults(kinds);
+    let control = control.with_defaults(kinds);
+    let label = format!("expected exactly one setting different from {canary}");
     if canary.kind != control.kind {
         problems
             .add(path.clone(), format!("the control differs too much from its canary: {control}"))
-            .label(format!("expected exactly one setting different from {canary}"));
+            .label(label);
         return;
     }
-    let differ = |a: &BTreeMap<String, String>, b: &BTreeMap<String, String>| {
-        let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
-        let different = names.into_iter().filter(|name| a.get(*name) != b.get(*name));
-        different.map(|name| format!("`{name}`")).collect::<Vec<_>>()
-    };
-    let mut different = differ(&canary.settings, &control.settings);
-    different.extend(differ(&canary.set, &control.set));
-    different.extend((canary.nodes != control.nodes).then(|| "`nodes`".to_string()));
+
+    let mut different = differing_keys(&canary.settings, &control.settings);
+    different.extend(differing_keys(&canary.set, &control.set));
+    if canary.nodes != control.nodes {
+        different.push("`nodes`".to_string());
+    }
+
     if different.is_empty() {
         problems
             .add(path.clone(), "the control has the same settings as its canary")
-            .label(format!("expected exactly one setting different from {canary}"))
+            .label(label)
             .help("turn on the protection that the canary lacks");
     } else if different.len() > 1 {
-        let (count, names) = (different.len(), different.join(", "));
+        let count = different.len();
+        let names = different.join(", ");
         problems
             .add(path.clone(), format!("the control differs in {count} settings: {names}"))
-            .label(format!("expected exactly one setting different from {canary}"))
+            .label(label)
             .help("with several differences, the run cannot show which protection was missing");
     }
+}
+
+/// Returns the keys whose values differ between two maps, each in backquotes.
+fn differing_keys(a: &BTreeMap<String, String>, b: &BTreeMap<String, String>) -> Vec<String> {
+    let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
+    let different = names.into_iter().filter(|name| a.get(*name) != b.get(*name));
+    different.map(|name| format!("`{name}`")).collect()
 }

@@ -47,7 +47,8 @@ pub(super) fn check_needs(
     problems: &mut Problems,
     path: &Path,
     workload: &WorkloadSpec,
-    (target, description): (&TargetSpec, &Description),
+    target: &TargetSpec,
+    description: &Description,
 ) {
     let capabilities = description.capabilities();
     for lacking in workload.needs().into_iter().filter(|need| !capabilities.contains(need)) {
@@ -71,7 +72,8 @@ pub(super) fn check_alongside(
     problems: &mut Problems,
     run_path: &Path,
     run: &Run,
-    (target, description): (&TargetSpec, &Description),
+    target: &TargetSpec,
+    description: &Description,
     level: Option<Level>,
 ) {
     if run.expect != Expectation::Pass && !run.alongside.is_empty() {
@@ -84,7 +86,7 @@ pub(super) fn check_alongside(
         let path = run_path.key("alongside").index(index);
         check_parameters(problems, &path, workload);
         check_level(problems, path.clone(), workload, level);
-        check_needs(problems, &path, workload, (target, description));
+        check_needs(problems, &path, workload, target, description);
 
         for earlier in std::iter::once(&run.workload).chain(&run.alongside[..index]) {
             if let Some(why) = interference(earlier, workload, description) {
@@ -100,21 +102,21 @@ pub(super) fn check_alongside(
 
 /// Returns why one of two workloads could see the data of the other.
 fn interference(
-    one: &WorkloadSpec,
-    other: &WorkloadSpec,
+    first: &WorkloadSpec,
+    second: &WorkloadSpec,
     description: &Description,
 ) -> Option<String> {
     // Their generators need valid parameters.
-    one.validate().and(other.validate()).ok()?;
-    let operations = [one.first_operations(), other.first_operations()];
+    first.validate().and(second.validate()).ok()?;
+    let operations = [first.first_operations(), second.first_operations()];
 
     if let Some(op) = operations.iter().flatten().find(|op| omissions::ignores_key(description, op))
     {
         return Some(format!("the request for `{}` does not have the key", op.kind()));
     }
 
-    let [one, other] = operations.map(|operations| first_letters(&operations));
-    let letter = one.intersection(&other).next()?;
+    let [of_first, of_second] = operations.map(|operations| first_letters(&operations));
+    let letter = of_first.intersection(&of_second).next()?;
     Some(format!("the keys of both begin with `{letter}`"))
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct Sender(mpsc::Sender<Vec<u8>>);
 
 impl Sender {
     pub(crate) fn start(
-        mut output: impl Write + Send + 'static,
+        output: impl Write + Send + 'static,
         heartbeat: Heartbeat,
     ) -> io::Result<Sender> {
         let interval = match heartbeat {
@@ -39,18 +39,9 @@ impl Sender {
         };
 
         let (sender, frames) = mpsc::channel::<Vec<u8>>();
-        std::thread::Builder::new().name("channel-out".into()).spawn(
-            move || -> io::Result<()> {
-                loop {
-                    match frames.recv_timeout(interval) {
-                        Ok(frame) => output.write_all(&frame)?,
-                        Err(RecvTimeoutError::Timeout) => output.write_all(&[0; 8])?,
-                        Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                    }
-                    output.flush()?;
-                }
-            },
-        )?;
+        std::thread::Builder::new()
+            .name("channel-out".into())
+            .spawn(move || write_frames(output, frames, interval))?;
         Ok(Sender(sender))
     }
 
@@ -62,6 +53,22 @@ impl Sender {
     pub(crate) fn send(&self, message: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
         self.0.send(encode(message, bytes)?).ok();
         Ok(())
+    }
+}
+
+/// Writes the frames of a [`Sender`], and a heartbeat after each `interval` without one.
+fn write_frames(
+    mut output: impl Write,
+    frames: mpsc::Receiver<Vec<u8>>,
+    interval: Duration,
+) -> io::Result<()> {
+    loop {
+        match frames.recv_timeout(interval) {
+            Ok(frame) => output.write_all(&frame)?,
+            Err(RecvTimeoutError::Timeout) => output.write_all(&[0; 8])?,
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        }
+        output.flush()?;
     }
 }
 
@@ -118,16 +125,19 @@ impl<R: Read + AsFd> Read for Timed<R> {
 /// Reads the next frame that is not a heartbeat.
 pub(crate) fn receive<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<(T, Vec<u8>)> {
     loop {
-        let mut lengths = [0; 8];
-        input.read_exact(&mut lengths)?;
-        let lengths = u64::from_be_bytes(lengths);
-        if lengths > 0 {
-            let mut json = vec![0; (lengths >> 32) as usize];
-            let mut bytes = vec![0; lengths as u32 as usize];
-            input.read_exact(&mut json)?;
-            input.read_exact(&mut bytes)?;
-            return Ok((serde_json::from_slice(&json)?, bytes));
+        let mut header = [0; 8];
+        input.read_exact(&mut header)?;
+        let lengths = u64::from_be_bytes(header);
+        if lengths == 0 {
+            continue;
         }
+
+        // The upper half is the length of the JSON, and the lower half that of the bytes.
+        let mut json = vec![0; (lengths >> 32) as usize];
+        let mut bytes = vec![0; lengths as u32 as usize];
+        input.read_exact(&mut json)?;
+        input.read_exact(&mut bytes)?;
+        return Ok((serde_json::from_slice(&json)?, bytes));
     }
 }
 

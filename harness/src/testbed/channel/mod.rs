@@ -69,6 +69,7 @@ pub(crate) trait Observer<C>: Send + 'static {
     fn closed(self, error: io::Error) -> String;
 }
 
+/// The result of a call, and the raw bytes of its frame.
 type Answer = (Result<Json, Failure>, Vec<u8>);
 
 /// The harness's end of a connection whose calls have the type `C`. Dropping it ends the helper.
@@ -115,20 +116,24 @@ impl<C: Serialize + 'static> Channel<C> {
         Ok(channel)
     }
 
+    /// Passes on the messages of the helper until the connection ends.
     fn read(channel: Weak<Self>, mut input: impl io::Read, mut observer: impl Observer<C>) {
         let error = loop {
-            match (frame::receive(&mut input), channel.upgrade()) {
-                (Ok((Message::Answer(number, result), bytes)), Some(channel)) => {
-                    channel.answer(number, (result, bytes))
-                }
-                (Ok((Message::Report(report), bytes)), Some(channel)) => {
+            let (message, bytes) = match frame::receive(&mut input) {
+                Ok(frame) => frame,
+                Err(error) => break error,
+            };
+            // Keep reading after the channel was dropped: the helper must not block on its output while
+            // it cleans up.
+            let Some(channel) = channel.upgrade() else { continue };
+
+            match message {
+                Message::Answer(number, result) => channel.answer(number, (result, bytes)),
+                Message::Report(report) => {
                     if let Err(error) = observer.report(&channel, report, bytes) {
                         channel.fail(format!("{}: {error:#}", channel.name));
                     }
                 }
-                // The helper must not block on its output while it cleans up.
-                (Ok(_), None) => {}
-                (Err(error), _) => break error,
             }
         };
 
@@ -172,6 +177,7 @@ impl<C: Serialize + 'static> Channel<C> {
         self.begin(call, &[]).ok();
     }
 
+    /// Sends a call, and returns the receiver of its answer.
     fn begin(&self, call: C, bytes: &[u8]) -> io::Result<oneshot::Receiver<Answer>> {
         let number = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();

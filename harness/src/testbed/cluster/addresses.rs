@@ -29,72 +29,122 @@ pub(super) async fn assign(
     token: String,
     placement: &Placement,
 ) -> anyhow::Result<Topology> {
-    let description = target.description();
-    let (members, has_peer_port) = (target.nodes() + target.spares(), description.has_peer_port());
     let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
-    let password =
-        description.mentions(|name| name == "cluster.password").then(password).transpose()?;
+    let has_password = target.description().mentions(|name| name == "cluster.password");
+    let password = if has_password { Some(password()?) } else { None };
     let sidecars = target.sidecars();
     let kinds = target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect();
     let mut topology =
         Topology { token, password, link_directory, sidecars, kinds, ..Topology::default() };
 
     if placement.0 == Kind::Namespaces {
-        let owners =
-            NodeId::first(target.processes()).filter(|node| topology.owner(*node) == *node);
-        let pending: Vec<_> = owners.map(|node| (node, spawn_blocking(Namespace::make))).collect();
-        for (node, namespace) in pending {
-            proxies.set_namespace(node, namespace.await??);
-        }
+        make_namespaces(target, &topology, proxies).await?;
     }
-    let namespaces = proxies.namespaces();
 
     let mut nodes = BTreeMap::new();
     for node in NodeId::first(target.processes()) {
-        let owner = topology.owner(node);
-        let namespace = namespaces.get(&owner);
-        let address = namespace.map_or(proxies.address(), Namespace::address);
-        let client = match description.external.addresses.get(usize::from(node.0) - 1) {
-            Some(given) => *given,
-            None => address.port_at(description.launch.host, format!("{node} client"))?,
-        };
-        let has_one_port = !has_peer_port || node.0 > members;
-        let peer = if has_one_port {
-            client
-        } else {
-            address.port_at(description.launch.host, format!("{node} peer"))?
-        };
-        // The links of a sidecar are those of its node.
-        if owner == node {
-            proxies.add_node(node, peer, client);
-        }
-        nodes.insert(node, Endpoints::at(client, peer));
+        nodes.insert(node, allocate_endpoints(target, &topology, proxies, node)?);
     }
-    let mut dials = Vec::new();
+
+    let mut peer_ports = BTreeMap::new();
     for (&node, endpoints) in &mut nodes {
         endpoints.folder = root.join(directory.node(node).strip_prefix(directory.path())?);
-        let owner = topology.owner(node);
-        let callers = NodeId::first(target.processes()).map(|other| (other, topology.owner(other)));
-        let callers: Vec<_> = callers.filter(|(_, of)| *of != owner).collect();
-        let peer = open_port(proxies, owner, endpoints.peer, &callers)?;
-        endpoints.advertised = Some(peer.advertised);
-        dials.push((node, peer.dialled_by));
-        let namespace = namespaces.get(&owner);
-        if namespace.is_some() {
-            open_port(proxies, owner, endpoints.client, &callers)?;
-        }
-        let address = namespace.map_or(proxies.address(), Namespace::address);
-        for name in &description.launch.ports {
-            let listen = address.port_at(description.launch.host, format!("{node} {name}"))?;
-            endpoints.ports.insert(name.clone(), open_port(proxies, owner, listen, &callers)?);
-        }
+        peer_ports.insert(node, open_ports(target, &topology, proxies, node, endpoints)?);
     }
+
+    // A port knows who dials it at which address. A process needs the reverse: where it dials whom.
     for (node, endpoints) in &mut nodes {
-        let own = dials.iter().filter_map(|(other, by)| Some((*other, *by.get(node)?)));
-        endpoints.dial = own.collect();
+        for (&acceptor, port) in &peer_ports {
+            if let Some(&address) = port.dialled_by.get(node) {
+                endpoints.dial.insert(acceptor, address);
+            }
+        }
     }
+
     topology.nodes = nodes;
     Ok(topology)
+}
+
+/// Creates the network namespaces concurrently. A sidecar gets none, because it runs in that of its node.
+async fn make_namespaces(
+    target: &Target,
+    topology: &Topology,
+    proxies: &Proxies,
+) -> anyhow::Result<()> {
+    let mut pending = Vec::new();
+    for node in NodeId::first(target.processes()) {
+        if topology.owner(node) == node {
+            pending.push((node, spawn_blocking(Namespace::make)));
+        }
+    }
+
+    for (node, namespace) in pending {
+        proxies.set_namespace(node, namespace.await??);
+    }
+    Ok(())
+}
+
+/// Allocates the client port and the peer port of a process, and announces a node to the proxies.
+fn allocate_endpoints(
+    target: &Target,
+    topology: &Topology,
+    proxies: &Proxies,
+    node: NodeId,
+) -> anyhow::Result<Endpoints> {
+    let description = target.description();
+    let parent = topology.owner(node);
+    let namespaces = proxies.namespaces();
+    let address = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
+
+    let client = match description.external.addresses.get(usize::from(node.0) - 1) {
+        Some(given) => *given,
+        None => address.port_at(description.launch.host, format!("{node} client"))?,
+    };
+    let is_member = node.0 <= target.nodes() + target.spares();
+    let peer = if is_member && description.has_peer_port() {
+        address.port_at(description.launch.host, format!("{node} peer"))?
+    } else {
+        client
+    };
+
+    // The links of a sidecar are those of its node.
+    if parent == node {
+        proxies.add_node(node, peer, client);
+    }
+    Ok(Endpoints::at(client, peer))
+}
+
+/// Opens the proxies in front of a process, allocates its named ports, and enters them in `endpoints`.
+/// Returns its peer port.
+fn open_ports(
+    target: &Target,
+    topology: &Topology,
+    proxies: &Proxies,
+    node: NodeId,
+    endpoints: &mut Endpoints,
+) -> anyhow::Result<Port> {
+    let launch = &target.description().launch;
+    let parent = topology.owner(node);
+    let callers: Vec<(NodeId, NodeId)> = NodeId::first(target.processes())
+        .map(|caller| (caller, topology.owner(caller)))
+        .filter(|(_, callers_parent)| *callers_parent != parent)
+        .collect();
+
+    let peer = open_port(proxies, parent, endpoints.peer, &callers)?;
+    endpoints.advertised = Some(peer.advertised);
+
+    let namespaces = proxies.namespaces();
+    let namespace = namespaces.get(&parent);
+    if namespace.is_some() {
+        open_port(proxies, parent, endpoints.client, &callers)?;
+    }
+
+    let address = namespace.map_or(proxies.address(), Namespace::address);
+    for name in &launch.ports {
+        let listen = address.port_at(launch.host, format!("{node} {name}"))?;
+        endpoints.ports.insert(name.clone(), open_port(proxies, parent, listen, &callers)?);
+    }
+    Ok(peer)
 }
 
 /// Opens the proxies in front of the port `listen` of the node `acceptor`. `callers` are the
@@ -112,6 +162,7 @@ fn open_port(
     } else {
         port.advertised = proxies.advertised_port_to(acceptor, listen)?;
     }
+
     for &(process, dialler) in callers {
         let dial =
             if has_namespace { listen } else { proxies.port_to(dialler, acceptor, listen)? };
@@ -135,16 +186,23 @@ fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> 
     if template::is_plain(&directory) {
         return Ok((directory, None));
     }
-    let temporary =
-        Some(std::env::temp_dir()).filter(|path| path.is_absolute() && template::is_plain(path));
-    let link = || -> std::io::Result<_> {
-        let parent = temporary.as_deref().unwrap_or(Path::new("/tmp"));
-        let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
-        // Some stores run as a user of their own.
-        std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
-        let link = holder.path().join("run");
-        symlink(&directory, &link)?;
-        Ok((link, Some(holder)))
-    };
-    link().with_context(|| format!("cannot make a temporary link to {}", directory.display()))
+
+    let (link, holder) = link_temporarily(&directory)
+        .with_context(|| format!("cannot make a temporary link to {}", directory.display()))?;
+    Ok((link, Some(holder)))
+}
+
+/// Returns a link to `directory` whose path needs no quoting, and the temporary directory that holds it.
+fn link_temporarily(directory: &Path) -> std::io::Result<(PathBuf, TempDir)> {
+    let temporary = std::env::temp_dir();
+    let is_usable = temporary.is_absolute() && template::is_plain(&temporary);
+    let parent = if is_usable { temporary.as_path() } else { Path::new("/tmp") };
+
+    let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
+    // Some stores run as a user of their own.
+    std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
+
+    let link = holder.path().join("run");
+    symlink(directory, &link)?;
+    Ok((link, holder))
 }

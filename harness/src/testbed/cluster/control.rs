@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use async_trait::async_trait;
-use futures_util::future::OptionFuture;
 use futures_util::future::join_all;
-use splitbrain_reports::record::Leaders;
-use splitbrain_reports::record::{Event, TargetFailure};
+use splitbrain_reports::Diagnostic;
+use splitbrain_reports::record::{Event, Leaders, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
+use super::Cluster;
 use super::launch::append;
-use super::{Cluster, lock};
+use super::replication::ReplicationWait;
 use crate::results::secret;
 use crate::store::description::files::{FilePattern, FileRole};
 use crate::store::description::request::{Check, Request};
@@ -20,7 +20,9 @@ use crate::store::disk::{DiskControl, DiskReport, PowerCut};
 use crate::store::{MemberChange, Members, RequestError, Timeouts};
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
-use crate::testbed::host::{ExitStatus, ProcessInfo, Program, Signal, run_line, with_pid};
+use crate::testbed::host::{
+    ExitStatus, ProcessInfo, Program, Replacement, Signal, run_line, with_pid,
+};
 use crate::testbed::interface::{NodeChange, Testbed};
 use crate::testbed::network::Links;
 use crate::testbed::status::ClusterStatus;
@@ -28,10 +30,6 @@ use crate::testbed::tracer::{ClocksRead, Stall, TraceCall};
 
 /// How long to wait for an exit that a fault has already set in motion.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
-
-/// How long a leader must have led before its commit index covers all that its predecessors acknowledged.
-/// It commits those entries together with its own first one, within milliseconds.
-const STABLE_LEADER: Duration = Duration::from_secs(1);
 
 #[async_trait]
 impl Testbed for Cluster {
@@ -54,22 +52,9 @@ impl Testbed for Cluster {
                 self.exits.expected().begin(node, pid);
             }
             NodeChange::Revive => self.revive(node).await?,
-            NodeChange::Install(Some(program)) => {
-                drop(lock(&self.replacements).insert(node, program))
-            }
-            NodeChange::Install(None) => drop(lock(&self.replacements).remove(&node)),
-            NodeChange::Data(change) => {
-                let _guard = self.activity.read().await;
-                if change.needs_node_down() && self.process(node).await.is_some() {
-                    bail!("{node} still runs, but its data can only be changed while it is down");
-                }
-                self.host.files().change_data(node, change).await?;
-            }
-            NodeChange::Disk(orders) => {
-                let power_cut = self.latest_power_cut(node, orders.power_cut);
-                let orders = serde_json::to_vec(&DiskControl { power_cut, ..orders })?;
-                self.host.files().write(node, NodeFile::DiskControl, &orders).await?;
-            }
+            NodeChange::Install(program) => self.install(node, program),
+            NodeChange::Data(change) => self.change_data(node, change).await?,
+            NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
             NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
             // A thread that is stalled alone would keep a freeze from pausing its process.
@@ -117,6 +102,7 @@ impl Testbed for Cluster {
         if let MemberChange::Remove(node) = change {
             self.exits.expected().removes(node, &description.admin.exits_when_removed);
         }
+
         let (key, request) = change.request(description);
         let limit = self.members_timeout(request);
         let result = self.target.change_members(&self.topology, via, change, limit).await;
@@ -133,8 +119,11 @@ impl Testbed for Cluster {
     }
 
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
-        let line = OptionFuture::from(line.map(|line| with_pid(&*self.host, node, line))).await;
-        self.host.set_cleanup(node, line.as_deref()).await
+        let expanded = match line {
+            Some(line) => Some(with_pid(&*self.host, node, line).await),
+            None => None,
+        };
+        self.host.set_cleanup(node, expanded.as_deref()).await
     }
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
@@ -142,6 +131,7 @@ impl Testbed for Cluster {
         let ok = Check::default();
         let answer =
             self.target.try_step(&self.topology, request, &ok, node, self.timeouts().command).await;
+
         let result = match &answer {
             Ok(text) => format!("succeeded: {text}"),
             Err(why) => format!("failed: {}", String::from(why.clone())),
@@ -149,6 +139,7 @@ impl Testbed for Cluster {
         let line = format!("`{}` for {node} {result}", request.title());
         append(&self.directory.path().join("tasks.log"), &line)
             .map_err(|error| RequestError::Permanent(format!("{error:#}")))?;
+
         answer.map(|text| secret::masked(&text))
     }
 
@@ -164,33 +155,27 @@ impl Testbed for Cluster {
         if !self.target.description().general.leaders.is_one() {
             return Ok(());
         }
-        let (began, mut status) = (Instant::now(), self.status());
-        let (mut leaders, mut since, mut goals) = (None, began, None);
-        let settled = status.wait_for(|status| {
-            let others = status.since(began).without(node);
-            let leader =
-                |group| others.leading_replica(group).map(|(node, leader)| (node, leader.epoch));
-            let current = others
-                .is_ready()
-                .then(|| others.groups().into_iter().map(leader).collect::<Vec<_>>());
-            if current.is_none() || current != leaders {
-                (leaders, since, goals) = (current, Instant::now(), None);
-            }
-            since.elapsed() >= STABLE_LEADER
-                && others.is_settled(goals.get_or_insert_with(|| others.commit_indices()))
-        });
-        tokio::time::timeout(self.timeouts().settle, settled).await.map(drop).map_err(|_| {
-            let message = format!(
-                "the other nodes did not apply all committed entries within {} s, so {node} cannot \
-                 be started without its data",
-                self.timeouts().settle.as_secs()
-            );
-            // A store that promises no progress may wait for an operator, or for the wiped leader.
-            match self.target.promises_progress() {
-                true => TargetFailure::new(message).into(),
-                false => anyhow!(message),
-            }
-        })
+
+        let began = Instant::now();
+        let timeout = self.timeouts().settle;
+        let mut statuses = self.status();
+        let mut wait = ReplicationWait::new(began);
+        let settled = statuses.wait_for(|status| wait.observe(&status.since(began).without(node)));
+        if tokio::time::timeout(timeout, settled).await.is_ok() {
+            return Ok(());
+        }
+
+        let message = format!(
+            "the other nodes did not apply all committed entries within {} s, so {node} cannot \
+             be started without its data",
+            timeout.as_secs()
+        );
+        // A store that promises no progress may wait for an operator, or for the wiped leader.
+        if self.target.promises_progress() {
+            Err(TargetFailure::new(message).into())
+        } else {
+            Err(anyhow!(message))
+        }
     }
 
     async fn is_ready(&self, node: NodeId) -> bool {
@@ -285,12 +270,35 @@ impl Testbed for Cluster {
 }
 
 impl Cluster {
+    /// Sets the program for the next start of a node; `None` restores the target's own.
+    fn install(&self, node: NodeId, program: Option<Replacement>) {
+        let mut replacements = self.replacements.lock();
+        match program {
+            Some(program) => replacements.insert(node, program),
+            None => replacements.remove(&node),
+        };
+    }
+
+    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
+        let _guard = self.activity.read().await;
+        if change.needs_node_down() && self.process(node).await.is_some() {
+            bail!("{node} still runs, but its data can only be changed while it is down");
+        }
+        self.host.files().change_data(node, change).await
+    }
+
+    async fn send_disk_orders(&self, node: NodeId, orders: DiskControl) -> anyhow::Result<()> {
+        let power_cut = self.latest_power_cut(node, orders.power_cut);
+        let json = serde_json::to_vec(&DiskControl { power_cut, ..orders })?;
+        self.host.files().write(node, NodeFile::DiskControl, &json).await
+    }
+
     /// Records a `new` power cut, and returns the latest one of the node.
     ///
     /// The file layer applies a cut only once, when it next starts. Orders that left it out before
     /// then would turn it into a mere kill.
     fn latest_power_cut(&self, node: NodeId, new: Option<PowerCut>) -> Option<PowerCut> {
-        let mut power_cuts = lock(&self.power_cuts);
+        let mut power_cuts = self.power_cuts.lock();
         if let Some(cut) = new {
             power_cuts.insert(node, cut);
         }
@@ -306,7 +314,9 @@ impl Cluster {
 
     /// Signals a node and its sidecars concurrently.
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        // Wait for a first start that is in progress.
         drop(self.first_start.lock().await);
+
         let sent = self.with_sidecars(node).into_iter().map(|id| self.host.signal(id, signal));
         join_all(sent).await.into_iter().collect::<anyhow::Result<()>>()?;
 
@@ -316,6 +326,7 @@ impl Cluster {
         Ok(())
     }
 
+    /// Sends the stop signal, and checks that a node that has obeyed it has left no server behind.
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
         self.signal(node, Signal::Terminate).await?;
         if self.exit(node).await.is_none() {
@@ -323,6 +334,7 @@ impl Cluster {
             self.events.emit(Event::StopOverdue { node });
             return Ok(());
         }
+
         let signal = self.target.description().launch.stop.as_deref().unwrap_or("SIGTERM");
         for sidecar in self.with_sidecars(node) {
             ensure!(
@@ -331,16 +343,18 @@ impl Cluster {
                 self.timeouts().stop.as_secs()
             );
         }
+
         // A second server next to the old one would fail to start, through no fault of the store.
         if let Some(survivor) = self.processes(node).await.first()
             && self.is_ready(node).await
         {
             self.signal(node, Signal::Kill).await?;
-            bail!(
-                "{node} still answers after {signal} ended its first process; process {} had to be killed\n  \
-                 = help: run the server in the foreground, with `exec` in a script",
+            let message = format!(
+                "{node} still answers after {signal} ended its first process; process {} had to be killed",
                 survivor.pid
             );
+            let help = "run the server in the foreground, with `exec` in a script";
+            bail!(Diagnostic::new(message, help));
         }
         Ok(())
     }
@@ -360,6 +374,7 @@ impl Cluster {
         bail!(self.describe_exit(node, status, "when it was started again").await)
     }
 
+    /// Implements [`NodeChange::Join`].
     async fn join(&self, node: NodeId) -> anyhow::Result<()> {
         if !self.target.description().admin.rejoin_empty {
             let has_left = self.exits.expected().may_have_left(node);
@@ -367,19 +382,23 @@ impl Cluster {
             let must_start = is_down && (has_left || self.spares().contains(&node));
             return if must_start { self.restart(node).await } else { Ok(()) };
         }
+
         if self.process(node).await.is_some() {
             self.signal(node, Signal::Kill).await?;
         }
-        self.change(node, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
-        lock(&self.topology.rejoined).insert(node);
+        self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
+        self.topology.rejoined.lock().insert(node);
+
         // Such a node may not become ready before it has been added.
         self.start_node(node).await
     }
 
+    /// Implements [`NodeChange::Revive`].
     async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
         if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
             self.start_node(node).await?;
         }
+
         // The fault may still end the node once more.
         if !self.wait_until_ready(node).await? {
             self.start_node(node).await?;
@@ -388,6 +407,7 @@ impl Cluster {
                 bail!(tail.failure(format!("{node} ends again every time it is started"), ""));
             }
         }
+
         self.exits.expected().end(node);
         Ok(())
     }

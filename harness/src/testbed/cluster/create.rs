@@ -1,9 +1,10 @@
 //! Sets up the network and the host that a placement asks for. This is the only code that knows all kinds.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::RwLock;
@@ -20,7 +21,7 @@ use crate::testbed::host::{Host, Instrument};
 use crate::testbed::local::command::Commands;
 use crate::testbed::local::files::LocalFiles;
 use crate::testbed::local::process::Processes;
-use crate::testbed::local::{LocalHost, RunAddress};
+use crate::testbed::local::{LocalHost, OnFork, RunAddress};
 use crate::testbed::network::proxies::check_peer_identification;
 use crate::testbed::network::switch::NamespaceSwitch;
 use crate::testbed::network::{AllLinks, LinkChange, Links as _, Proxies, UnknownPeer};
@@ -40,6 +41,7 @@ struct Parts {
     links: AllLinks,
 }
 
+/// A host, and the topology once that is complete.
 type Placed = (Box<dyn Host>, Arc<Topology>);
 
 impl Cluster {
@@ -62,10 +64,8 @@ impl Cluster {
         proxies.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
 
-        let exits = Arc::new(ExitLog::new(
-            events.clone(),
-            target.description().launch.exits_by_design.clone(),
-        ));
+        let exits_by_design = target.description().launch.exits_by_design.clone();
+        let exits = Arc::new(ExitLog::new(events.clone(), exits_by_design));
         let links = AllLinks(vec![Arc::new(proxies.clone())]);
         let mut parts = Parts {
             target,
@@ -78,10 +78,10 @@ impl Cluster {
             links,
         };
         let (host, topology) = match placement.0 {
-            Kind::Namespaces | Kind::Loopback(_) => parts.local(topology, reaper).await?,
-            Kind::Hosts(hosts) => parts.on_hosts(topology, hosts).await?,
-            Kind::Containers => parts.in_containers(topology).await?,
-            Kind::External => parts.external(topology).await?,
+            Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology, reaper).await?,
+            Kind::Hosts(hosts) => parts.place_on_hosts(topology, hosts).await?,
+            Kind::Containers => parts.place_in_containers(topology).await?,
+            Kind::External => parts.attach_to_external(topology).await?,
         };
 
         let Parts { target, directory, events, exits, instruments, proxies, links, .. } = parts;
@@ -141,7 +141,7 @@ impl Parts {
         Ok(Arc::new(topology))
     }
 
-    async fn local(
+    async fn place_locally(
         &mut self,
         topology: Topology,
         reaper: Arc<Processes>,
@@ -161,15 +161,8 @@ impl Parts {
         let exits = self.exits.clone();
         reaper.on_exit(move |exit| exits.record(exit));
 
-        let exits = self.exits.clone();
-        let proxies = self.proxies.clone();
-        let owners = topology.clone();
         let host = LocalHost {
-            on_fork: Box::new(move |node, pid, roots| {
-                // The proxies must recognize the node's very first connection.
-                proxies.set_processes(owners.owner(node), roots);
-                exits.expected().started(node, pid);
-            }),
+            on_fork: self.on_local_fork(topology.clone()),
             target: self.target.clone(),
             topology: topology.clone(),
             files: self.files(),
@@ -183,7 +176,18 @@ impl Parts {
         Ok((Box::new(host), topology))
     }
 
-    async fn on_hosts(
+    /// Returns the callback that announces a new main process to the proxies and to the exit log.
+    fn on_local_fork(&self, topology: Arc<Topology>) -> OnFork {
+        let exits = self.exits.clone();
+        let proxies = self.proxies.clone();
+        Box::new(move |node, pid, roots| {
+            // The proxies must recognize the node's very first connection.
+            proxies.set_processes(topology.owner(node), roots);
+            exits.expected().started(node, pid);
+        })
+    }
+
+    async fn place_on_hosts(
         &mut self,
         mut topology: Topology,
         hosts: Vec<HostName>,
@@ -201,37 +205,38 @@ impl Parts {
             instruments: self.instruments.clone(),
             secret: addresses::password()?,
         };
-        let hosts =
+        let starting =
             Hosts::start(spec, &self.target, &topology, &self.proxies, &self.directory, callbacks);
-        let hosts = Arc::new(hosts.await?);
+        let hosts = Arc::new(starting.await?);
         self.links.0.extend(hosts.links());
         topology.remote = Some(hosts.clone());
 
         let topology = self.with_driver(topology).await?;
-        Ok((
-            Box::new(SshHost { hosts, topology: topology.clone(), copies: self.files() }),
-            topology,
-        ))
+        let host = SshHost { hosts, topology: topology.clone(), copies: self.files() };
+        Ok((Box::new(host), topology))
     }
 
-    async fn in_containers(&mut self, topology: Topology) -> anyhow::Result<Placed> {
+    async fn place_in_containers(&mut self, topology: Topology) -> anyhow::Result<Placed> {
         let topology = self.with_driver(topology).await?;
+
         let starts = self.exits.clone();
         let exits = self.exits.clone();
         let host = ComposeHost::create(
-            (self.target.clone(), topology.clone()),
-            (self.files(), self.commands.clone()),
+            self.target.clone(),
+            topology.clone(),
+            self.files(),
+            self.commands.clone(),
             self.events.clone(),
             move |node, pid| starts.expected().started(node, pid),
             move |exit| exits.record(exit),
-        );
+        )
+        .await?;
 
-        let host = host.await?;
         self.links.0.push(host.links());
         Ok((Box::new(host), topology))
     }
 
-    async fn external(&self, topology: Topology) -> anyhow::Result<Placed> {
+    async fn attach_to_external(&self, topology: Topology) -> anyhow::Result<Placed> {
         let topology = self.with_driver(topology).await?;
         let host = ExternalHost {
             target: self.target.clone(),

@@ -4,7 +4,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::bail;
+use splitbrain_reports::Diagnostic;
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::{Instant, sleep};
 
@@ -30,33 +31,39 @@ impl Cluster {
     /// Connects to every node before anything is written, and then waits until all have the tables.
     pub(super) async fn prepare_database(&self) -> anyhow::Result<()> {
         for node in NodeId::first(self.target.nodes()) {
-            self.ask_driver(node, "status").await.map_err(|why| {
-                anyhow!(
-                    "{why}\n  = note: nothing was written\n  \
-                     = help: check the address, the login and the certificate"
-                )
-            })?;
+            if let Err(why) = self.ask_driver(node, "status").await {
+                bail!(Diagnostic::new(
+                    format!("{why}\n  = note: nothing was written"),
+                    "check the address, the login and the certificate",
+                ));
+            }
         }
 
         self.own_tables.0.store(true, Ordering::Relaxed);
         if let Err(why) = self.ask_any_node("prepare").await {
-            bail!(
-                "the test's own tables or keys cannot be created: {why}\n  \
-                 = help: one URL must be that of the primary, with a user who may create them"
-            );
+            bail!(Diagnostic::new(
+                format!("the test's own tables or keys cannot be created: {why}"),
+                "one URL must be that of the primary, with a user who may create them",
+            ));
         }
 
-        // A standby that is promoted without them could answer no read.
+        self.await_own_tables().await
+    }
+
+    /// Waits until every node has the tables or keys. A standby that is promoted without them could answer
+    /// no read.
+    async fn await_own_tables(&self) -> anyhow::Result<()> {
         let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
         for node in NodeId::first(self.target.nodes()) {
             while let Err(why) = self.ask_driver(node, "prepare").await {
                 if Instant::now() >= deadline {
-                    bail!(
-                        "the test's own tables or keys did not arrive within {} s: {why}\n  \
-                         = help: all URLs must belong to one cluster whose replication works",
+                    let message = format!(
+                        "the test's own tables or keys did not arrive within {} s: {why}",
                         timeout.as_secs()
                     );
+                    let help = "all URLs must belong to one cluster whose replication works";
+                    bail!(Diagnostic::new(message, help));
                 }
                 sleep(RETRY_PAUSE).await;
             }

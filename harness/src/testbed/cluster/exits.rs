@@ -1,19 +1,20 @@
 //! Records the exits of nodes as events, and notices unexpected ones.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use splitbrain_reports::record::{Event, ExitCause, ProcessChange, TargetFailure, WorkerExit};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::watch;
 
+use super::Cluster;
 use super::expected_exits::ExpectedExits;
-use super::{Cluster, lock};
 use crate::store::ExitsByDesign;
 use crate::testbed::events::EventLog;
 use crate::testbed::host::exit_kind::ExitKind;
 use crate::testbed::host::log_tail::LogTail;
 use crate::testbed::host::{ExitStatus, Replacement};
-use crate::testbed::local::process::{Exit, Owner};
+use crate::testbed::local::process::{Exit, Purpose};
 
 /// A note for the exit of a node whose start the tracer has changed.
 const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
@@ -34,18 +35,18 @@ impl ExitLog {
     }
 
     pub(super) fn expected(&self) -> MutexGuard<'_, ExpectedExits> {
-        lock(&self.expected)
+        self.expected.lock()
     }
 
     /// Classifies an exit and emits its event. The exit of a command concerns only its caller.
     pub(super) fn record(&self, exit: Exit) {
         let exit = self.expected().classify(exit);
-        match exit.owner {
-            Owner::Node(node) => self.record_main(node, &exit),
-            Owner::Worker(node) if exit.cause != ExitCause::Fault => {
+        match exit.purpose {
+            Purpose::Node(node) => self.record_main(node, &exit),
+            Purpose::Worker(node) if exit.cause != ExitCause::Fault => {
                 self.record_worker(node, &exit)
             }
-            Owner::Worker(_) | Owner::Command => {}
+            Purpose::Worker(_) | Purpose::Command => {}
         }
     }
 
@@ -104,24 +105,30 @@ impl Cluster {
         status: ExitStatus,
         when: &str,
     ) -> TargetFailure {
-        let program = match lock(&self.replacements).get(&node) {
+        let program = self.describe_program(node);
+        let summary = format!("{node} ended by itself ({status}) {when}; it was {program}");
+        let note = if self.is_traced { TRACER_NOTE } else { "" };
+        self.latest_output(node).await.failure(summary, note)
+    }
+
+    /// Says what a process runs: a service of a Compose file, a sidecar, or the path of a program.
+    fn describe_program(&self, node: NodeId) -> String {
+        let description = self.target.description();
+        if let Some(service) = description.launch.services.nodes().get(usize::from(node.0) - 1) {
+            return format!("the service {service}");
+        }
+        if description.containers.compose.is_some() {
+            return "a dependency".to_string();
+        }
+        if let Some(sidecar) = self.topology.sidecars.get(&node) {
+            return format!("`{sidecar}`");
+        }
+
+        let program = match self.replacements.lock().get(&node) {
             None => self.target.program().to_path_buf(),
             Some(Replacement::Copy) => self.directory.copy_of_program(),
             Some(Replacement::File(path)) => path.clone(),
         };
-        let tail = self.latest_output(node).await;
-        let what =
-            match self.target.description().launch.services.nodes().get(usize::from(node.0) - 1) {
-                Some(service) => format!("the service {service}"),
-                None if self.target.description().containers.compose.is_some() => {
-                    "a dependency".to_string()
-                }
-                None => match self.topology.sidecars.get(&node) {
-                    Some(sidecar) => format!("`{sidecar}`"),
-                    None => program.display().to_string(),
-                },
-            };
-        let note = if self.is_traced { TRACER_NOTE } else { "" };
-        tail.failure(format!("{node} ended by itself ({status}) {when}; it was {what}"), note)
+        program.display().to_string()
     }
 }

@@ -12,7 +12,7 @@ use splitbrain_workloads::operation::NodeId;
 use crate::store::ExitsByDesign;
 use crate::testbed::host::ExitStatus;
 use crate::testbed::host::exit_kind::ExitKind;
-use crate::testbed::local::process::{Exit, Owner};
+use crate::testbed::local::process::{Exit, Purpose};
 
 /// The C library's messages for the errors of a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
@@ -102,10 +102,10 @@ impl ExpectedExits {
 
     /// Attributes an expected exit to the fault.
     pub(super) fn classify(&mut self, exit: Exit) -> Exit {
-        let (node, has_disk_fault) = match exit.owner {
-            Owner::Node(node) => (node, self.pids.contains(&(node, exit.pid))),
-            Owner::Worker(node) => (node, self.nodes.contains(&node)),
-            Owner::Command => return exit,
+        let (node, has_disk_fault) = match exit.purpose {
+            Purpose::Node(node) => (node, self.pids.contains(&(node, exit.pid))),
+            Purpose::Worker(node) => (node, self.nodes.contains(&node)),
+            Purpose::Command => return exit,
         };
         if exit.cause == ExitCause::Requested {
             return exit;
@@ -114,7 +114,7 @@ impl ExpectedExits {
         let status = exit.status;
         let is_cut_off = self.partitions.get(&node).is_some_and(|count| *count > 0);
         let is_fenced = is_cut_off && status.is_among(&self.by_design.cut_off);
-        if is_fenced && exit.owner == Owner::Node(node) {
+        if is_fenced && exit.purpose == Purpose::Node(node) {
             self.fenced.insert(node);
         }
 
@@ -125,11 +125,12 @@ impl ExpectedExits {
         if is_expected { Exit { cause: ExitCause::Fault, ..exit } } else { exit }
     }
 
+    /// Returns whether this is an allowed exit of a node whose removal was requested.
     fn has_left(&self, node: NodeId, exit: &Exit) -> bool {
         let ExitStatus::Code(code) = exit.status else { return false };
-        let main = match exit.owner {
-            Owner::Worker(_) => self.latest.get(&node),
-            Owner::Node(_) | Owner::Command => Some(&exit.pid),
+        let main = match exit.purpose {
+            Purpose::Worker(_) => self.latest.get(&node),
+            Purpose::Node(_) | Purpose::Command => Some(&exit.pid),
         };
         main.is_some_and(|pid| self.removed.contains(&(node, *pid, code)))
     }
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     fn cause(expected: &mut ExpectedExits, pid: u32, status: ExitStatus) -> ExitCause {
-        let exit = Exit { owner: Owner::Node(NodeId(1)), pid, status, cause: ExitCause::Crash };
+        let exit = Exit { purpose: Purpose::Node(NodeId(1)), pid, status, cause: ExitCause::Crash };
         expected.classify(exit).cause
     }
 

@@ -28,40 +28,68 @@ pub struct Frozen {
     pub cluster: String,
 }
 
+/// The processes that a freeze concerns.
+#[derive(Default)]
+struct FreezePlan {
+    /// The processes that run, and so must be paused.
+    running: Vec<NodeId>,
+    /// The nodes whose data is copied.
+    with_data: Vec<NodeId>,
+}
+
 impl Cluster {
     /// Pauses all nodes, copies their data to [`DataDir::Frozen`], and resumes them even after an error.
     pub async fn freeze(&self) -> anyhow::Result<Frozen> {
         let _guard = self.activity.write().await;
-        let (mut started, mut running) = (Vec::new(), Vec::new());
-        for &node in self.topology.nodes.keys().filter(|_| self.host.owns_nodes()) {
-            let process = self.host.main_process(node).await;
-            if process.is_some_and(|process| !process.is_stopped) {
-                running.push(node);
-            }
-            // A spare that was never started has no data to copy.
-            if process.is_some() || node.0 <= self.target.nodes() || self.exit(node).await.is_some()
-            {
-                started.push(node);
-            }
-        }
-        let signal_all =
-            |signal| join_all(running.iter().map(move |node| self.host.signal(*node, signal)));
-        let paused = signal_all(Signal::Pause).await;
+        let FreezePlan { running, with_data } = self.plan_freeze().await;
+
+        let paused = self.signal_each(&running, Signal::Pause).await;
         let mut frozen = Frozen { cluster: self.topology.token.clone(), ..Frozen::default() };
-        for node in started.into_iter().filter(|node| !self.topology.sidecars.contains_key(node)) {
+        for node in with_data {
             match self.copy_data(node).await {
                 Ok(()) => frozen.nodes.push(node),
                 Err(why) => frozen.not = frozen.not.or(Some(format!("{node}: {why:#}"))),
             }
         }
-        let resumed = signal_all(Signal::Resume).await;
+        let resumed = self.signal_each(&running, Signal::Resume).await;
+
         // A node that has exited in the meantime does not write either.
         let mut errors = paused.into_iter().chain(resumed).filter_map(Result::err);
         if let Some(error) = errors.find(|error| !error.is::<TargetFailure>()) {
             return Err(error);
         }
+
         self.events.emit(Event::Frozen { nodes: frozen.nodes.clone() });
         Ok(frozen)
+    }
+
+    async fn plan_freeze(&self) -> FreezePlan {
+        let mut plan = FreezePlan::default();
+        if !self.host.owns_nodes() {
+            return plan;
+        }
+
+        for &node in self.topology.nodes.keys() {
+            let process = self.host.main_process(node).await;
+            if process.is_some_and(|process| !process.is_stopped) {
+                plan.running.push(node);
+            }
+
+            // A spare that was never started has no data to copy.
+            let was_started = process.is_some()
+                || node.0 <= self.target.nodes()
+                || self.exit(node).await.is_some();
+            if was_started && !self.topology.sidecars.contains_key(&node) {
+                plan.with_data.push(node);
+            }
+        }
+        plan
+    }
+
+    /// Signals processes concurrently, and returns the result for each.
+    async fn signal_each(&self, nodes: &[NodeId], signal: Signal) -> Vec<anyhow::Result<()>> {
+        let sent: Vec<_> = nodes.iter().map(|node| self.host.signal(*node, signal)).collect();
+        join_all(sent).await
     }
 
     async fn copy_data(&self, node: NodeId) -> anyhow::Result<()> {
@@ -69,6 +97,7 @@ impl Cluster {
             self.target.description().containers.compose.is_none(),
             "its data is in a container"
         );
+
         let files = self.host.files();
         let bytes = files.list_data(node, DataDir::Live).await?.context("there is no data")?.bytes;
         ensure!(
@@ -76,6 +105,7 @@ impl Cluster {
             "there are {bytes} bytes of data, but at most {BYTES_MAX} are copied while the nodes are \
              paused"
         );
+
         files.change_data(node, DataChange::Copy(DataDir::Frozen)).await
     }
 }

@@ -6,11 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use splitbrain_reports::Diagnostic;
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::Instant;
 
+use super::Cluster;
 use super::seed::SEED;
-use super::{Cluster, lock};
 use crate::results::nofollow::{self, Access};
 use crate::results::secret;
 use crate::store::RequestError;
@@ -28,6 +29,14 @@ const FIRST_RESEND: Duration = Duration::from_secs(5);
 /// The time after which the user is warned that a step still fails.
 const STEP_WARNING: Duration = Duration::from_secs(15);
 
+/// A request of `after` or `after-each`, for one node.
+struct Step<'a> {
+    /// Its name in logs and errors.
+    title: String,
+    request: &'a Request,
+    node: NodeId,
+}
+
 impl Cluster {
     /// Starts the services, then the members, and then runs the steps that join them.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
@@ -35,40 +44,20 @@ impl Cluster {
             return self.prepare_database().await;
         }
 
-        for (service, _) in
-            self.topology.sidecars.iter().filter(|(_, process)| process.of.is_none())
-        {
-            self.copy_inputs(*service).await?;
-            self.start_node(*service).await?;
-            if !self.wait_until_ready(*service).await? {
-                bail!(self.exit_before_ready().await);
-            }
+        for service in self.services() {
+            self.launch_service(service).await?;
         }
         for node in NodeId::first(self.target.nodes()) {
-            if !self.host.owns_nodes() && self.is_ready(node).await {
-                continue;
-            }
-            self.prepare(node).await?;
-            let starting = self.first_start.lock().await;
-            self.start_node(node).await?;
-            drop(starting);
-            // A fault that ends the node during its first start also starts it again.
-            while self.target.description().launch.one_by_one
-                && !self.wait_until_ready(node).await?
-            {
-                let exit = tokio::time::timeout(POLL_INTERVAL, self.unexpected_exit()).await;
-                if exit.is_ok() {
-                    bail!(self.exit_before_ready().await);
-                }
-            }
-            if node == SEED {
-                self.await_seed().await;
+            let runs_already = !self.host.owns_nodes() && self.is_ready(node).await;
+            if !runs_already {
+                self.launch_member(node).await?;
             }
         }
         for spare in self.spares() {
             self.prepare(spare).await?;
         }
         self.fetch_logs().await?;
+
         tokio::select! {
             joined = self.run_after_steps() => joined,
             // Nothing would restart that node, so the steps could only time out.
@@ -76,76 +65,130 @@ impl Cluster {
         }
     }
 
-    /// Runs the steps of `after` for the first node, and then each step of `after-each` for every
-    /// node. A step is repeated until it succeeds.
-    async fn run_after_steps(&self) -> anyhow::Result<()> {
-        let timeout = self.timeouts().start.max(self.timeouts().command);
-        let log = self.directory.path().join("after.log");
-        let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
-        let Launch { after, after_each, .. } = &self.target.description().launch;
-        let once = (1..).zip(after).map(|(number, step)| {
-            (format!("step {number} of `after` (`{}`)", step.title()), step, NodeId(1))
-        });
-        let mut steps: Vec<_> = once.collect();
-        for (number, step) in (1..).zip(after_each) {
-            steps.extend(NodeId::first(self.target.nodes()).map(|node| {
-                let title = step.title();
-                (format!("step {number} of `after-each` for {node} (`{title}`)"), step, node)
-            }));
-        }
-        for (title, step, node) in steps {
-            let mut deadline = Instant::now() + timeout;
-            let (mut warning, mut last) = (Some(Instant::now() + STEP_WARNING), String::new());
-            let began = Instant::now();
-            loop {
-                let limit = self.attempt_timeout(step, began.elapsed());
-                let (why, is_final) = match self
-                    .target
-                    .try_step(
-                        &self.topology,
-                        step,
-                        &self.target.description().client.ok,
-                        node,
-                        limit,
-                    )
-                    .await
-                {
-                    Ok(answer) => {
-                        break append(&log, &format!("{title} succeeded: {answer}"))?;
-                    }
-                    Err(RequestError::Transient(why)) => (why, false),
-                    Err(RequestError::Permanent(why)) => (why, true),
-                };
-                if why != last {
-                    append(&log, &format!("{title} failed: {why}"))?;
-                }
-                // A step can need ready nodes, and nodes can need a step to become ready. So steps begin
-                // at once, and their timeout restarts when all nodes are ready.
-                while !is_final
-                    && let Some(node) = unready.last()
-                    && self.is_ready(*node).await
-                {
-                    unready.pop();
-                    if unready.is_empty() {
-                        deadline = Instant::now() + timeout;
-                    }
-                }
-                if is_final {
-                    bail!("{title} failed: {why}\n  = help: see {}", log.display());
-                } else if Instant::now() >= deadline {
-                    let cause = match unready.last() {
-                        Some(node) => format!("\n  {}", self.why_not_ready(*node).await),
-                        None => format!("\n  = help: see {}", log.display()),
-                    };
-                    bail!("{title} did not succeed within {} s: {why}{cause}", timeout.as_secs());
-                } else if warning.take_if(|warning| Instant::now() >= *warning).is_some() {
-                    tracing::warn!("{title} still fails, and is tried again: {why}");
-                }
-                last = why;
-                tokio::time::sleep(POLL_INTERVAL * 5).await;
-            }
+    /// Starts a service, and waits until it is ready.
+    async fn launch_service(&self, service: NodeId) -> anyhow::Result<()> {
+        self.copy_inputs(service).await?;
+        self.start_node(service).await?;
+        if !self.wait_until_ready(service).await? {
+            bail!(self.exit_before_ready().await);
         }
         Ok(())
+    }
+
+    /// Starts a member for the first time, and waits until the next one may be started.
+    async fn launch_member(&self, node: NodeId) -> anyhow::Result<()> {
+        self.prepare(node).await?;
+        let starting = self.first_start.lock().await;
+        self.start_node(node).await?;
+        drop(starting);
+
+        if self.target.description().launch.one_by_one {
+            // A fault that ends the node during its first start also starts it again.
+            while !self.wait_until_ready(node).await? {
+                let exit = tokio::time::timeout(POLL_INTERVAL, self.unexpected_exit()).await;
+                if exit.is_ok() {
+                    bail!(self.exit_before_ready().await);
+                }
+            }
+        }
+
+        if node == SEED {
+            self.await_seed().await;
+        }
+        Ok(())
+    }
+
+    /// Runs the steps one after the other. A step is repeated until it succeeds.
+    async fn run_after_steps(&self) -> anyhow::Result<()> {
+        let mut unready: Vec<NodeId> = NodeId::first(self.target.nodes()).collect();
+        for step in self.after_steps() {
+            self.repeat_step(&step, &mut unready).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the steps of `after` for the first node, and then each step of `after-each` for every node.
+    fn after_steps(&self) -> Vec<Step<'_>> {
+        let Launch { after, after_each, .. } = &self.target.description().launch;
+        let mut steps = Vec::new();
+
+        for (number, request) in (1..).zip(after) {
+            let title = format!("step {number} of `after` (`{}`)", request.title());
+            steps.push(Step { title, request, node: NodeId(1) });
+        }
+        for (number, request) in (1..).zip(after_each) {
+            for node in NodeId::first(self.target.nodes()) {
+                let title =
+                    format!("step {number} of `after-each` for {node} (`{}`)", request.title());
+                steps.push(Step { title, request, node });
+            }
+        }
+        steps
+    }
+
+    /// Repeats a step until it succeeds, fails permanently, or times out. `unready` has the members that
+    /// are not yet known to be ready.
+    async fn repeat_step(&self, step: &Step<'_>, unready: &mut Vec<NodeId>) -> anyhow::Result<()> {
+        let title = &step.title;
+        let log = self.directory.path().join("after.log");
+        let help = format!("see {}", log.display());
+        let timeout = self.timeouts().start.max(self.timeouts().command);
+
+        let began = Instant::now();
+        let mut deadline = began + timeout;
+        let mut warn_at = Some(began + STEP_WARNING);
+        let mut last_logged = String::new();
+        loop {
+            let error = match self.attempt_step(step, began.elapsed()).await {
+                Ok(answer) => return append(&log, &format!("{title} succeeded: {answer}")),
+                Err(error) => error,
+            };
+
+            let is_permanent = matches!(error, RequestError::Permanent(_));
+            let why = String::from(error);
+            if why != last_logged {
+                append(&log, &format!("{title} failed: {why}"))?;
+            }
+            if is_permanent {
+                bail!(Diagnostic::new(format!("{title} failed: {why}"), help));
+            }
+
+            // A step can need ready nodes, and nodes can need a step to become ready. So steps begin
+            // at once, and their timeout restarts when all nodes are ready.
+            if !unready.is_empty() && self.remove_ready(unready).await {
+                deadline = Instant::now() + timeout;
+            }
+            if Instant::now() >= deadline {
+                let message =
+                    format!("{title} did not succeed within {} s: {why}", timeout.as_secs());
+                let Some(&node) = unready.last() else { bail!(Diagnostic::new(message, help)) };
+                let cause = self.why_not_ready(node).await;
+                bail!("{message}\n  {cause}");
+            }
+
+            if warn_at.take_if(|time| Instant::now() >= *time).is_some() {
+                tracing::warn!("{title} still fails, and is tried again: {why}");
+            }
+            last_logged = why;
+            tokio::time::sleep(POLL_INTERVAL * 5).await;
+        }
+    }
+
+    /// Tries a step once. `spent` is the time since its first attempt.
+    async fn attempt_step(&self, step: &Step<'_>, spent: Duration) -> Result<String, RequestError> {
+        let limit = self.attempt_timeout(step.request, spent);
+        let ok = &self.target.description().client.ok;
+        self.target.try_step(&self.topology, step.request, ok, step.node, limit).await
+    }
+
+    /// Removes nodes from the end of `unready` as long as they are ready. Returns whether none is left.
+    async fn remove_ready(&self, unready: &mut Vec<NodeId>) -> bool {
+        while let Some(&node) = unready.last()
+            && self.is_ready(node).await
+        {
+            unready.pop();
+        }
+        unready.is_empty()
     }
 
     /// Returns the limit for the next attempt of a step. That of a request grows with the time already
@@ -195,25 +238,37 @@ impl Cluster {
     async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         self.copy_inputs(node).await?;
+        self.write_files(node).await?;
+        for line in &self.target.description().launch.before {
+            self.run_before(node, line).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the description's `files` for a node. Those with a secret are private.
+    async fn write_files(&self, node: NodeId) -> anyhow::Result<()> {
         for (name, text) in self.target.files(node, &self.topology)? {
             let has_password =
                 self.topology.password.as_ref().is_some_and(|password| text.contains(password));
-            let file = match has_password || secret::masked(&text) != text {
-                true => NodeFile::PrivateConfig(&name),
-                false => NodeFile::Config(&name),
-            };
+            let has_secret = has_password || secret::masked(&text) != text;
+            let file =
+                if has_secret { NodeFile::PrivateConfig(&name) } else { NodeFile::Config(&name) };
             self.host.files().write(node, file, text.as_bytes()).await?;
         }
-        for line in &self.target.description().launch.before {
-            let failed = || format!("`before` of {node} failed: `{line}`");
-            let (code, output) =
-                self.run_for(node, line, self.timeouts().command).await.with_context(failed)?;
-            let log = self.directory.node(node).join("before.log");
-            append(&log, &output)?;
-            if code != 0 {
-                let (tail, log) = (log_tail(&log), log.display());
-                bail!("{} ended with exit code {code}{tail}\n  = help: see {log}", failed());
-            }
+        Ok(())
+    }
+
+    /// Runs one of the `before` commands for a node, and logs its output.
+    async fn run_before(&self, node: NodeId, line: &str) -> anyhow::Result<()> {
+        let failed = || format!("`before` of {node} failed: `{line}`");
+        let (code, output) =
+            self.run_for(node, line, self.timeouts().command).await.with_context(failed)?;
+
+        let log = self.directory.node(node).join("before.log");
+        append(&log, &output)?;
+        if code != 0 {
+            let message = format!("{} ended with exit code {code}{}", failed(), log_tail(&log));
+            bail!(Diagnostic::new(message, format!("see {}", log.display())));
         }
         Ok(())
     }
@@ -222,7 +277,7 @@ impl Cluster {
     pub(super) async fn start_node(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         for process in self.with_sidecars(node) {
-            let program = lock(&self.replacements).get(&process).cloned();
+            let program = self.replacements.lock().get(&process).cloned();
             self.host.start(process, program.as_ref()).await?;
         }
         Ok(())

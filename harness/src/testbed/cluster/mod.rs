@@ -1,4 +1,4 @@
-//! The owner of one run's cluster. It joins a target, a host, the network and the status poller.
+//! The cluster of one run. It joins a target, a host, the network and the status poller.
 
 mod addresses;
 mod control;
@@ -9,13 +9,15 @@ mod expected_exits;
 mod freeze;
 mod launch;
 mod preview;
+mod replication;
 mod seed;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use splitbrain_reports::record::{Event, Link};
 use splitbrain_workloads::history::Micros;
@@ -93,12 +95,14 @@ impl Cluster {
         mut interrupt: watch::Receiver<bool>,
     ) -> anyhow::Result<Cluster> {
         let cluster = Cluster::create(target, spec, reaper, directory, events, token).await?;
+
         let interrupted = async { drop(interrupt.wait_for(|stop| *stop).await) };
         if let Err(error) = cluster.launch(interrupted).await {
             cluster.record_network_findings().ok();
             cluster.stop().await.ok();
             return Err(error);
         }
+
         cluster.start_polling().await;
         Ok(cluster)
     }
@@ -161,10 +165,13 @@ impl Cluster {
     /// Returns the mean delay that was measured for the distance on these links, or `None` if the
     /// links carried nothing.
     pub fn measured_delay(&self, links: &[Link]) -> Option<Micros> {
-        let counters = links.iter().filter_map(|link| self.links.traffic(*link));
-        let (chunks, total) = counters
-            .fold((0, 0), |(chunks, total), link| (chunks + link.far, total + link.far_took));
-        total.checked_div(chunks).map(Micros)
+        let mut chunks = 0;
+        let mut total_us: u64 = 0;
+        for traffic in links.iter().filter_map(|link| self.links.traffic(*link)) {
+            chunks += traffic.far;
+            total_us += traffic.far_took;
+        }
+        total_us.checked_div(chunks).map(Micros)
     }
 
     /// Runs a command of the description on the machine of a node, and returns its exit code and output.
@@ -190,6 +197,8 @@ impl Cluster {
     pub async fn stop(&self) -> anyhow::Result<()> {
         self.poller.stop().await;
         self.clean_database().await;
+
+        // Every step runs even after an error, and the first error is returned.
         let mut result = self.host.shutdown().await;
         if let Some(driver) = &self.topology.driver {
             if let Some(fault) = driver.fault() {
@@ -200,6 +209,7 @@ impl Cluster {
         }
         self.proxies.shutdown().await;
         self.host.disconnect().await;
+
         if let Err(error) = self.directory.erase_secrets() {
             tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
         }
@@ -227,28 +237,33 @@ impl Cluster {
     /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
     /// that a disk fault explains are skipped.
     pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
-        let listed = &self.target.description().launch.crash;
         let mut crashes = Vec::new();
         for &node in self.topology.nodes.keys() {
-            let hidden = self.exits.expected().hidden_crash_marker(node);
-            let markers: Vec<&str> = listed.iter().map(String::as_str).chain(hidden).collect();
-            if markers.is_empty() {
-                continue;
-            }
-
-            for file in [NodeFile::Stdout, NodeFile::Stderr] {
-                let Ok(Some(log)) = self.host.files().read(node, file).await else { continue };
-                let is_crash = |line: &&str| {
-                    markers.iter().any(|marker| line.contains(marker))
-                        && !self.exits.expected().excuses(node, line)
-                };
-                if let Some(line) = String::from_utf8_lossy(&log).lines().find(is_crash) {
-                    crashes.push((node, secret::masked(line)));
-                    break;
-                }
+            if let Some(line) = self.first_crash_line(node).await {
+                crashes.push((node, line));
             }
         }
         crashes
+    }
+
+    async fn first_crash_line(&self, node: NodeId) -> Option<String> {
+        let listed = &self.target.description().launch.crash;
+        let hidden = self.exits.expected().hidden_crash_marker(node);
+        let markers: Vec<&str> = listed.iter().map(String::as_str).chain(hidden).collect();
+        if markers.is_empty() {
+            return None;
+        }
+
+        for file in [NodeFile::Stdout, NodeFile::Stderr] {
+            let Ok(Some(log)) = self.host.files().read(node, file).await else { continue };
+            for line in String::from_utf8_lossy(&log).lines() {
+                let has_marker = markers.iter().any(|marker| line.contains(marker));
+                if has_marker && !self.exits.expected().excuses(node, line) {
+                    return Some(secret::masked(line));
+                }
+            }
+        }
+        None
     }
 
     /// Reads the names of the functions of all members, so that no stall has to wait for that.
@@ -278,8 +293,4 @@ impl Cluster {
             self.topology.sidecars.iter().filter(|(_, sidecar)| sidecar.of == Some(node));
         std::iter::once(node).chain(sidecars.map(|(id, _)| *id)).collect()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no holder of this lock panics")
 }

@@ -7,7 +7,8 @@ use splitbrain_workloads::operation::NodeId;
 use super::addresses;
 use crate::results::directory::RunDirectory;
 use crate::results::secret;
-use crate::store::Target;
+use crate::store::description::request::Request;
+use crate::store::{Target, Topology};
 use crate::testbed::Placement;
 use crate::testbed::local::RunAddress;
 use crate::testbed::network::Proxies;
@@ -22,57 +23,86 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     let address = Arc::new(RunAddress::take()?);
     let (proxies, _) = Proxies::new(address);
     let token = "splitbrain-preview".to_string();
-    let topology = addresses::assign(
-        target,
-        &proxies,
-        directory,
-        token,
-        &Placement::of(target.description(), &[]),
-    )
-    .await;
+    let placement = Placement::of(target.description(), &[]);
+    let assigned = addresses::assign(target, &proxies, directory, token, &placement).await;
     proxies.shutdown().await;
-    let (topology, description) = (topology?, target.description());
-    let joined =
-        |words: Vec<String>| anyhow::Ok(shlex::try_join(words.iter().map(String::as_str))?);
-    let expanded = |line: &str, node| joined(target.argv(line, node, &topology)?);
+    let topology = assigned?;
+
     let mut text = String::new();
     for &node in topology.nodes.keys() {
-        let sidecar = topology.sidecars.get(&node);
-        let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
-        text += &format!("==== {node}{name}\n");
-        let is_member = node.0 <= target.nodes() + target.spares();
-        for line in description.launch.before.iter().filter(|_| is_member) {
-            text += &format!("before: {}\n", expanded(line, node)?);
-        }
-        // Another program starts containers, and the nodes of an external cluster.
-        if description.has_own_processes() {
-            for (name, value) in target.environment(node, &topology) {
-                text += &format!("env: {name}={value}\n");
-            }
-            text += &format!("run: {}\n", joined(target.command(node, &topology, true)?)?);
-        }
-        if is_member {
-            for (name, contents) in target.files(node, &topology)? {
-                text += &format!("\n---- {node}: {name}\n{}\n", contents.trim_end());
-            }
-        }
-        text.push('\n');
+        text += &describe_process(target, &topology, node)?;
     }
-    text += "==== the cluster\n";
-    let once = description.launch.after.iter().map(|step| ("after", step, NodeId(1)));
-    let of_each =
-        description.launch.after_each.iter().flat_map(|step| {
-            NodeId::first(target.nodes()).map(move |node| ("after-each", step, node))
-        });
-    for (key, step, node) in once.chain(of_each) {
-        let line = match &step.command {
-            Some(command) => expanded(command, node)?,
-            None => step.title(),
-        };
-        text += &format!("{key}, for {node}: {line}\n");
-    }
-    if let Some(driver) = &description.client.driver {
-        text += &format!("driver: {}\n", expanded(driver, NodeId(1))?);
-    }
+    text += &describe_cluster(target, &topology)?;
     Ok(secret::masked(&text))
+}
+
+/// Returns the section with the commands, variables and files of one process.
+fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyhow::Result<String> {
+    let description = target.description();
+    let is_member = node.0 <= target.nodes() + target.spares();
+    let sidecar = topology.sidecars.get(&node);
+    let name = sidecar.map_or(String::new(), |sidecar| format!(" ({sidecar})"));
+    let mut text = format!("==== {node}{name}\n");
+
+    if is_member {
+        for line in &description.launch.before {
+            text += &format!("before: {}\n", shell_line(&target.argv(line, node, topology)?)?);
+        }
+    }
+
+    // Another program starts containers, and the nodes of an external cluster.
+    if description.has_own_processes() {
+        for (name, value) in target.environment(node, topology) {
+            text += &format!("env: {name}={value}\n");
+        }
+        text += &format!("run: {}\n", shell_line(&target.command(node, topology, true)?)?);
+    }
+
+    if is_member {
+        for (name, contents) in target.files(node, topology)? {
+            text += &format!("\n---- {node}: {name}\n{}\n", contents.trim_end());
+        }
+    }
+    text.push('\n');
+    Ok(text)
+}
+
+/// Returns the section with the steps and the driver.
+fn describe_cluster(target: &Target, topology: &Topology) -> anyhow::Result<String> {
+    let description = target.description();
+    let mut text = "==== the cluster\n".to_string();
+
+    for step in &description.launch.after {
+        text += &describe_step(target, topology, "after", step, NodeId(1))?;
+    }
+    for step in &description.launch.after_each {
+        for node in NodeId::first(target.nodes()) {
+            text += &describe_step(target, topology, "after-each", step, node)?;
+        }
+    }
+
+    if let Some(driver) = &description.client.driver {
+        text += &format!("driver: {}\n", shell_line(&target.argv(driver, NodeId(1), topology)?)?);
+    }
+    Ok(text)
+}
+
+/// Returns the line for a step that the description lists under `key`.
+fn describe_step(
+    target: &Target,
+    topology: &Topology,
+    key: &str,
+    step: &Request,
+    node: NodeId,
+) -> anyhow::Result<String> {
+    let line = match &step.command {
+        Some(command) => shell_line(&target.argv(command, node, topology)?)?,
+        None => step.title(),
+    };
+    Ok(format!("{key}, for {node}: {line}\n"))
+}
+
+/// Joins the words of a command, quoted for a shell.
+fn shell_line(words: &[String]) -> anyhow::Result<String> {
+    Ok(shlex::try_join(words.iter().map(String::as_str))?)
 }

@@ -16,10 +16,11 @@ use nix::unistd::{Gid, Pid, Uid, setresgid, setresuid};
 use serde_json::{Value as Json, json};
 
 use super::addresses::AddedAddresses;
-use super::message::{Call, NodeProcesses, ProcessCall};
+use super::message::{ComposeCall, NodeProcesses, ProcessCall};
 use super::wiring;
 use crate::testbed::channel::frame::{self, Heartbeat, MARKER, Sender};
 use crate::testbed::channel::{self, Message};
+use crate::testbed::host::ProcessInfo;
 use crate::testbed::local::limits;
 use crate::testbed::local::process_table::{ProcessStat, ProcessTable};
 use crate::testbed::network::own_backoff;
@@ -68,6 +69,23 @@ fn reap_orphans() {
     }
 }
 
+/// Sends the signal with this number. It is not an error if the process has exited.
+fn send_signal(pid: u32, number: i32) -> anyhow::Result<()> {
+    match kill(Pid::from_raw(pid as i32), Signal::try_from(number)?) {
+        Ok(()) | Err(Errno::ESRCH) => Ok(()),
+        Err(error) => Err(error).with_context(|| format!("cannot signal process {pid}")),
+    }
+}
+
+/// Sets the file size limit of `all` processes of a node. Only a failure for `main` is an error.
+fn forbid_writes_of_node(main: u32, all: &[ProcessInfo], forbid: bool) -> anyhow::Result<()> {
+    // The store may be the child of a wrapper. Other processes can exit at any time.
+    for process in all.iter().filter(|process| process.pid != main) {
+        forbid_writes(process.pid, forbid).ok();
+    }
+    forbid_writes(main, forbid).context("cannot set the file size limit")
+}
+
 /// Sets the file size limit of a process. prlimit(2) needs `CAP_SYS_RESOURCE`, which not every engine
 /// has, unless the caller has the real user and group of the process.
 fn forbid_writes(pid: u32, forbid: bool) -> anyhow::Result<()> {
@@ -75,6 +93,7 @@ fn forbid_writes(pid: u32, forbid: bool) -> anyhow::Result<()> {
         setresgid(Gid::from_raw(group), Gid::from_raw(0), Gid::from_raw(0))?;
         setresuid(Uid::from_raw(user), Uid::from_raw(0), Uid::from_raw(0))
     };
+
     let status = procfs::process::Process::new(pid as i32)?.status()?;
     set_real_ids(status.ruid, status.rgid)?;
     let limited = limits::set_file_size(pid, forbid);
@@ -90,63 +109,58 @@ struct Agent {
 }
 
 impl Agent {
-    fn execute(&mut self, call: Call) -> anyhow::Result<Json> {
+    fn execute(&mut self, call: ComposeCall) -> anyhow::Result<Json> {
         Ok(match call {
-            Call::Interfaces => json!(wiring::interfaces()?),
-            Call::Divert(peers) => {
+            ComposeCall::Interfaces => json!(wiring::interfaces()?),
+            ComposeCall::Divert(peers) => {
                 // The engine may connect further networks after the start of the agent.
                 self.added = AddedAddresses::subscribe()?;
                 json!(wiring::divert(&peers)?)
             }
-            Call::AddedAddresses => json!(self.added.so_far()?),
-            Call::StartSwitch(nodes) => {
+            ComposeCall::AddedAddresses => json!(self.added.so_far()?),
+            ComposeCall::StartSwitch(nodes) => {
                 self.switch = Some(wiring::start_switch(nodes)?);
                 Json::Null
             }
-            Call::Links(call) => {
+            ComposeCall::Links(call) => {
                 let switch = self.switch.as_ref().context("this container has no switch")?;
                 call.execute(switch).now_or_never().expect("a switch never waits")?
             }
-            Call::Backoff => json!(own_backoff()?),
-            Call::Processes(call) => json!(self.control_processes(call)?),
+            ComposeCall::Backoff => json!(own_backoff()?),
+            ComposeCall::Processes(call) => json!(self.control_processes(call)?),
         })
     }
 
-    fn control_processes(&mut self, request: ProcessCall) -> anyhow::Result<NodeProcesses> {
+    /// Carries out a call, and returns the processes of the node as they were before it.
+    fn control_processes(&mut self, call: ProcessCall) -> anyhow::Result<NodeProcesses> {
         let table = ProcessTable::read();
-        if let ProcessCall::Adopt = request {
-            // The engine's processes have no parent in this namespace. Health checks and
-            // `docker exec` begin after the main process.
-            let started =
-                table.children(0).filter(|process| process.pid != 1 && !process.is_dead());
-            self.main = started.min_by_key(|process| (process.started, process.pid)).copied();
+        if let ProcessCall::Adopt = call {
+            self.main = find_main(&table);
         }
         let processes = self.processes(&table);
-        let signal = |pid: u32, number: i32| -> anyhow::Result<()> {
-            match kill(Pid::from_raw(pid as i32), Signal::try_from(number)?) {
-                Ok(()) | Err(Errno::ESRCH) => Ok(()),
-                Err(error) => Err(error).with_context(|| format!("cannot signal process {pid}")),
-            }
-        };
-        match (request, processes.main) {
-            (ProcessCall::SignalAll(number), _) => {
-                processes.all.iter().try_for_each(|process| signal(process.pid, number))?
-            }
-            (ProcessCall::PauseSome(sample), _) => {
-                let mut chosen =
-                    processes.all.iter().filter(|process| sample.contains(process.pid));
-                chosen.try_for_each(|process| signal(process.pid, Signal::SIGSTOP as i32))?
-            }
-            (ProcessCall::SignalMain(number), Some(main)) => signal(main.pid, number)?,
-            (ProcessCall::ForbidWrites(forbid), Some(main)) => {
-                // The store may be the child of a wrapper. Other processes can exit at any time.
-                for process in processes.all.iter().filter(|process| process.pid != main.pid) {
-                    forbid_writes(process.pid, forbid).ok();
+
+        match call {
+            ProcessCall::Adopt | ProcessCall::Observe => {}
+            ProcessCall::SignalAll(number) => {
+                for process in &processes.all {
+                    send_signal(process.pid, number)?;
                 }
-                forbid_writes(main.pid, forbid).context("cannot set the file size limit")?
             }
-            (ProcessCall::SignalMain(_) | ProcessCall::ForbidWrites(_), None)
-            | (ProcessCall::Adopt | ProcessCall::Observe, _) => {}
+            ProcessCall::PauseSome(sample) => {
+                for process in processes.all.iter().filter(|process| sample.contains(process.pid)) {
+                    send_signal(process.pid, Signal::SIGSTOP as i32)?;
+                }
+            }
+            ProcessCall::SignalMain(number) => {
+                if let Some(main) = processes.main {
+                    send_signal(main.pid, number)?;
+                }
+            }
+            ProcessCall::ForbidWrites(forbid) => {
+                if let Some(main) = processes.main {
+                    forbid_writes_of_node(main.pid, &processes.all, forbid)?;
+                }
+            }
         }
         Ok(processes)
     }
@@ -160,6 +174,14 @@ impl Agent {
             all: of_node(table).into_iter().filter_map(ProcessStat::info).collect(),
         }
     }
+}
+
+/// Returns the first process of the container that was just started.
+fn find_main(table: &ProcessTable) -> Option<ProcessStat> {
+    // The engine's processes have no parent in this namespace. Health checks and `docker exec` begin
+    // after the main process.
+    let started = table.children(0).filter(|process| process.pid != 1 && !process.is_dead());
+    started.min_by_key(|process| (process.started, process.pid)).copied()
 }
 
 /// Returns the main process, the daemons that the agent has inherited, the processes of `docker exec`, and

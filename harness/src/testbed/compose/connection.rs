@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use tokio::task::spawn_blocking;
 
-use super::message::Call;
+use super::message::ComposeCall;
 use crate::testbed::channel::frame::{Timed, next_marked_line};
 use crate::testbed::channel::{Channel, Observer};
 
@@ -23,7 +23,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 const SILENCE: Duration = Duration::from_secs(20);
 
 /// A running agent. Dropping this closes its input, which ends it and its node.
-pub(super) type Connection = Arc<Channel<Call>>;
+pub(super) type Connection = Arc<Channel<ComposeCall>>;
 
 /// Runs `command`, which starts the container `name`, and waits for its agent.
 pub(super) async fn open(name: &str, mut command: Command) -> anyhow::Result<Connection> {
@@ -41,17 +41,14 @@ pub(super) async fn open(name: &str, mut command: Command) -> anyhow::Result<Con
     if spawn_blocking(|| next_marked_line(input)).await?.is_err() {
         bail!("the helper container {name} did not start: {}", text_of(&mut errors));
     }
-    Ok(Channel::open(
-        format!("the helper container {name}"),
-        ours,
-        Some(SILENCE),
-        ContainerObserver,
-    )?)
+
+    let helper = format!("the helper container {name}");
+    Ok(Channel::open(helper, ours, Some(SILENCE), ContainerObserver)?)
 }
 
 struct ContainerObserver;
 
-impl Observer<Call> for ContainerObserver {
+impl Observer<ComposeCall> for ContainerObserver {
     type Report = ();
 
     fn report(&mut self, _: &Connection, (): (), _: Vec<u8>) -> anyhow::Result<()> {

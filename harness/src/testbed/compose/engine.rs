@@ -13,7 +13,7 @@ use anyhow::{Context as _, ensure};
 use crate::results::secret;
 use crate::testbed::local::process_table::ProcessStat;
 
-/// The label on everything that a run creates. Its value is an [`owner`].
+/// The label on everything that a run creates. Its value is a [`creator`].
 pub(super) const LABEL: &str = "splitbrain.owner";
 
 /// The age from which an idle project of a harness on another machine, or in another container, counts
@@ -78,7 +78,7 @@ pub(super) fn agent_image(program: &Path) -> anyhow::Result<String> {
 }
 
 /// Returns the label value for a new project: the PID namespace, the harness's process, and the time.
-pub(super) fn owner() -> anyhow::Result<String> {
+pub(super) fn creator() -> anyhow::Result<String> {
     let own = ProcessStat::read(std::process::id()).context("cannot read /proc/self")?;
     let now = chrono::Utc::now().timestamp_micros();
     Ok(format!("{}/{}/{}/{now}", pid_namespace()?, own.pid, own.started))
@@ -93,19 +93,37 @@ fn pid_namespace() -> anyhow::Result<String> {
 }
 
 /// Returns whether the harness that wrote this label has ended. A value of another form is not ours.
-fn is_abandoned(owner: &str, namespace: &str, now_s: i64) -> bool {
-    let [theirs, pid, started, created] = owner.split('/').collect::<Vec<_>>()[..] else {
-        return false;
-    };
-    let (Ok(pid), Ok(started), Ok(created)) =
-        (pid.parse(), started.parse::<u64>(), created.parse::<i64>())
-    else {
-        return false;
-    };
-    match theirs == namespace {
-        true => ProcessStat::read(pid).is_none_or(|now| now.started != started || now.is_dead()),
-        false => now_s - created / 1_000_000 > ABANDONED_AFTER_S,
+fn is_abandoned(creator: &str, namespace: &str, now_s: i64) -> bool {
+    let Some(creator) = parse_creator(creator) else { return false };
+    if creator.namespace == namespace {
+        let process = ProcessStat::read(creator.pid);
+        process.is_none_or(|now| now.started != creator.started || now.is_dead())
+    } else {
+        // The processes of another namespace cannot be seen from here.
+        now_s - creator.created_us / 1_000_000 > ABANDONED_AFTER_S
     }
+}
+
+/// The parts of a value of [`LABEL`].
+struct Creator<'a> {
+    /// The [`pid_namespace`] of the harness.
+    namespace: &'a str,
+    pid: u32,
+    /// The start time of that process, in clock ticks since boot.
+    started: u64,
+    /// When the project was created, in microseconds since 1970.
+    created_us: i64,
+}
+
+fn parse_creator(label: &str) -> Option<Creator<'_>> {
+    let parts: Vec<&str> = label.split('/').collect();
+    let [namespace, pid, started, created] = parts[..] else { return None };
+    Some(Creator {
+        namespace,
+        pid: pid.parse().ok()?,
+        started: started.parse().ok()?,
+        created_us: created.parse().ok()?,
+    })
 }
 
 /// Removes the projects of harnesses that have ended, unless one of their containers runs.
@@ -113,13 +131,15 @@ pub(super) fn remove_leftovers() -> anyhow::Result<()> {
     let listing = output(&mut shell(LIST, LABEL), "reach the Docker engine")?;
     let mut is_running = BTreeMap::new();
     for line in listing.lines() {
-        let (owner, state) = line.split_once(' ').unwrap_or((line, ""));
-        *is_running.entry(owner).or_insert(false) |= state == "running";
+        let (creator, state) = line.split_once(' ').unwrap_or((line, ""));
+        *is_running.entry(creator).or_insert(false) |= state == "running";
     }
-    let (namespace, now) = (pid_namespace()?, chrono::Utc::now().timestamp());
-    for (owner, is_running) in is_running {
-        if !is_running && is_abandoned(owner, &namespace, now) {
-            let mut remove = shell(REMOVE, &format!("{LABEL}={owner}"));
+
+    let namespace = pid_namespace()?;
+    let now = chrono::Utc::now().timestamp();
+    for (creator, is_running) in is_running {
+        if !is_running && is_abandoned(creator, &namespace, now) {
+            let mut remove = shell(REMOVE, &format!("{LABEL}={creator}"));
             if let Err(error) = output(&mut remove, "remove the project of an earlier run") {
                 tracing::warn!("{error:#}");
             }
@@ -133,9 +153,9 @@ pub(super) struct Cleanup(Child);
 
 impl Cleanup {
     /// `directory` holds nothing but the project's file, and is removed too.
-    pub(super) fn start(owner: &str, directory: &Path) -> anyhow::Result<Cleanup> {
+    pub(super) fn start(creator: &str, directory: &Path) -> anyhow::Result<Cleanup> {
         let script = format!("read -r line; rm -rf -- \"$2\"{REMOVE}");
-        let mut command = shell(&script, &format!("{LABEL}={owner}"));
+        let mut command = shell(&script, &format!("{LABEL}={creator}"));
         command.arg(directory);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Cleanup(command.process_group(0).spawn().context("cannot run `sh`")?))
@@ -159,7 +179,7 @@ mod tests {
     #[test]
     fn only_the_project_of_a_harness_that_has_ended_is_abandoned() {
         let (here, now) = (pid_namespace().unwrap(), chrono::Utc::now().timestamp());
-        let own = owner().unwrap();
+        let own = creator().unwrap();
         assert!(!is_abandoned(&own, &here, now + 10 * ABANDONED_AFTER_S));
         assert!(is_abandoned(&format!("{here}/{}/1/0", std::process::id()), &here, now));
         assert!(!is_abandoned(&own, "elsewhere", now));

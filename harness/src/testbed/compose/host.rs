@@ -1,16 +1,16 @@
 //! [`Host`] for the containers of a Compose project: the engine starts them, and their agents do the rest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use async_trait::async_trait;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use nix::sys::signal::Signal as UnixSignal;
+use parking_lot::Mutex;
 use splitbrain_reports::record::{Event, ProcessChange, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
@@ -18,11 +18,10 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::connection::{self, Connection};
-use super::engine::{self, Cleanup};
+use super::engine::Cleanup;
 use super::links::Agents;
-use super::message::{Call, NodeProcesses, ProcessCall};
-use super::project::{AgentService, Member, Project, RunProject};
+use super::message::{ComposeCall, NodeProcesses, ProcessCall};
+use super::startup::{ProjectPlan, StartedProject, compose_arguments};
 use crate::results::{directory, secret};
 use crate::store::{Launcher as _, Target, Topology};
 use crate::testbed::events::EventLog;
@@ -30,7 +29,7 @@ use crate::testbed::host::files::NodeFiles;
 use crate::testbed::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
 use crate::testbed::local::command::Commands;
 use crate::testbed::local::files::LocalFiles;
-use crate::testbed::local::process::{Exit, Owner, exit_cause};
+use crate::testbed::local::process::{Exit, Purpose, exit_cause};
 use crate::testbed::local::stopping::StopRequest;
 use crate::testbed::network::Links;
 
@@ -86,6 +85,7 @@ struct MainProcess {
     /// Its ID in the container; 0 if it had already exited when the agent looked.
     pid: u32,
     was_killed: AtomicBool,
+    /// The first stop request, and when it was sent.
     stop: OnceLock<(StopRequest, Instant)>,
     exit: watch::Sender<Option<ExitStatus>>,
     /// The engine's time of the container's end, once the logs are complete.
@@ -99,15 +99,12 @@ impl MainProcess {
         let is_stop = |(stop, sent): &(StopRequest, Instant)| stop.explains(status, sent.elapsed());
         let is_kill = status == KILLED && self.was_killed.load(Ordering::SeqCst);
         let cause = exit_cause(status, is_kill || self.stop.get().is_some_and(is_stop));
-        self.exit.send_modify(|exit| {
-            if exit.is_none() {
-                (self.on_exit)(Exit {
-                    owner: Owner::Node(self.node),
-                    pid: self.pid,
-                    status,
-                    cause,
-                });
-                *exit = Some(status);
+
+        self.exit.send_modify(|known| {
+            if known.is_none() {
+                let purpose = Purpose::Node(self.node);
+                (self.on_exit)(Exit { purpose, pid: self.pid, status, cause });
+                *known = Some(status);
             }
         });
     }
@@ -124,57 +121,28 @@ async fn value_of<T: Clone>(channel: &watch::Sender<Option<T>>, within: Duration
 impl ComposeHost {
     /// Derives the project and starts its agents. The first [`Host::start`] starts all services.
     pub(crate) async fn create(
-        (target, topology): (Arc<Target>, Arc<Topology>),
-        (files, commands): (LocalFiles, Commands),
+        target: Arc<Target>,
+        topology: Arc<Topology>,
+        files: LocalFiles,
+        commands: Commands,
         events: Arc<EventLog>,
         on_start: impl Fn(NodeId, u32) + Send + Sync + 'static,
         on_exit: impl Fn(Exit) + Send + Sync + 'static,
     ) -> anyhow::Result<ComposeHost> {
         let turn = TURN.lock().await;
-        let description = target.description();
-        let services =
-            description.launch.services.nodes().iter().chain(&description.containers.dependencies);
-        let mut members = Vec::new();
-        for ((&node, endpoints), service) in topology.nodes.iter().zip(services) {
-            // A status may name the leader by its service.
-            topology.learn(service.clone(), node);
-            let client = (node.0 <= target.nodes()).then_some(endpoints.client);
-            members.push(Member { node: node.to_string(), service: service.clone(), client });
-        }
-        let file = description.containers.compose.clone().context("the target has no `compose`")?;
-        let (env, name) = (target.environment(NodeId(1), &topology), topology.token.clone());
-        let (client_port, owner) = (description.containers.client_port, engine::owner()?);
+        let plan = ProjectPlan::new(&target, &topology)?;
         let mode = std::fs::Permissions::from_mode(0o700);
         let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
-        let cleanup = Cleanup::start(&owner, private.path())?;
-        let derive = move || {
-            let project = Project::read(&file, &env)?;
-            engine::remove_leftovers()?;
-            let program = std::env::current_exe()?;
-            let (image, program) = (&engine::agent_image(&program)?, &program.to_string_lossy());
-            let (name, owner, members) = (&name, &owner, &members);
-            let run = RunProject { name, owner, image, program, members, client_port };
-            project.derive(&run).with_context(|| format!("cannot use {file}"))
-        };
-        let prepare = async {
-            let derived = spawn_blocking(derive).await??;
-            std::fs::write(private.path().join("compose.json"), derived.model.to_string())?;
-            let compose = compose(&private, &topology);
-            let started = start_agents(&compose, &derived.agents).await?;
-            // Last, so that it cannot take an address that the file gives to a node.
-            let switch = start_agents(&compose, &[derived.switch]).await?.remove(0);
-            let agents =
-                Agents { of_nodes: topology.nodes.keys().copied().zip(started).collect(), switch };
-            agents.connect().await?;
-            anyhow::Ok((agents, derived.others))
-        };
-        let (agents, others) = match prepare.await {
-            Ok(prepared) => prepared,
+        let cleanup = Cleanup::start(&plan.creator, private.path())?;
+
+        let StartedProject { agents, others } = match plan.start(private.path(), &topology).await {
+            Ok(started) => started,
             Err(error) => {
                 spawn_blocking(|| cleanup.finish()).await?;
                 return Err(error);
             }
         };
+
         Ok(ComposeHost {
             target,
             topology,
@@ -203,11 +171,11 @@ impl ComposeHost {
     }
 
     fn latest(&self, node: NodeId) -> Option<Arc<MainProcess>> {
-        lock(&self.latest).get(&node).cloned()
+        self.latest.lock().get(&node).cloned()
     }
 
     async fn call(&self, node: NodeId, request: ProcessCall) -> anyhow::Result<NodeProcesses> {
-        let answer = self.agents.of_nodes[&node].call(Call::Processes(request)).await;
+        let answer = self.agents.of_nodes[&node].call(ComposeCall::Processes(request)).await;
         answer.inspect_err(|error| drop(self.lost.set(format!("{error:#}"))))
     }
 
@@ -216,18 +184,18 @@ impl ComposeHost {
         let argv: Vec<String> =
             ["docker"].iter().chain(arguments).map(|word| word.to_string()).collect();
         let (code, output) = self.commands.run(&argv, limit).await?;
-        let is_progress = |line: &&str| {
-            let last = line.split_whitespace().next_back().unwrap_or_default();
-            code != 0 && ["Creating", "Created", "Starting", "Started"].contains(&last)
-        };
-        let lines: Vec<&str> = output.lines().filter(|line| !is_progress(line)).collect();
+
+        let mut lines: Vec<&str> = output.lines().collect();
+        if code != 0 {
+            lines.retain(|line| !is_progress(line));
+        }
         let output = secret::masked(&lines.join("\n"));
         ensure!(code == 0, "`{}` failed with exit code {code}:\n{output}", argv.join(" "));
         Ok(output)
     }
 
     async fn compose(&self, arguments: &[&str], limit: Duration) -> anyhow::Result<String> {
-        let common = compose(&self.private, &self.topology);
+        let common = compose_arguments(self.private.path(), &self.topology);
         let all: Vec<&str> =
             common.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
         self.docker(&all, limit).await
@@ -235,27 +203,106 @@ impl ComposeHost {
 
     /// Copies the output of a container to its node's logs, and reports its exit.
     fn follow(&self, process: Arc<MainProcess>, since: &str) {
-        let (container, folder) =
-            (self.container(process.node), &self.topology.nodes[&process.node].folder);
-        let argv = ["sh", "-c", FOLLOW, "splitbrain", &container, since, &folder.to_string_lossy()];
-        let (argv, commands, lost) =
-            (argv.map(String::from), self.commands.clone(), self.lost.clone());
+        let container = self.container(process.node);
+        let folder = self.topology.nodes[&process.node].folder.to_string_lossy();
+        let argv = ["sh", "-c", FOLLOW, "splitbrain", &container, since, &folder].map(String::from);
+
+        let commands = self.commands.clone();
+        let lost = self.lost.clone();
         tokio::spawn(async move {
-            let output = commands
-                .run(&argv, FOREVER)
-                .await
-                .map_or_else(|error| format!("{error:#}"), |ended| ended.1);
-            let last = output.lines().last().and_then(|line| line.split_once(' '));
-            let ended = last.and_then(|(code, time)| Some((code.parse().ok()?, time)));
-            match ended {
+            let output = match commands.run(&argv, FOREVER).await {
+                Ok((_, output)) => output,
+                Err(error) => format!("{error:#}"),
+            };
+
+            if let Some((code, time)) = parse_container_end(&output) {
                 // The engine reports a death by signal N as the exit code 128 + N.
-                Some((code, _)) => process.exited(ExitStatus::Code(code).behind_shell()),
-                None => drop(
-                    lost.set(format!("the engine has lost the container {container}: {output}")),
-                ),
+                process.exited(ExitStatus::Code(code).behind_shell());
+                process.finished.send_replace(Some(time.to_string()));
+            } else {
+                lost.set(format!("the engine has lost the container {container}: {output}")).ok();
+                process.finished.send_replace(Some("0".to_string()));
             }
-            process.finished.send_replace(Some(ended.map_or("0", |(_, time)| time).to_string()));
         });
+    }
+
+    /// Starts a node's container again, once its `previous` start has ended. Returns the time of that end.
+    async fn restart_container(&self, previous: &MainProcess) -> anyhow::Result<String> {
+        let node = previous.node;
+        let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
+        let finished = finished.with_context(|| format!("the container of {node} did not end"))?;
+
+        self.topology.nodes[&node].begins_log();
+        self.docker(&["start", &self.container(node)], ENGINE_TIMEOUT).await?;
+        Ok(finished)
+    }
+
+    async fn kill(&self, process: &MainProcess) -> anyhow::Result<()> {
+        process.was_killed.store(true, Ordering::SeqCst);
+        // No live process counts as done, so this continues until none is left.
+        let was_alive = self.signal_until(process.node, UnixSignal::SIGKILL, |_| false).await?;
+        if was_alive {
+            // The engine would report it much later than it happened.
+            process.exited(KILLED);
+        }
+
+        value_of(&process.exit, SIGNAL_TIMEOUT).await;
+        Ok(())
+    }
+
+    /// Sends the stop signal to the main process, and waits a bounded time for its exit.
+    async fn terminate(&self, process: &MainProcess) -> anyhow::Result<()> {
+        let description = self.target.description();
+        let within = description.timeouts().stop;
+        let signal = self.stop_signal(process.node).await?;
+        let request = StopRequest { signal, exits: description.launch.exits.clone(), within };
+
+        process.stop.set((request, Instant::now())).ok();
+        self.call(process.node, ProcessCall::SignalMain(signal)).await?;
+        self.await_exit(process, within).await;
+        Ok(())
+    }
+
+    /// Returns the exit status of a process, waiting at most `within` for it to exit.
+    async fn await_exit(&self, process: &MainProcess, within: Duration) -> Option<ExitStatus> {
+        match value_of(&process.exit, within).await {
+            // The agent sees an exit before the engine reports its status. A slow engine must not make
+            // it seem that the node still runs.
+            None if self.main_process(process.node).await.is_none() => {
+                value_of(&process.exit, ENGINE_TIMEOUT).await
+            }
+            status => status,
+        }
+    }
+
+    /// Emits the event for a pause or a resume. If the process was not alive for it, that is a finding.
+    async fn record_change(
+        &self,
+        process: &MainProcess,
+        was_alive: bool,
+        change: ProcessChange,
+    ) -> anyhow::Result<()> {
+        let node = process.node;
+        if !was_alive {
+            let status = value_of(&process.exit, ENGINE_TIMEOUT).await;
+            let status = status.with_context(|| format!("the container of {node} did not end"))?;
+            bail!(TargetFailure::new(format!("{node}: the process has ended ({status})")));
+        }
+
+        self.events.emit(Event::Process { node, pid: process.pid, change });
+        Ok(())
+    }
+
+    /// Saves the logs of these services, or of all if none is named. A failure is only a warning.
+    async fn save_logs(&self, services: &[String]) {
+        let mut arguments = vec!["logs", "--no-color"];
+        arguments.extend(services.iter().map(String::as_str));
+        let logs = self.compose(&arguments, ENGINE_TIMEOUT).await;
+
+        let file = self.files.0.path().join("compose.log");
+        if let Err(error) = logs.and_then(|logs| directory::write(&file, logs + "\n")) {
+            tracing::warn!("cannot save the logs of the other services: {error:#}");
+        }
     }
 
     /// Signals all processes of a node until `is_done` holds twice in a row, because a process that was
@@ -268,6 +315,7 @@ impl ComposeHost {
     ) -> anyhow::Result<bool> {
         let request = ProcessCall::SignalAll(signal as i32);
         let was_alive = self.call(node, request.clone()).await?.main.is_some();
+
         let deadline = Instant::now() + SIGNAL_TIMEOUT;
         let mut confirmed = 0;
         while confirmed < 2 {
@@ -292,6 +340,8 @@ impl ComposeHost {
                 self.docker(&arguments, ENGINE_TIMEOUT).await?
             }
         };
+
+        // It may be `SIGTERM`, `TERM` or `15`.
         let named = format!("SIG{}", name.trim_start_matches("SIG")).parse::<UnixSignal>();
         let number = named.map(|signal| signal as i32).ok().or(name.parse().ok());
         number.with_context(|| format!("there is no signal {name}"))
@@ -310,6 +360,8 @@ impl Host for ComposeHost {
 
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), "the program of a container cannot be replaced");
+
+        // The time from which the output of the container belongs to this start.
         let since = match self.latest(node) {
             None => {
                 // All at once, so that Compose observes `depends_on`.
@@ -318,15 +370,9 @@ impl Host for ComposeHost {
                 "0".to_string()
             }
             Some(_) if self.call(node, ProcessCall::Observe).await?.main.is_some() => return Ok(()),
-            Some(previous) => {
-                let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
-                let finished =
-                    finished.with_context(|| format!("the container of {node} did not end"))?;
-                self.topology.nodes[&node].begins_log();
-                self.docker(&["start", &self.container(node)], ENGINE_TIMEOUT).await?;
-                finished
-            }
+            Some(previous) => self.restart_container(&previous).await?,
         };
+
         let pid = self.call(node, ProcessCall::Adopt).await?.main.map_or(0, |main| main.pid);
         let process = Arc::new(MainProcess {
             node,
@@ -337,60 +383,33 @@ impl Host for ComposeHost {
             finished: watch::Sender::default(),
             on_exit: self.on_exit.clone(),
         });
+
         (self.on_start)(node, pid);
         self.events.emit(Event::Process { node, pid, change: ProcessChange::Started });
-        lock(&self.latest).insert(node, process.clone());
+        self.latest.lock().insert(node, process.clone());
         self.follow(process, &since);
         Ok(())
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         let process = self.latest(node).with_context(|| format!("{node} was never started"))?;
-        let (was_alive, change) = match signal {
-            Signal::Kill => {
-                process.was_killed.store(true, Ordering::SeqCst);
-                if self.signal_until(node, UnixSignal::SIGKILL, |_| false).await? {
-                    // The engine would report it much later than it happened.
-                    process.exited(KILLED);
-                }
-                value_of(&process.exit, SIGNAL_TIMEOUT).await;
-                return Ok(());
-            }
-            Signal::Terminate => {
-                let within = self.target.description().timeouts().stop;
-                let (signal, exits) =
-                    (self.stop_signal(node).await?, self.target.description().launch.exits.clone());
-                process.stop.set((StopRequest { signal, exits, within }, Instant::now())).ok();
-                self.call(node, ProcessCall::SignalMain(signal)).await?;
-                // A slow engine must not make it seem that the node ignored the signal.
-                if value_of(&process.exit, within).await.is_none()
-                    && self.main_process(node).await.is_none()
-                {
-                    value_of(&process.exit, ENGINE_TIMEOUT).await;
-                }
-                return Ok(());
-            }
+        match signal {
+            Signal::Kill => self.kill(&process).await,
+            Signal::Terminate => self.terminate(&process).await,
             Signal::PauseSome(sample) => {
-                return self.call(node, ProcessCall::PauseSome(sample)).await.map(drop);
+                self.call(node, ProcessCall::PauseSome(sample)).await.map(drop)
             }
             Signal::Pause => {
-                let paused =
-                    self.signal_until(node, UnixSignal::SIGSTOP, |process| process.is_stopped);
-                (paused.await?, ProcessChange::Stopped)
+                let was_alive =
+                    self.signal_until(node, UnixSignal::SIGSTOP, |info| info.is_stopped).await?;
+                self.record_change(&process, was_alive, ProcessChange::Stopped).await
             }
             Signal::Resume => {
-                let resumed =
-                    self.signal_until(node, UnixSignal::SIGCONT, |process| !process.is_stopped);
-                (resumed.await?, ProcessChange::Continued)
+                let was_alive =
+                    self.signal_until(node, UnixSignal::SIGCONT, |info| !info.is_stopped).await?;
+                self.record_change(&process, was_alive, ProcessChange::Continued).await
             }
-        };
-        if !was_alive {
-            let status = value_of(&process.exit, ENGINE_TIMEOUT).await;
-            let status = status.with_context(|| format!("the container of {node} did not end"))?;
-            bail!(TargetFailure::new(format!("{node}: the process has ended ({status})")));
         }
-        self.events.emit(Event::Process { node, pid: process.pid, change });
-        Ok(())
     }
 
     async fn forbid_writes(&self, node: NodeId, forbid: bool) -> anyhow::Result<()> {
@@ -407,13 +426,7 @@ impl Host for ComposeHost {
 
     async fn exit_status(&self, node: NodeId, within: Duration) -> Option<ExitStatus> {
         let process = self.latest(node)?;
-        match value_of(&process.exit, within).await {
-            // The agent sees an exit before the engine reports its status.
-            None if self.main_process(node).await.is_none() => {
-                value_of(&process.exit, ENGINE_TIMEOUT).await
-            }
-            status => status,
-        }
+        self.await_exit(&process, within).await
     }
 
     async fn program(&self, _: NodeId) -> Option<Program> {
@@ -438,58 +451,34 @@ impl Host for ComposeHost {
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {
-        let Some((cleanup, _turn)) = lock(&self.cleanup).take() else { return Ok(()) };
-        let processes: Vec<_> = lock(&self.latest).values().cloned().collect();
+        let Some((cleanup, _turn)) = self.cleanup.lock().take() else { return Ok(()) };
+
+        let processes: Vec<_> = self.latest.lock().values().cloned().collect();
         // An error of an agent is kept in `lost`.
         join_all(processes.iter().map(|process| self.signal(process.node, Signal::Kill))).await;
         join_all(processes.iter().map(|process| value_of(&process.finished, SIGNAL_TIMEOUT))).await;
-        // After a failed `up`, no log was followed.
-        if !self.others.is_empty() || processes.is_empty() {
-            let mut arguments = vec!["logs", "--no-color"];
-            arguments
-                .extend(self.others.iter().filter(|_| !processes.is_empty()).map(String::as_str));
-            let logs = self.compose(&arguments, ENGINE_TIMEOUT).await;
-            let file = self.files.0.path().join("compose.log");
-            if let Err(error) = logs.and_then(|logs| directory::write(&file, logs + "\n")) {
-                tracing::warn!("cannot save the logs of the other services: {error:#}");
-            }
+
+        if processes.is_empty() {
+            // After a failed `up`, no log was followed.
+            self.save_logs(&[]).await;
+        } else if !self.others.is_empty() {
+            self.save_logs(&self.others).await;
         }
+
         let lost = self.lost.get().cloned();
         spawn_blocking(|| cleanup.finish()).await?;
         lost.map_or(Ok(()), |why| Err(anyhow!(why)))
     }
 }
 
-/// Returns the arguments of `docker` that select the run's project.
-fn compose(private: &TempDir, topology: &Topology) -> Vec<String> {
-    let file = private.path().join("compose.json").display().to_string();
-    ["compose", "--project-name", &topology.token, "--file", &file].map(String::from).into()
+/// Parses the last line that [`FOLLOW`] has printed: the exit code of the container, and the time.
+fn parse_container_end(output: &str) -> Option<(i32, &str)> {
+    let (code, time) = output.lines().last()?.split_once(' ')?;
+    Some((code.parse().ok()?, time))
 }
 
-/// Starts the agents. Compose creates a missing network, so an agent with a new one starts alone.
-async fn start_agents(
-    compose: &[String],
-    agents: &[AgentService],
-) -> anyhow::Result<Vec<Connection>> {
-    let (mut started, mut networks, mut rest) = (Vec::new(), BTreeSet::new(), agents);
-    while let Some(first) = rest.first() {
-        let is_ready =
-            |agent: &&AgentService| agent.networks.iter().all(|name| networks.contains(name));
-        let (batch, later) = rest.split_at(rest.iter().take_while(is_ready).count().max(1));
-        let mut starts = Vec::new();
-        for AgentService { service, container, .. } in batch {
-            let mut command = Command::new("docker");
-            command.args(compose).args(["run", "--rm", "-T", "--service-ports", "--use-aliases"]);
-            command.args(["--name", container, service]).env("COMPOSE_PROGRESS", "quiet");
-            starts.push(connection::open(container, command));
-        }
-        started.extend(try_join_all(starts).await?);
-        networks.extend(first.networks.iter().cloned());
-        rest = later;
-    }
-    Ok(started)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no holder of this lock panics")
+/// Returns whether a line only reports the progress of Compose.
+fn is_progress(line: &str) -> bool {
+    let last_word = line.split_whitespace().next_back().unwrap_or_default();
+    ["Creating", "Created", "Starting", "Started"].contains(&last_word)
 }

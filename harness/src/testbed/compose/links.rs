@@ -9,7 +9,7 @@ use splitbrain_reports::record::{Link, NetworkFinding};
 use splitbrain_workloads::operation::NodeId;
 
 use super::connection::Connection;
-use super::message::Call;
+use super::message::ComposeCall;
 use super::wiring::Interface;
 use crate::testbed::network::{LinkChange, LinkEvidence, Links};
 
@@ -24,15 +24,15 @@ impl Agents {
     pub(super) async fn connect(&self) -> anyhow::Result<()> {
         let mut stations = Vec::new();
         for (&node, agent) in &self.of_nodes {
-            let interfaces: Vec<Interface> = agent.call(Call::Interfaces).await?;
+            let interfaces: Vec<Interface> = agent.call(ComposeCall::Interfaces).await?;
             stations.extend(interfaces.into_iter().map(|interface| (node, interface)));
         }
 
         let all: Vec<Interface> = stations.iter().map(|(_, interface)| interface.clone()).collect();
         for agent in self.of_nodes.values() {
-            agent.call::<()>(Call::Divert(all.clone())).await?;
+            agent.call::<()>(ComposeCall::Divert(all.clone())).await?;
         }
-        self.switch.call(Call::StartSwitch(stations)).await
+        self.switch.call(ComposeCall::StartSwitch(stations)).await
     }
 }
 
@@ -49,7 +49,7 @@ impl Links for Agents {
     fn backoff(&self) -> anyhow::Result<Duration> {
         let mut longest = Duration::ZERO;
         for agent in self.of_nodes.values() {
-            longest = longest.max(agent.call_blocking(Call::Backoff)?);
+            longest = longest.max(agent.call_blocking(ComposeCall::Backoff)?);
         }
         Ok(longest)
     }
@@ -57,7 +57,7 @@ impl Links for Agents {
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
         let mut findings = self.switch.findings()?;
         for (&node, agent) in &self.of_nodes {
-            let added: Vec<IpAddr> = agent.call_blocking(Call::AddedAddresses)?;
+            let added: Vec<IpAddr> = agent.call_blocking(ComposeCall::AddedAddresses)?;
             findings.extend(added.into_iter().map(|ip| NetworkFinding::AddedAddress { node, ip }));
         }
         Ok(findings)

@@ -10,7 +10,7 @@ use crate::testbed::network::remote::LinksCall;
 
 /// A call to an agent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum Call {
+pub(super) enum ComposeCall {
     /// Returns the interfaces of the container.
     Interfaces,
     /// Send all packets for these interfaces to the switch.
@@ -27,9 +27,9 @@ pub(super) enum Call {
     Processes(ProcessCall),
 }
 
-impl From<LinksCall> for Call {
-    fn from(call: LinksCall) -> Call {
-        Call::Links(call)
+impl From<LinksCall> for ComposeCall {
+    fn from(call: LinksCall) -> ComposeCall {
+        ComposeCall::Links(call)
     }
 }
 

@@ -14,6 +14,7 @@ mod host;
 mod links;
 mod message;
 pub mod project;
+mod startup;
 mod wiring;
 
 pub(super) use host::ComposeHost;

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Map, Value as Json, json};
+use splitbrain_reports::Diagnostic;
 
 use super::{agent, engine};
 
@@ -44,12 +45,34 @@ pub(super) struct Member {
 pub(super) struct RunProject<'a> {
     pub(super) name: &'a str,
     /// The value of [`engine::LABEL`].
-    pub(super) owner: &'a str,
+    pub(super) creator: &'a str,
     /// The image of the agents, and the path of the program in it.
     pub(super) image: &'a str,
     pub(super) program: &'a str,
     pub(super) members: &'a [Member],
     pub(super) client_port: Option<u16>,
+}
+
+impl RunProject<'_> {
+    /// Returns the name of the container of a node's agent.
+    fn agent_of(&self, node: &str) -> String {
+        format!("{}-{node}-agent", self.name)
+    }
+
+    fn member(&self, service: &str) -> Option<&Member> {
+        self.members.iter().find(|member| member.service == service)
+    }
+}
+
+/// What the services that run the same program have in common.
+#[derive(PartialEq, Eq)]
+struct ProgramSignature<'a> {
+    /// The image without its tag or digest.
+    image: &'a str,
+    /// The first two words of the command, each up to any `=`.
+    words: Vec<&'a str>,
+    /// The ports, if the command may be a shell script.
+    ports: Option<Vec<u16>>,
 }
 
 /// The project that a run starts.
@@ -96,19 +119,25 @@ impl Project {
 
     /// Returns whether two services look like members of one cluster: they have the same image in any
     /// version, and their commands begin with the same two words.
-    pub fn are_alike(&self, one: &str, other: &str) -> bool {
-        let program = |name: &str| {
-            let (service, image) = (&self.0["services"][name], self.image(name));
-            let file = image.rsplit('/').next().unwrap_or_default();
-            let version = file.find([':', '@']).map_or(0, |at| file.len() - at);
-            let words = items(&service["entrypoint"]).chain(items(&service["command"]));
-            let words = words.filter_map(|word| word.as_str()?.split('=').next());
-            let words: Vec<&str> = words.take(2).collect();
-            // Any program can be behind `sh -c`.
-            let ports = words.contains(&"-c").then(|| self.ports(name));
-            (&image[..image.len() - version], words, ports)
-        };
-        program(one) == program(other)
+    pub fn are_alike(&self, first: &str, second: &str) -> bool {
+        self.signature(first) == self.signature(second)
+    }
+
+    fn signature(&self, name: &str) -> ProgramSignature<'_> {
+        // A colon before the last slash belongs to the port of a registry.
+        let versioned = self.image(name);
+        let last_part = versioned.rsplit('/').next().unwrap_or_default();
+        let version_length = last_part.find([':', '@']).map_or(0, |at| last_part.len() - at);
+        let image = &versioned[..versioned.len() - version_length];
+
+        let service = &self.0["services"][name];
+        let command = items(&service["entrypoint"]).chain(items(&service["command"]));
+        let words: Vec<&str> =
+            command.filter_map(|word| word.as_str()?.split('=').next()).take(2).collect();
+
+        // Any program can be behind `sh -c`.
+        let ports = if words.contains(&"-c") { Some(self.ports(name)) } else { None };
+        ProgramSignature { image, words, ports }
     }
 
     /// Returns the TCP ports in the container that a service publishes, or else those that it exposes.
@@ -130,107 +159,144 @@ impl Project {
     /// Returns the project of a run. It shares no name and no port with the user's own project, and
     /// every service runs in the PID namespace of an agent.
     pub(super) fn derive(&self, run: &RunProject<'_>) -> anyhow::Result<Derived> {
-        self.check(run.members)?;
+        for member in run.members {
+            self.check_member(&member.service, run)?;
+        }
+
         let mut model = self.0.clone();
         model["name"] = run.name.into();
-        isolate_resources(&mut model, run.owner)?;
-        let agent_of = |node: &str| format!("{}-{node}-agent", run.name);
-        let member = |service: &str| run.members.iter().find(|member| member.service == service);
+        isolate_resources(&mut model, run.creator)?;
         for name in self.services() {
-            let (service, original) = (&mut model["services"][&name], &self.0["services"][&name]);
-            let image = format!("{}-{name}", self.0["name"].as_str().unwrap_or_default());
-            for network in keys(&service["networks"]) {
-                let aliases = items(&original["networks"][&network]["aliases"]).cloned();
-                let names = self.other_names(&name).into_iter().map(Json::from);
-                service["networks"][&network]["aliases"] = aliases.chain(names).collect();
-            }
-            for key in ["container_name", "links", "ports", "expose", "profiles"] {
-                take(service, key);
-            }
-            if service["image"].is_null() {
-                // The name that Compose gives it in the user's project, so that it is built only once.
-                service["image"] = image.into();
-            }
-            let shared =
-                original["network_mode"].as_str().and_then(|mode| mode.strip_prefix("service:"));
-            if let Some(member) = shared.and_then(member) {
-                service["network_mode"] = format!("container:{}", agent_of(&member.node)).into();
-            }
-            let node = member(&name).map_or(SWITCH, |member| &member.node);
-            service["pid"] = format!("container:{}", agent_of(node)).into();
-            service["labels"][engine::LABEL] = run.owner.into();
+            self.adapt_service(&name, &mut model["services"][&name], run);
         }
-        let mut others = self.services();
-        others.retain(|service| member(service).is_none());
 
+        // Each member gets an agent, and the switch joins the networks of all of them.
         let mut agents = Vec::new();
         let mut switch = agent_service(run);
         for member in run.members {
-            let mut agent = agent_service(run);
-            let service = &mut model["services"][&member.service];
-            hand_over_network(service, &mut agent, &agent_of(&member.node));
-            service["container_name"] = format!("{}-{}", run.name, member.node).into();
-            if let Some(client) = member.client {
-                agent["ports"] = json!([{
-                    "host_ip": client.ip(),
-                    "published": client.port().to_string(),
-                    "target": self.client_port(&member.service, run.client_port)?,
-                }]);
-            }
-
+            let agent = self.member_agent(member, &mut model["services"][&member.service], run)?;
             for network in keys(&agent["networks"]) {
                 switch["networks"][network] = json!({});
             }
-            agents.push(add_agent(&mut model, &member.node, agent_of(&member.node), agent));
+            agents.push(add_agent(&mut model, &member.node, run.agent_of(&member.node), agent));
         }
+        let switch = add_agent(&mut model, SWITCH, run.agent_of(SWITCH), switch);
 
-        let switch = add_agent(&mut model, SWITCH, agent_of(SWITCH), switch);
+        let mut others = self.services();
+        others.retain(|service| run.member(service).is_none());
         Ok(Derived { model, agents, switch, others })
     }
 
-    /// Checks that each member is one container with a network of its own.
-    fn check(&self, members: &[Member]) -> anyhow::Result<()> {
-        for Member { service: name, .. } in members {
-            let service = &self.0["services"][name];
+    /// Changes the run's copy of the service `name`, so that it does not collide with the user's project
+    /// and runs in the PID namespace of an agent.
+    fn adapt_service(&self, name: &str, service: &mut Json, run: &RunProject<'_>) {
+        let original = &self.0["services"][name];
+
+        // The names that it loses below remain as aliases.
+        for network in keys(&service["networks"]) {
+            let aliases = items(&original["networks"][&network]["aliases"]).cloned();
+            let names = self.other_names(name).into_iter().map(Json::from);
+            service["networks"][&network]["aliases"] = aliases.chain(names).collect();
+        }
+        for key in ["container_name", "links", "ports", "expose", "profiles"] {
+            take(service, key);
+        }
+
+        if service["image"].is_null() {
+            // The name that Compose gives it in the user's project, so that it is built only once.
+            let project = self.0["name"].as_str().unwrap_or_default();
+            service["image"] = format!("{project}-{name}").into();
+        }
+
+        // The network namespace of a member belongs to its agent.
+        if let Some(mode) = original["network_mode"].as_str()
+            && let Some(shared) = mode.strip_prefix("service:")
+            && let Some(member) = run.member(shared)
+        {
+            service["network_mode"] = format!("container:{}", run.agent_of(&member.node)).into();
+        }
+
+        let node = run.member(name).map_or(SWITCH, |member| member.node.as_str());
+        service["pid"] = format!("container:{}", run.agent_of(node)).into();
+        service["labels"][engine::LABEL] = run.creator.into();
+    }
+
+    /// Returns the service for a member's agent, which takes over the network of the member's `service`
+    /// and publishes its client port.
+    fn member_agent(
+        &self,
+        member: &Member,
+        service: &mut Json,
+        run: &RunProject<'_>,
+    ) -> anyhow::Result<Json> {
+        let mut agent = agent_service(run);
+        hand_over_network(service, &mut agent, &run.agent_of(&member.node));
+        service["container_name"] = format!("{}-{}", run.name, member.node).into();
+
+        if let Some(client) = member.client {
+            agent["ports"] = json!([{
+                "host_ip": client.ip(),
+                "published": client.port().to_string(),
+                "target": self.client_port(&member.service, run.client_port)?,
+            }]);
+        }
+        Ok(agent)
+    }
+
+    /// Checks that the member `name` is one container with a network of its own, and that all services
+    /// like it are members too.
+    fn check_member(&self, name: &str, run: &RunProject<'_>) -> anyhow::Result<()> {
+        let service = &self.0["services"][name];
+        if !service.is_object() {
+            let services = self.services().join(", ");
+            bail!(Diagnostic::new(
+                format!("the Compose file has no service `{name}`"),
+                format!("it has {services}; COMPOSE_PROFILES enables those with `profiles`"),
+            ));
+        }
+
+        for key in ["network_mode", "pid"] {
             ensure!(
-                service.is_object(),
-                "the Compose file has no service `{name}`\n  = help: it has {}; COMPOSE_PROFILES enables \
-                 those with `profiles`",
-                self.services().join(", ")
+                service[key].is_null(),
+                "the service `{name}` has `{key}`, but faults need it in namespaces of its own"
             );
-            if let Some(key) = ["network_mode", "pid"].iter().find(|key| !service[**key].is_null())
-            {
-                bail!(
-                    "the service `{name}` has `{key}`, but faults need it in namespaces of its own"
-                );
-            }
-            let replicas = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64());
-            ensure!(
-                replicas.is_none_or(|replicas| replicas == 1),
-                "the service `{name}` has replicas, but each node needs a service of its own"
+        }
+        let replicas = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64());
+        ensure!(
+            replicas.is_none_or(|replicas| replicas == 1),
+            "the service `{name}` has replicas, but each node needs a service of its own"
+        );
+
+        let mut unlisted = self.services().into_iter().filter(|other| run.member(other).is_none());
+        if let Some(other) = unlisted.find(|other| self.are_alike(name, other)) {
+            let message = format!(
+                "the service `{other}` runs the same program as `{name}`, but no fault would cut its \
+                 links"
             );
-            let is_listed = |other: &String| members.iter().any(|member| member.service == *other);
-            let mut unlisted = self.services().into_iter().filter(|other| !is_listed(other));
-            if let Some(other) = unlisted.find(|other| self.are_alike(name, other)) {
-                bail!(
-                    "the service `{other}` runs the same program as `{name}`, but no fault would cut its \
-                     links\n  = help: add it to `services`, or to `dependencies` if it serves no clients"
-                );
-            }
+            let help = "add it to `services`, or to `dependencies` if it serves no clients";
+            bail!(Diagnostic::new(message, help));
         }
         Ok(())
     }
 
+    /// Returns the port in the container for clients: the `given` one, or else the only one of the service.
     fn client_port(&self, service: &str, given: Option<u16>) -> anyhow::Result<u16> {
-        match (given, &self.ports(service)[..]) {
-            (Some(port), _) | (None, &[port]) => Ok(port),
-            (None, ports) => bail!(
-                "the service `{service}` has {} ports, so the one for clients is unknown\n  = help: add \
-                 `client-port: {}` to the target, with the port inside the container",
-                ports.len(),
-                ports.first().map_or("PORT".to_string(), u16::to_string)
-            ),
+        if let Some(port) = given {
+            return Ok(port);
         }
+        let ports = self.ports(service);
+        if let [port] = ports[..] {
+            return Ok(port);
+        }
+
+        let count = ports.len();
+        let example = ports.first().map_or("PORT".to_string(), u16::to_string);
+        bail!(Diagnostic::new(
+            format!("the service `{service}` has {count} ports, so the one for clients is unknown"),
+            format!(
+                "add `client-port: {example}` to the target, with the port inside the container"
+            ),
+        ))
     }
 
     /// Returns the names under which the other containers of the user's project find a service.
@@ -251,13 +317,14 @@ impl Project {
 
 /// Makes the networks and volumes the run's own. With their given names, the run would join or delete
 /// those of the user. External volumes are kept, because they may hold files that the nodes need.
-fn isolate_resources(model: &mut Json, owner: &str) -> anyhow::Result<()> {
+fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
     for kind in ["networks", "volumes"] {
         for name in keys(&model[kind]) {
             let resource = &mut model[kind][&name];
             if kind == "volumes" && resource["external"] == true {
                 continue;
             }
+
             ensure!(
                 resource["driver_opts"]["device"].is_null(),
                 "the volume `{name}` names a `device`, so a run would write to your data; remove its \
@@ -268,11 +335,12 @@ fn isolate_resources(model: &mut Json, owner: &str) -> anyhow::Result<()> {
                 kind == "volumes" || driver == "bridge",
                 "the network `{name}` has the driver `{driver}`, but links can be cut only on a `bridge`"
             );
+
             take(resource, "name");
             take(resource, "external");
             // Clients could not reach the published ports.
             take(resource, "internal");
-            resource["labels"][engine::LABEL] = owner.into();
+            resource["labels"][engine::LABEL] = creator.into();
         }
     }
     Ok(())
@@ -297,7 +365,7 @@ fn agent_service(run: &RunProject<'_>) -> Json {
         // The default profile forbids signals to a container that has another one.
         "security_opt": ["apparmor=unconfined"],
         "logging": { "driver": "none" },
-        "labels": { engine::LABEL: run.owner },
+        "labels": { engine::LABEL: run.creator },
     })
 }
 
@@ -312,8 +380,11 @@ fn hand_over_network(service: &mut Json, agent: &mut Json, container: &str) {
         agent["sysctls"][name] = take(&mut service["sysctls"], name).into();
     }
     service["network_mode"] = format!("container:{container}").into();
+
     service["restart"] = "no".into();
-    service.get_mut("deploy").and_then(|deploy| take(deploy, "restart_policy"));
+    if let Some(deploy) = service.get_mut("deploy") {
+        take(deploy, "restart_policy");
+    }
     service["logging"] = json!({ "driver": "json-file" });
 }
 
@@ -336,8 +407,8 @@ mod tests {
     fn derive(model: Json) -> anyhow::Result<Json> {
         let client = Some(([127, 1, 2, 3], 4000).into());
         let members = &[Member { node: "n1".into(), service: "kv".into(), client }];
-        let (name, owner, image, program) = ("run", "us", "agent", "/splitbrain");
-        let run = RunProject { name, owner, image, program, members, client_port: None };
+        let (name, creator, image, program) = ("run", "us", "agent", "/splitbrain");
+        let run = RunProject { name, creator, image, program, members, client_port: None };
         Ok(Project(model).derive(&run)?.model)
     }
 

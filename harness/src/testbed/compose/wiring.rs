@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use anyhow::Context as _;
+use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::libc::ARPHRD_ETHER;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
@@ -26,6 +27,39 @@ pub(super) struct Interface {
 }
 
 impl Interface {
+    /// Returns an interface without IP addresses, if the entry has an Ethernet address.
+    fn from_link_entry(entry: &InterfaceAddress) -> Option<Interface> {
+        let link = entry.address.as_ref()?.as_link_addr()?;
+        if link.hatype() != ARPHRD_ETHER {
+            return None;
+        }
+
+        Some(Interface {
+            name: entry.interface_name.clone(),
+            index: link.ifindex() as u32,
+            mac: link.addr()?,
+            ips: Vec::new(),
+            subnets: Vec::new(),
+        })
+    }
+
+    /// Adds the IP address and the subnet of an entry, if it has them.
+    fn add_address(&mut self, entry: &InterfaceAddress) {
+        let Some((address, mask)) = entry.address.zip(entry.netmask) else { return };
+
+        if let Some((address, mask)) = address.as_sockaddr_in().zip(mask.as_sockaddr_in()) {
+            self.ips.push(address.ip().into());
+            self.subnets.push((address.ip() & mask.ip()).into());
+        } else if let Some((address, mask)) = address.as_sockaddr_in6().zip(mask.as_sockaddr_in6())
+        {
+            self.ips.push(address.ip().into());
+            // Every network has the same link-local subnet.
+            if !address.ip().is_unicast_link_local() {
+                self.subnets.push((address.ip() & mask.ip()).into());
+            }
+        }
+    }
+
     fn shares_network_with(&self, other: &Interface) -> bool {
         self.subnets.iter().any(|subnet| other.subnets.contains(subnet))
     }
@@ -33,41 +67,15 @@ impl Interface {
 
 /// Returns the interfaces of this container that are on a network.
 pub(super) fn interfaces() -> nix::Result<Vec<Interface>> {
-    let entries: Vec<_> = nix::ifaddrs::getifaddrs()?.collect();
-
-    let mut interfaces = Vec::new();
-    for entry in &entries {
-        if let Some(link) = entry.address.as_ref().and_then(|address| address.as_link_addr())
-            && let (ARPHRD_ETHER, Some(mac)) = (link.hatype(), link.addr())
-        {
-            let name = entry.interface_name.clone();
-            interfaces.push(Interface {
-                name,
-                index: link.ifindex() as u32,
-                mac,
-                ips: Vec::new(),
-                subnets: Vec::new(),
-            });
-        }
-    }
+    // There is one entry for the Ethernet address of an interface, and one for each of its IP addresses.
+    let entries: Vec<InterfaceAddress> = getifaddrs()?.collect();
+    let mut interfaces: Vec<Interface> =
+        entries.iter().filter_map(Interface::from_link_entry).collect();
 
     for entry in &entries {
-        let interface = interfaces.iter_mut().find(|known| known.name == entry.interface_name);
-        let (Some(interface), Some(address), Some(mask)) =
-            (interface, entry.address, entry.netmask)
-        else {
-            continue;
-        };
-        if let Some((address, mask)) = address.as_sockaddr_in().zip(mask.as_sockaddr_in()) {
-            interface.ips.push(address.ip().into());
-            interface.subnets.push((address.ip() & mask.ip()).into());
-        } else if let Some((address, mask)) = address.as_sockaddr_in6().zip(mask.as_sockaddr_in6())
-        {
-            interface.ips.push(address.ip().into());
-            // Every network has the same link-local subnet.
-            if !address.ip().is_unicast_link_local() {
-                interface.subnets.push((address.ip() & mask.ip()).into());
-            }
+        let known = interfaces.iter_mut().find(|known| known.name == entry.interface_name);
+        if let Some(interface) = known {
+            interface.add_address(entry);
         }
     }
 

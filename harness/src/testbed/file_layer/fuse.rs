@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuse_mt::{
@@ -26,6 +26,7 @@ use nix::fcntl::{AT_FDCWD, OFlag};
 use nix::sys::signal::Signal;
 use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
+use parking_lot::Mutex;
 use splitbrain_disk::{FaultyDisk, journal_in, kept_in, parent};
 
 use super::root::Root;
@@ -38,13 +39,13 @@ const TTL: Duration = Duration::ZERO;
 pub(super) struct PassThrough {
     disk: Arc<FaultyDisk>,
     root: Arc<Root>,
-    open: Mutex<OpenFiles>,
+    open_files: Mutex<OpenFiles>,
 }
 
 /// The open files, by FUSE file handle.
 #[derive(Default)]
 struct OpenFiles {
-    last: u64,
+    last_handle: u64,
     files: BTreeMap<u64, OpenFile>,
 }
 
@@ -58,16 +59,12 @@ struct OpenFile {
 
 impl PassThrough {
     pub(super) fn new(disk: Arc<FaultyDisk>, root: Arc<Root>) -> PassThrough {
-        PassThrough { disk, root, open: Mutex::default() }
+        PassThrough { disk, root, open_files: Mutex::default() }
     }
 
     /// Translates a path in the mount to the real path.
     fn real(&self, path: &Path) -> PathBuf {
         self.root.path.join(path.strip_prefix("/").unwrap_or(path))
-    }
-
-    fn open_files(&self) -> MutexGuard<'_, OpenFiles> {
-        self.open.lock().expect("no holder of this lock panics")
     }
 
     /// Registers an open file, and returns its handle and the flags for the kernel's page cache.
@@ -77,17 +74,19 @@ impl PassThrough {
     /// is dropped, because the real file may have changed.
     fn register(&self, path: PathBuf, file: fs::File) -> io::Result<(u64, u32)> {
         let inode = file.metadata()?.ino();
-        let mut open = self.open_files();
+        let mut open = self.open_files.lock();
+
         let mut others = open.files.values().filter(|other| other.inode == inode).peekable();
-        let keeps = others.peek().is_some() && !others.any(|other| other.replaces);
-        open.last += 1;
-        let handle = open.last;
+        let keeps_cache = others.peek().is_some() && !others.any(|other| other.replaces);
+
+        open.last_handle += 1;
+        let handle = open.last_handle;
         open.files.insert(handle, OpenFile { path, file: Arc::new(file), inode, replaces: false });
-        Ok((handle, if keeps { FOPEN_KEEP_CACHE } else { 0 }))
+        Ok((handle, if keeps_cache { FOPEN_KEEP_CACHE } else { 0 }))
     }
 
     fn opened(&self, handle: u64) -> io::Result<Arc<fs::File>> {
-        let open = self.open_files();
+        let open = self.open_files.lock();
         open.files.get(&handle).map(|open| open.file.clone()).ok_or(Errno::EBADF.into())
     }
 
@@ -96,14 +95,24 @@ impl PassThrough {
         if let Some(handle) = handle {
             return self.opened(handle)?.metadata();
         }
+
         match fs::symlink_metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let open = self.open_files();
+                let open = self.open_files.lock();
                 let removed = open.files.values().find(|open| open.path == path);
                 removed.map_or(Err(error), |open| open.file.metadata())
             }
             found => found,
         }
+    }
+
+    /// Sets the length of a file, which need not be open.
+    fn set_len(&self, path: &Path, handle: Option<u64>, size: u64) -> io::Result<()> {
+        let file = match handle {
+            Some(handle) => self.opened(handle)?,
+            None => Arc::new(fs::File::options().read(true).write(true).open(self.real(path))?),
+        };
+        self.disk.set_len(&file, file.metadata()?.ino(), size)
     }
 
     fn entry(&self, path: &Path) -> ResultEntry {
@@ -146,6 +155,26 @@ pub(super) fn is_killed(pid: u32) -> bool {
     status.map_or(true, |status| {
         (status.sigpnd | status.shdpnd) >> (Signal::SIGKILL as i32 - 1) & 1 == 1
     })
+}
+
+/// Reads until the buffer is full or the file ends, and returns the number of bytes.
+fn read_fully(file: &fs::File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < buffer.len() {
+        match file.read_at(&mut buffer[filled..], offset + filled as u64) {
+            Ok(0) => break,
+            Ok(more) => filled += more,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(filled)
+}
+
+/// Converts a time for utimensat(2). `None` leaves the file's time as it is.
+fn timespec(time: Option<SystemTime>) -> TimeSpec {
+    let Some(time) = time else { return TimeSpec::UTIME_OMIT };
+    TimeSpec::from_duration(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 fn attributes(found: &fs::Metadata) -> FileAttr {
@@ -210,14 +239,7 @@ impl FilesystemMT for PassThrough {
     }
 
     fn truncate(&self, _: RequestInfo, path: &Path, file: Option<u64>, size: u64) -> ResultEmpty {
-        let cut = || {
-            let file = match file {
-                Some(handle) => self.opened(handle)?,
-                None => Arc::new(fs::File::options().read(true).write(true).open(self.real(path))?),
-            };
-            self.disk.set_len(&file, file.metadata()?.ino(), size)
-        };
-        errno(cut())
+        errno(self.set_len(path, file, size))
     }
 
     fn utimens(
@@ -228,13 +250,10 @@ impl FilesystemMT for PassThrough {
         atime: Option<SystemTime>,
         mtime: Option<SystemTime>,
     ) -> ResultEmpty {
-        let time = |given: Option<SystemTime>| {
-            given.map_or(TimeSpec::UTIME_OMIT, |time| {
-                TimeSpec::from_duration(time.duration_since(UNIX_EPOCH).unwrap_or_default())
-            })
-        };
-        let (path, how) = (self.real(path), UtimensatFlags::NoFollowSymlink);
-        errno(utimensat(AT_FDCWD, &path, &time(atime), &time(mtime), how).map_err(io::Error::from))
+        let path = self.real(path);
+        let flags = UtimensatFlags::NoFollowSymlink;
+        let result = utimensat(AT_FDCWD, &path, &timespec(atime), &timespec(mtime), flags);
+        errno(result.map_err(io::Error::from))
     }
 
     fn readlink(&self, _: RequestInfo, path: &Path) -> ResultData {
@@ -270,6 +289,7 @@ impl FilesystemMT for PassThrough {
         if ![SFlag::S_IFSOCK, SFlag::S_IFIFO].contains(&kind) {
             return Err(Errno::EPERM as i32);
         }
+
         let path = self.real(directory).join(name);
         self.add(request, &path, |path| {
             mknod(path, kind, Mode::empty(), 0)?;
@@ -306,10 +326,12 @@ impl FilesystemMT for PassThrough {
         to_directory: &Path,
         to_name: &OsStr,
     ) -> ResultEmpty {
-        let (from, to) = (self.real(directory).join(name), self.real(to_directory).join(to_name));
+        let from = self.real(directory).join(name);
+        let to = self.real(to_directory).join(to_name);
         let replaces = to.exists();
         errno(self.disk.rename(&from, &to))?;
-        for open in self.open_files().files.values_mut().filter(|open| open.path == from) {
+
+        for open in self.open_files.lock().files.values_mut().filter(|open| open.path == from) {
             open.path.clone_from(&to);
             open.replaces |= replaces;
         }
@@ -317,7 +339,8 @@ impl FilesystemMT for PassThrough {
     }
 
     fn link(&self, _: RequestInfo, path: &Path, directory: &Path, name: &OsStr) -> ResultEntry {
-        let (old, new) = (self.real(path), self.real(directory).join(name));
+        let old = self.real(path);
+        let new = self.real(directory).join(name);
         errno(self.disk.add(&new, |new| fs::hard_link(&old, new)))?;
         self.entry(&new)
     }
@@ -344,6 +367,7 @@ impl FilesystemMT for PassThrough {
             file.set_permissions(fs::Permissions::from_mode(mode))?;
             Ok(file)
         })?;
+
         let attr = attributes(&errno(file.metadata())?);
         let (fh, flags) = errno(self.register(path, file))?;
         Ok(CreatedEntry { ttl: TTL, attr, fh, flags })
@@ -359,20 +383,7 @@ impl FilesystemMT for PassThrough {
         reply: impl FnOnce(ResultSlice<'_>) -> CallbackResult,
     ) -> CallbackResult {
         let mut bytes = vec![0; size as usize];
-        let read = || {
-            let file = self.opened(file)?;
-            let mut filled = 0;
-            while filled < bytes.len() {
-                match file.read_at(&mut bytes[filled..], offset + filled as u64) {
-                    Ok(0) => break,
-                    Ok(more) => filled += more,
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            Ok(filled)
-        };
-        let read = { read }();
+        let read = self.opened(file).and_then(|file| read_fully(&file, &mut bytes, offset));
         match errno(read) {
             Ok(filled) => reply(Ok(&bytes[..filled])),
             Err(error) => reply(Err(error)),
@@ -388,11 +399,9 @@ impl FilesystemMT for PassThrough {
         bytes: Vec<u8>,
         _: u32,
     ) -> ResultWrite {
-        let write = || {
-            let file = self.opened(file)?;
-            self.disk.write(&file, file.metadata()?.ino(), &bytes, offset)
-        };
-        errno(write())?;
+        let file = errno(self.opened(file))?;
+        let inode = errno(file.metadata())?.ino();
+        errno(self.disk.write(&file, inode, &bytes, offset))?;
         Ok(bytes.len() as u32)
     }
 
@@ -401,16 +410,13 @@ impl FilesystemMT for PassThrough {
     }
 
     fn release(&self, _: RequestInfo, _: &Path, file: u64, _: u32, _: u64, _: bool) -> ResultEmpty {
-        self.open_files().files.remove(&file);
+        self.open_files.lock().files.remove(&file);
         Ok(())
     }
 
     fn fsync(&self, request: RequestInfo, _: &Path, file: u64, _: bool) -> ResultEmpty {
-        let sync = || {
-            let inode = self.opened(file)?.metadata()?.ino();
-            self.disk.sync_journal(Some(inode), || is_killed(request.pid))
-        };
-        errno(sync())
+        let inode = errno(self.opened(file).and_then(|file| file.metadata()))?.ino();
+        errno(self.disk.sync_journal(Some(inode), || is_killed(request.pid)))
     }
 
     fn opendir(&self, _: RequestInfo, _: &Path, _: u32) -> ResultOpen {
@@ -419,8 +425,9 @@ impl FilesystemMT for PassThrough {
 
     fn readdir(&self, _: RequestInfo, path: &Path, _: u64) -> ResultReaddir {
         let directory = self.real(path);
-        let itself = |name: &str| DirectoryEntry { name: name.into(), kind: FileType::Directory };
-        let mut entries = vec![itself("."), itself("..")];
+        let dots = |name: &str| DirectoryEntry { name: name.into(), kind: FileType::Directory };
+        let mut entries = vec![dots("."), dots("..")];
+
         for entry in errno(fs::read_dir(directory))? {
             let entry = errno(entry)?;
             if !is_hidden(&path.join(entry.file_name())) {

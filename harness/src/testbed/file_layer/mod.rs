@@ -77,10 +77,7 @@ pub struct DiskArgs {
 
 /// Runs the command. Unless it is the server, it returns only on failure.
 pub fn run(arguments: DiskArgs) -> ExitCode {
-    let done = match arguments.serve {
-        true => serve(&arguments),
-        false => start(&arguments),
-    };
+    let done = if arguments.serve { serve(&arguments) } else { start(&arguments) };
     let Err(error) = done else { return ExitCode::SUCCESS };
     // Standard error is the node's log, where the user will look.
     let _ = io::Write::write_fmt(&mut io::stderr(), format_args!("splitbrain disk: {error:#}\n"));
@@ -91,23 +88,45 @@ fn open_fuse() -> Result<fs::File> {
     fs::File::options().read(true).write(true).open("/dev/fuse").context("cannot open /dev/fuse")
 }
 
+/// Starts the server, mounts its file system, and executes the program.
 fn start(arguments: &DiskArgs) -> Result<()> {
     let (program, rest) = arguments.program.split_first().context("expected a program after --")?;
     fs::create_dir_all(&arguments.data)
         .with_context(|| format!("cannot create {}", arguments.data.display()))?;
     let data = std::path::absolute(&arguments.data)?;
+
     gain_namespace_privileges()?;
     let fuse = open_fuse()?;
+    start_server(arguments, &data, &fuse)?;
+    mount_privately(&data, &fuse)?;
+
+    // Any answer shows that the server is up, and so takes forwarded calls too.
+    fs::metadata(&data).ok();
+    Err(Command::new(program).args(rest).exec()).with_context(|| format!("cannot run {program}"))
+}
+
+/// Starts the server with `fuse` as its standard input, and waits until it has detached.
+fn start_server(arguments: &DiskArgs, data: &Path, fuse: &fs::File) -> Result<()> {
     let mut server = Command::new(std::env::current_exe()?);
     server.args(["disk", "--serve", "--orders"]).arg(std::path::absolute(&arguments.orders)?);
-    server.arg("--data").arg(&data).stdin(Stdio::from(fuse.try_clone()?));
-    server.args(arguments.absent.then_some("--absent"));
+    server.arg("--data").arg(data).stdin(Stdio::from(fuse.try_clone()?));
+    if arguments.absent {
+        server.arg("--absent");
+    }
+
     // The server gets its own process group and environment, so that signals to the node miss it.
     let started = server.env_clear().current_dir("/").process_group(0).status()?;
     ensure!(started.success(), "the server of the file system could not be started");
+    Ok(())
+}
+
+/// Moves this process into a new mount namespace, and mounts the file system over `data` there.
+fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("cannot make a mount namespace")?;
+    // Otherwise the mount could propagate to the namespace of the harness.
     let none: Option<&str> = None;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
+
     let options = format!(
         "fd={},rootmode=40000,user_id={},group_id={},allow_other,default_permissions",
         fuse.as_fd().as_raw_fd(),
@@ -115,16 +134,14 @@ fn start(arguments: &DiskArgs) -> Result<()> {
         getegid()
     );
     let flags = MsFlags::MS_NODEV | MsFlags::MS_NOSUID;
-    mount(Some("splitbrain"), &data, Some("fuse"), flags, Some(options.as_str()))
-        .with_context(|| format!("cannot mount a file system over {}", data.display()))?;
-    // Any answer shows that the server is up, and so takes forwarded calls too.
-    fs::metadata(&data).ok();
-    Err(Command::new(program).args(rest).exec()).with_context(|| format!("cannot run {program}"))
+    mount(Some("splitbrain"), data, Some("fuse"), flags, Some(options.as_str()))
+        .with_context(|| format!("cannot mount a file system over {}", data.display()))
 }
 
 /// The environment variable that marks the server as already detached from its parent.
 const DETACHED: &str = "SPLITBRAIN_DISK_DETACHED";
 
+/// Serves the file system at standard input until it is unmounted.
 fn serve(arguments: &DiskArgs) -> Result<()> {
     if std::env::var_os(DETACHED).is_none() {
         // Fork once more, so that the server is reparented to the reaper and is no child of the
@@ -133,12 +150,14 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
         detached.args(std::env::args_os().skip(1)).env(DETACHED, "1").spawn()?;
         return Ok(());
     }
+
     let disk = Arc::new(open_disk(&arguments.orders, &arguments.data)?);
     let root = Arc::new(Root::new(arguments.data.clone(), !arguments.absent));
     forwarded::serve(&arguments.orders, disk.clone(), root.clone())
         .context("cannot listen for forwarded calls")?;
     let files = FuseMT::new(PassThrough::new(disk.clone(), root), THREADS);
     thread::spawn(move || write_back(&disk));
+
     let fuse = io::stdin().as_fd().try_clone_to_owned()?;
     let mut session = Session::from_fd(files, fuse, SessionACL::All);
     let deadline = Instant::now() + MOUNT_TIMEOUT;

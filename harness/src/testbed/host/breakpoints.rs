@@ -5,9 +5,10 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use nix::errno::Errno;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_workloads::operation::NodeId;
 use tokio::sync::mpsc;
@@ -95,33 +96,29 @@ impl Breakpoints {
         condition: impl Fn(NodeId) -> bool + Send + 'static,
     ) -> mpsc::UnboundedReceiver<HeldCall> {
         let (hits, receiver) = mpsc::unbounded_channel();
-        self.list().push(Breakpoint { call, files, condition: Box::new(condition), hits });
+        self.0.lock().push(Breakpoint { call, files, condition: Box::new(condition), hits });
         receiver
     }
 
     /// Returns the number of breakpoints.
     pub fn count(&self) -> usize {
-        self.list().len()
+        self.0.lock().len()
     }
 
     /// Returns whether any breakpoint is set on this family. If not, a host need not find out the file.
     pub(in crate::testbed) fn has(&self, call: FileCall) -> bool {
-        let mut list = self.list();
+        let mut list = self.0.lock();
         list.retain(|breakpoint| !breakpoint.hits.is_closed());
         list.iter().any(|breakpoint| breakpoint.call == call)
     }
 
     /// Passes a call to the receivers of all breakpoints that it matches.
     pub(crate) fn offer(&self, held: &HeldCall) {
-        for Breakpoint { call, files, condition, hits } in self.list().iter() {
+        for Breakpoint { call, files, condition, hits } in self.0.lock().iter() {
             let matches = |file: &PathBuf| files.as_ref().is_none_or(|files| files.matches(file));
             if *call == held.call && held.files.iter().any(matches) && condition(held.node) {
                 hits.send(held.clone()).ok();
             }
         }
-    }
-
-    fn list(&self) -> MutexGuard<'_, Vec<Breakpoint>> {
-        self.0.lock().expect("no holder of this lock panics")
     }
 }

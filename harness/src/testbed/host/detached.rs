@@ -3,9 +3,10 @@
 //! Unlike every other process of a run, it is no child of the reaper. A failover script may start a
 //! server, and that is the operator's database, which must outlive the run.
 
-use std::io::{Read as _, Seek as _};
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -21,6 +22,21 @@ const QUOTED_MAX: usize = 2_000;
 
 /// Kills a command that has not ended, with its process group.
 struct Running(Child);
+
+impl Running {
+    async fn wait(&mut self, timeout: Duration) -> anyhow::Result<ExitStatus> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            if let Some(status) = self.0.try_wait()? {
+                return Ok(status);
+            }
+            if Instant::now() >= deadline {
+                bail!("the command did not end within {} s", timeout.as_secs());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
 
 impl Drop for Running {
     fn drop(&mut self) {
@@ -45,22 +61,19 @@ pub(in crate::testbed) async fn run(
     command.process_group(0);
     let mut running = Running(command.spawn().with_context(|| format!("cannot run {}", argv[0]))?);
 
-    let deadline = Instant::now() + timeout;
-    let status = loop {
-        if let Some(status) = running.0.try_wait()? {
-            break status;
-        }
-        if Instant::now() >= deadline {
-            bail!("the command did not end within {} s", timeout.as_secs());
-        }
-        sleep(POLL_INTERVAL).await;
-    };
+    let status = running.wait(timeout).await?;
+    let text = read_end(&mut output)?;
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    Ok((code.context("the command has no exit code")? as u16, text))
+}
 
+/// Returns the last [`QUOTED_MAX`] characters of a command's output, with secrets masked.
+fn read_end(output: &mut File) -> io::Result<String> {
     let mut bytes = Vec::new();
-    output.rewind().and_then(|()| output.read_to_end(&mut bytes))?;
+    output.rewind()?;
+    output.read_to_end(&mut bytes)?;
+
     let text = secret::masked(String::from_utf8_lossy(&bytes).trim());
     let skipped = text.chars().count().saturating_sub(QUOTED_MAX);
-
-    let code = status.code().or(status.signal().map(|signal| 128 + signal));
-    Ok((code.context("the command has no exit code")? as u16, text.chars().skip(skipped).collect()))
+    Ok(text.chars().skip(skipped).collect())
 }

@@ -3,10 +3,10 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::TargetFailure;
 
 use crate::results::nofollow::{self, Access};
-
 use crate::store::LOGS;
 
 /// The number of lines quoted. Most programs report an error in one line, and a panic takes three.
@@ -71,20 +71,25 @@ fn output_since(log: &Path, since: u64) -> String {
     crate::results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
 }
 
+/// Returns the lines that [`log_tail`] quotes.
 fn last_lines(text: &str) -> Vec<String> {
-    let is_shown = |line: &&str| {
-        let line = line.trim_start();
-        // Skip the frames of stack traces.
-        !line.is_empty() && !line.starts_with("at ") && !line.starts_with("... ")
-    };
-    let lines: Vec<&str> = text.lines().map(str::trim_end).filter(is_shown).collect();
+    let lines: Vec<&str> = text.lines().map(str::trim_end).filter(|line| is_shown(line)).collect();
     let (before, last) = lines.split_at(lines.len().saturating_sub(LINES));
-    let error = match last.iter().any(|line| is_error(line)) {
-        true => None,
-        false => before.iter().rfind(|line| is_error(line)),
-    };
-    let shown = error.into_iter().flat_map(|line| [*line, "..."]).chain(last.iter().copied());
-    shown.map(str::to_string).collect()
+
+    let mut shown: Vec<&str> = Vec::new();
+    if !last.iter().any(|line| is_error(line))
+        && let Some(error) = before.iter().rfind(|line| is_error(line))
+    {
+        shown.extend([*error, "..."]);
+    }
+    shown.extend(last.iter().copied());
+    shown.into_iter().map(str::to_string).collect()
+}
+
+/// Returns whether a line is neither empty nor a frame of a stack trace.
+fn is_shown(line: &str) -> bool {
+    let line = line.trim_start();
+    !line.is_empty() && !line.starts_with("at ") && !line.starts_with("... ")
 }
 
 /// Returns the line that most likely explains a failure. After an exception, programs often log a general
@@ -116,23 +121,14 @@ impl LogTail {
     /// `since` has the offsets at which the latest process began.
     pub(crate) fn read(directory: &Path, since: [u64; 2]) -> LogTail {
         let texts = [0, 1].map(|index| output_since(&directory.join(LOGS[index]), since[index]));
-        let logs = [0, 1].map(|index| (LOGS[index], last_lines(&texts[index])));
-        let (quoted, help) = match &logs {
-            [(_, out), (_, err)] if out.is_empty() && err.is_empty() => {
-                (quote(&[]), directory.display().to_string())
-            }
-            [(name, lines), (_, other)] | [(_, other), (name, lines)] if other.is_empty() => {
-                (quote(lines), directory.join(name).display().to_string())
-            }
-            [(out, _), (err, _)] => (
-                logs.iter().map(|(name, lines)| format!("\n  {name}:{}", quote(lines))).collect(),
-                format!("{} and {err}", directory.join(out).display()),
-            ),
-        };
-        let lines = logs.map(|(_, lines)| lines).concat();
+        let stdout = last_lines(&texts[0]);
+        let stderr = last_lines(&texts[1]);
+        let quoted = quote_logs(directory, &stdout, &stderr).to_string();
+
+        let lines = [stdout, stderr].concat();
         let fatal = fatal_line(&texts.join("\n"));
         let error_line = fatal.or_else(|| most_telling(&lines).cloned());
-        LogTail { error_line, quoted: format!("{quoted}\n  = help: see {help}") }
+        LogTail { error_line, quoted }
     }
 
     /// Describes a failure of the node. `note` goes between `summary` and the quoted lines.
@@ -142,6 +138,22 @@ impl LogTail {
             log_line: self.error_line,
             details: format!("{note}{}", self.quoted),
         }
+    }
+}
+
+/// Quotes the last lines of those logs of a node that are not empty. The help names their files.
+fn quote_logs(directory: &Path, stdout: &[String], stderr: &[String]) -> Diagnostic {
+    let [stdout_name, stderr_name] = LOGS;
+    let see = |path: &Path| format!("see {}", path.display());
+
+    match (stdout, stderr) {
+        ([], []) => Diagnostic::new(quote(&[]), see(directory)),
+        (_, []) => Diagnostic::new(quote(stdout), see(&directory.join(stdout_name))),
+        ([], _) => Diagnostic::new(quote(stderr), see(&directory.join(stderr_name))),
+        _ => Diagnostic::new(
+            format!("\n  {stdout_name}:{}\n  {stderr_name}:{}", quote(stdout), quote(stderr)),
+            format!("{} and {stderr_name}", see(&directory.join(stdout_name))),
+        ),
     }
 }
 

@@ -1,9 +1,10 @@
 //! The boundary between a cluster and the place where its nodes run.
 //!
 //! A [`Host`] starts, signals and lists processes, runs commands, and gives access to files. No path,
-//! `/proc` entry or closure crosses it, and every call is async, so a host may be remote. [`local`] runs
-//! nodes as children of the reaper; `external` controls, with the user's commands, nodes that another
-//! program has started.
+//! `/proc` entry or closure crosses it, and every call is async, so a host may be remote.
+//!
+//! This directory has the trait, and the types and helpers that the hosts share. The four hosts stand
+//! beside it: `local`, `ssh`, `compose` and `external`.
 
 pub mod breakpoints;
 pub(super) mod detached;

@@ -9,8 +9,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tokio::net::TcpSocket;
 
 /// The port that locks an address. It is the same in every harness, and below any usual ephemeral
@@ -125,6 +125,7 @@ impl RunAddress {
         let Some(host) = host else { return self.port(what) };
         let what = what.into();
         let count = usize::from(self.ports.end() - self.ports.start());
+
         for _ in 0..ATTEMPTS {
             let own = self.port(what.clone())?.port();
             let port = self.ports.start() + ((usize::from(own) + hash(self.ip)) % count) as u16;
@@ -133,15 +134,14 @@ impl RunAddress {
                 return Ok(address);
             }
         }
-        let (first, last) = (*self.ports.start(), *self.ports.end());
-        Err(AddressError::NoPort { what, ip: host, first, last })
+        Err(self.no_port(what, host))
     }
 
     /// Allocates a port on which no process listens, and never the same one twice. `what` names its
     /// purpose in the error message.
     pub fn port(&self, what: impl Into<String>) -> Result<SocketAddr, AddressError> {
         let what = what.into();
-        let mut next = self.next_port.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut next = self.next_port.lock();
         while *next <= *self.ports.end() {
             let port = *next;
             *next += 1;
@@ -151,8 +151,11 @@ impl RunAddress {
                 return Ok(address);
             }
         }
-        let (first, last) = (*self.ports.start(), *self.ports.end());
-        Err(AddressError::NoPort { what, ip: self.ip, first, last })
+        Err(self.no_port(what, self.ip))
+    }
+
+    fn no_port(&self, what: String, ip: Ipv4Addr) -> AddressError {
+        AddressError::NoPort { what, ip, first: *self.ports.start(), last: *self.ports.end() }
     }
 }
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use splitbrain_workloads::operation::NodeId;
 
-use super::process::{Owner, PreparedProcess, Process, ProcessError, ProcessSpec, Processes};
-use super::reaper_client::lock;
+use super::process::{PreparedProcess, Process, ProcessError, ProcessSpec, Processes, Purpose};
 use crate::results::secret;
 use crate::store::{Child, Launcher, Target, Topology};
 use crate::testbed::host::ExitStatus;
@@ -77,7 +77,7 @@ impl Commands {
     ) -> anyhow::Result<PreparedProcess> {
         let (program, args) = argv.split_first().context("there is no command to run")?;
         let spec = ProcessSpec {
-            owner: Owner::Command,
+            purpose: Purpose::Command,
             program: program.into(),
             args: args.to_vec(),
             env: self.env.clone(),
@@ -97,17 +97,18 @@ impl Commands {
         line: Option<&str>,
     ) -> anyhow::Result<()> {
         let log = self.directory.join(format!("cleanup-{node}.log"));
-        let previous = lock(&self.cleanups).remove(&node);
+        let previous = self.cleanups.lock().remove(&node);
         if let Some(process) = previous {
             process.kill().await?;
             std::fs::remove_file(&log).ok();
         }
+
         let Some(line) = line else { return Ok(()) };
         let cwd = std::env::current_dir().context("the working directory is gone")?;
         let prepared =
             self.prepare(&target.argv(line, node, topology)?, &cwd, [&log, &log]).await?;
         let process = prepared.defer().await?;
-        lock(&self.cleanups).insert(node, process);
+        self.cleanups.lock().insert(node, process);
         Ok(())
     }
 
@@ -117,9 +118,20 @@ impl Commands {
         argv: &[String],
         limit: Duration,
     ) -> anyhow::Result<(u16, String)> {
-        let (commands, argv) = (self.clone(), argv.to_vec());
-        tokio::spawn(async move { commands.run_to_end(&argv, limit, Stderr::Discarded).await })
-            .await?
+        self.run_in_task(argv, limit, Stderr::Discarded).await
+    }
+
+    /// Runs a command in a task of its own, so that its time limit holds and its files are removed even if
+    /// the caller is cancelled.
+    async fn run_in_task(
+        &self,
+        argv: &[String],
+        limit: Duration,
+        stderr: Stderr,
+    ) -> anyhow::Result<(u16, String)> {
+        let commands = self.clone();
+        let argv = argv.to_vec();
+        tokio::spawn(async move { commands.run_to_end(&argv, limit, stderr).await }).await?
     }
 
     async fn run_to_end(
@@ -131,39 +143,45 @@ impl Commands {
         let number = self.number.fetch_add(1, Ordering::Relaxed);
         let log = self.directory.join(format!("command-{number}.log"));
         let cwd = std::env::current_dir().context("the working directory is gone")?;
-        let stderr = match stderr {
+        let error_log = match stderr {
             Stderr::InOutput => log.clone(),
             Stderr::Discarded => log.with_extension("stderr"),
         };
-        let process = self.prepare(argv, &cwd, [&log, &stderr]).await?.run().await?;
+
+        let process = self.prepare(argv, &cwd, [&log, &error_log]).await?.run().await?;
         let exit = process.wait(limit).await;
         if exit.is_err() {
             process.kill().await.ok();
         }
-        let output = std::fs::read(&log).unwrap_or_default();
+
+        let printed = std::fs::read(&log).unwrap_or_default();
         std::fs::remove_file(&log).ok();
-        std::fs::remove_file(&stderr).ok();
-        let output = String::from_utf8_lossy(&output).trim().to_string();
-        let status = match exit {
+        std::fs::remove_file(&error_log).ok();
+        let output = String::from_utf8_lossy(&printed).trim().to_string();
+
+        match exit {
+            Ok(status) => Ok((shell_exit_code(status), output)),
             Err(ProcessError::Unconfirmed { .. }) => {
                 let command = secret::masked(&argv.join(" "));
-                return Err(TimedOut { command, limit, output: secret::masked(&output) }.into());
+                Err(TimedOut { command, limit, output: secret::masked(&output) }.into())
             }
-            exit => exit?,
-        };
-        Ok(match status {
-            ExitStatus::Code(code) => (u16::try_from(code).unwrap_or(u16::MAX), output),
-            ExitStatus::Signal(signal) => (128 + u16::try_from(signal).unwrap_or(0), output),
-        })
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Returns the exit code that a shell would report: 128 + N after a death by signal N.
+fn shell_exit_code(status: ExitStatus) -> u16 {
+    match status {
+        ExitStatus::Code(code) => u16::try_from(code).unwrap_or(u16::MAX),
+        ExitStatus::Signal(signal) => 128 + u16::try_from(signal).unwrap_or(0),
     }
 }
 
 #[async_trait]
 impl Launcher for Commands {
     async fn run(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
-        let (commands, argv) = (self.clone(), argv.to_vec());
-        tokio::spawn(async move { commands.run_to_end(&argv, limit, Stderr::InOutput).await })
-            .await?
+        self.run_in_task(argv, limit, Stderr::InOutput).await
     }
 
     async fn spawn(

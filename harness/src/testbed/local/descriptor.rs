@@ -30,6 +30,7 @@ pub(super) fn receive(socket: &UnixStream) -> io::Result<OwnedFd> {
         // The kernel drops a descriptor for which this process has no room.
         return Err(rustix::io::Errno::MFILE.into());
     }
+
     let descriptors = control.drain().filter_map(|message| match message {
         RecvAncillaryMessage::ScmRights(descriptors) => Some(descriptors),
         _ => None,

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use async_trait::async_trait;
+use splitbrain_reports::Diagnostic;
 use splitbrain_workloads::operation::NodeId;
 use tokio::task::spawn_blocking;
 
@@ -14,6 +15,7 @@ use crate::results::directory::RunDirectory;
 use crate::results::nofollow::{self, Dir};
 use crate::results::secret;
 use crate::results::sparse::{self, Links};
+use crate::store::description::files::FilePattern;
 use crate::store::disk;
 use crate::testbed::host::files::{
     DataChange, DataDir, FileName, Listing, LogPosition, NodeFile, NodeFiles,
@@ -36,7 +38,8 @@ impl NodeFiles for LocalFiles {
     }
 
     async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()> {
-        let (directory, name) = (self.0.node(node), &self.name(node, file)?);
+        let directory = self.0.node(node);
+        let name = &self.name(node, file)?;
         let written = self.0.open_node(node).and_then(|dir| match file {
             NodeFile::PrivateConfig(_) => dir.write_private(name, contents),
             _ => dir.write(name, contents),
@@ -53,14 +56,7 @@ impl NodeFiles for LocalFiles {
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
         let mut lines = Vec::new();
         for (log, offset) in [NodeFile::Stdout, NodeFile::Stderr].into_iter().zip(&mut position.0) {
-            let mut added = Vec::new();
-            // A node that was never started has no log.
-            nofollow::open(&self.path(node, log), nofollow::Access::Read)
-                .and_then(|mut file| {
-                    file.seek(SeekFrom::Start(*offset))?;
-                    file.read_to_end(&mut added)
-                })
-                .ok();
+            let added = read_from(&self.path(node, log), *offset);
             let complete = added.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
             *offset += complete as u64;
             lines.extend_from_slice(&added[..complete]);
@@ -113,10 +109,11 @@ impl LocalFiles {
         if change.needs_node_down() {
             if let Err(error) = if_found(self.0.open_node(node).and_then(|dir| dir.dir("data"))) {
                 let help = "let the store keep its files in `{data}` itself";
-                bail!("cannot change {}: {error}\n  = help: {help}", live.display());
+                bail!(Diagnostic::new(format!("cannot change {}: {error}", live.display()), help));
             }
             disk::settle(&live)?;
         }
+
         let open = |file: FileName| sparse::open_unshared(&Dir::open(&live)?, &file.0);
         match change {
             DataChange::Copy(to) => sparse::copy(&live, &self.data(node, to), Links::Keep)?,
@@ -130,14 +127,7 @@ impl LocalFiles {
             }
             DataChange::Truncate(file, length) => open(file)?.set_len(length)?,
             DataChange::Rollback(pattern) => {
-                let older = self.data(node, DataDir::Older);
-                let (from, to) = (Dir::open(&older)?, Dir::open(&live)?);
-                let matching = |dir: &Path| {
-                    let files = list(dir)?.unwrap_or_default().files.into_iter();
-                    io::Result::Ok(files.filter(|file| file.matches(pattern.as_ref())))
-                };
-                matching(&live)?.try_for_each(|file| to.remove(file.0))?;
-                matching(&older)?.try_for_each(|file| sparse::copy_into(&from, &to, &file.0))?;
+                roll_back(&live, &self.data(node, DataDir::Older), pattern.as_ref())?
             }
             DataChange::RestoreUndamaged => {
                 let undamaged = self.data(node, DataDir::Undamaged);
@@ -151,6 +141,37 @@ impl LocalFiles {
     }
 }
 
+/// Returns what a log has from an offset on. A node that was never started has no log.
+fn read_from(log: &Path, offset: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if let Ok(mut file) = nofollow::open(log, nofollow::Access::Read)
+        && file.seek(SeekFrom::Start(offset)).is_ok()
+    {
+        file.read_to_end(&mut bytes).ok();
+    }
+    bytes
+}
+
+/// Replaces the files of `live` that match a pattern by those of `older` that do.
+fn roll_back(live: &Path, older: &Path, pattern: Option<&FilePattern>) -> io::Result<()> {
+    let from = Dir::open(older)?;
+    let to = Dir::open(live)?;
+
+    for file in matching_files(live, pattern)? {
+        to.remove(file.0)?;
+    }
+    for file in matching_files(older, pattern)? {
+        sparse::copy_into(&from, &to, &file.0)?;
+    }
+    Ok(())
+}
+
+fn matching_files(data: &Path, pattern: Option<&FilePattern>) -> io::Result<Vec<FileName>> {
+    let mut files = list(data)?.unwrap_or_default().files;
+    files.retain(|file| file.matches(pattern));
+    Ok(files)
+}
+
 /// Lists a directory tree. A running node may delete files meanwhile; they are skipped.
 fn list(data: &Path) -> io::Result<Option<Listing>> {
     let Some(root) = if_found(fs::metadata(data))?.filter(fs::Metadata::is_dir) else {
@@ -158,6 +179,7 @@ fn list(data: &Path) -> io::Result<Option<Listing>> {
     };
     let real = data.canonicalize()?;
     let mut listing = Listing { identity: (root.ino(), root.created().ok()), ..Listing::default() };
+
     let mut directories = vec![PathBuf::new()];
     while let Some(directory) = directories.pop() {
         for entry in if_found(fs::read_dir(data.join(&directory)))?.into_iter().flatten() {
@@ -168,21 +190,28 @@ fn list(data: &Path) -> io::Result<Option<Listing>> {
                 directories.push(name);
                 continue;
             }
+
             listing.bytes += metadata.len();
             if metadata.is_file() && !disk::is_of_the_layer(&name) {
                 listing.modified = listing.modified.max(metadata.modified().ok());
                 listing.files.push(FileName(name));
             } else if metadata.is_symlink()
-                && let Ok(target) = entry.path().canonicalize()
-                && (target.is_dir() || target.is_file())
-                && !target.starts_with(&real)
+                && let Some(target) = outside_target(&entry.path(), &real)
             {
                 listing.outside_links.push((FileName(name), target.display().to_string()));
             }
         }
     }
+
     listing.files.sort();
     Ok(Some(listing))
+}
+
+/// Returns the target of a symbolic link, if that is a file or a directory outside the canonical path `root`.
+fn outside_target(link: &Path, root: &Path) -> Option<PathBuf> {
+    let target = link.canonicalize().ok()?;
+    let is_outside = (target.is_dir() || target.is_file()) && !target.starts_with(root);
+    is_outside.then_some(target)
 }
 
 fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::results::hash::hash;
 use crate::testbed::host::Program;
@@ -23,8 +25,9 @@ impl Hashes {
         let path = std::fs::read_link(&link).ok()?.display().to_string();
         let file = std::fs::metadata(&link).ok()?;
         let key = (file.dev(), file.ino(), file.ctime(), file.ctime_nsec());
+
         // The lock is held while hashing, so that concurrent callers do not hash the same file.
-        let mut cache = self.0.lock().expect("no holder of this lock panics");
+        let mut cache = self.0.lock();
         let sha256 = match cache.get(&key) {
             Some(sha256) => sha256.clone(),
             None => hash(&link).ok()?,

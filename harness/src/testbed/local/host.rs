@@ -1,13 +1,14 @@
 //! [`Host`] for nodes that run under the reaper: their command lines, signals and processes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{PathBuf, absolute};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::path::{Path, PathBuf, absolute};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
 use nix::sys::signal::Signal as UnixSignal;
+use parking_lot::Mutex;
 use splitbrain_reports::record::{Event, ProcessChange, TargetFailure};
 use splitbrain_workloads::operation::NodeId;
 
@@ -16,9 +17,8 @@ use super::files::LocalFiles;
 use super::hashes::Hashes;
 use super::namespace::Namespace;
 use super::observer::Observer;
-use super::process::{Owner, Process, ProcessError, ProcessSpec, Processes};
+use super::process::{Process, ProcessError, ProcessSpec, Processes, Purpose};
 use super::process_table::{ProcessStat, Root};
-use super::reaper_client::lock;
 use super::tracers::{self, Tracers};
 use super::{intercept, limits};
 use crate::store::{Launcher as _, Target, Topology, disk};
@@ -46,12 +46,12 @@ pub(crate) struct LocalHost {
     /// The network namespaces, if the nodes have any. A sidecar runs in that of its node.
     pub(crate) namespaces: BTreeMap<NodeId, Namespace>,
     pub(crate) on_fork: OnFork,
-    pub(crate) state: State,
+    pub(crate) state: LocalHostState,
 }
 
 /// The mutable state of a [`LocalHost`].
 #[derive(Default)]
-pub(crate) struct State {
+pub(crate) struct LocalHostState {
     /// The latest main process of each node.
     latest: Mutex<BTreeMap<NodeId, Process>>,
     hashes: Hashes,
@@ -75,73 +75,43 @@ impl Host for LocalHost {
         if self.latest(node).is_some_and(|process| process.exit_status().is_none()) {
             return Ok(());
         }
+
         let spec = self.spec(node, program)?;
         self.topology.nodes[&node].begins_log();
-        let layer = self.forwards_calls(node).then(|| self.files.0.disk(node));
-        if layer.is_some() || !self.intercepted(node).is_empty() {
-            intercept::supervise(node, &spec.cwd, self.state.breakpoints.clone(), layer)
-                .with_context(|| format!("cannot intercept the system calls of {node}"))?;
-        }
+        self.supervise_calls(node, &spec.cwd)?;
+
+        // The proxies and the tracer must know the process before its program runs.
         let prepared = self.reaper.prepare(spec).await?;
-        let owner = self.topology.owner(node);
-        let mut roots: Vec<Root> = lock(&self.state.latest)
-            .iter()
-            .filter(|(other, _)| **other != node && self.topology.owner(**other) == owner)
-            .map(|(_, process)| process.root().clone())
-            .collect();
+        let mut roots = self.roots_sharing_links(node);
         roots.push(prepared.root().clone());
         (self.on_fork)(node, prepared.pid(), &roots);
         if let Some(tracer) = self.tracer(node)? {
             tracer.expect(prepared.pid()).await?;
         }
+
         let process = prepared.run().await?;
-        self.events.emit(Event::Process {
-            node,
-            pid: process.pid(),
-            change: ProcessChange::Started,
-        });
+        self.emit_change(node, &process, ProcessChange::Started);
         self.observer().watch(node, process.clone(), self.topology.nodes[&node].client.port());
-        lock(&self.state.latest).insert(node, process);
+        self.state.latest.lock().insert(node, process);
         Ok(())
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         let process = self.latest(node).with_context(|| format!("{node} was never started"))?;
-        let (result, change) = match signal {
-            Signal::Kill => {
-                self.observer().release(node);
-                if process.exit_status().is_some() {
-                    // The reaper forgets a node whose process group is empty, but daemons may remain.
-                    process.family().iter().for_each(|daemon| daemon.signal(UnixSignal::SIGKILL));
-                }
-                return Ok(process.kill().await.map(drop)?);
+        match signal {
+            Signal::Kill => self.kill(node, &process).await?,
+            Signal::Terminate => self.terminate(node, &process).await?,
+            Signal::PauseSome(sample) => process.pause_some(sample),
+            Signal::Pause => {
+                process.pause().await.map_err(blame_store_if_ended)?;
+                self.state.tracers.await_pause(node, &process).await?;
+                self.emit_change(node, &process, ProcessChange::Stopped);
             }
-            Signal::Terminate => {
-                let description = self.target.description();
-                let name = description.launch.stop.as_deref().unwrap_or("SIGTERM");
-                let signal = name.parse().with_context(|| format!("there is no signal {name}"))?;
-                let timeout = description.timeouts().stop;
-                self.observer().expect_stop(node, &description.launch.exits);
-                return match process.terminate(signal, &description.launch.exits, timeout).await {
-                    Ok(_) | Err(ProcessError::Unconfirmed { .. }) => Ok(()),
-                    Err(error) => Err(error.into()),
-                };
+            Signal::Resume => {
+                process.resume().await.map_err(blame_store_if_ended)?;
+                self.emit_change(node, &process, ProcessChange::Continued);
             }
-            Signal::PauseSome(sample) => {
-                process.pause_some(sample);
-                return Ok(());
-            }
-            Signal::Pause => (process.pause().await, ProcessChange::Stopped),
-            Signal::Resume => (process.resume().await, ProcessChange::Continued),
-        };
-        if let Err(exited @ ProcessError::Ended { .. }) = result {
-            return Err(TargetFailure::new(exited.to_string()).into());
         }
-        result?;
-        if signal == Signal::Pause {
-            self.state.tracers.await_pause(node, &process).await?;
-        }
-        self.events.emit(Event::Process { node, pid: process.pid(), change });
         Ok(())
     }
 
@@ -169,7 +139,8 @@ impl Host for LocalHost {
     }
 
     async fn program(&self, node: NodeId) -> Option<Program> {
-        let (pid, hashes) = (self.main_process(node).await?.pid, self.state.hashes.clone());
+        let pid = self.main_process(node).await?.pid;
+        let hashes = self.state.hashes.clone();
         tokio::task::spawn_blocking(move || hashes.program(pid)).await.ok()?
     }
 
@@ -204,7 +175,7 @@ impl Host for LocalHost {
         self.topology.nodes.keys().for_each(|node| self.observer().release(*node));
 
         // Services have the highest IDs and die last, so that no node complains about their absence.
-        let processes: Vec<Process> = lock(&self.state.latest).values().cloned().collect();
+        let processes: Vec<Process> = self.state.latest.lock().values().cloned().collect();
         let mut result = Ok(());
         for process in processes {
             // A process that survives its kill is reported when the reaper shuts down.
@@ -212,6 +183,7 @@ impl Host for LocalHost {
                 result = Err(lost.into());
             }
         }
+
         self.reaper.on_exit(|_| {});
         self.state.tracers.shutdown().and(result)
     }
@@ -228,55 +200,136 @@ impl LocalHost {
     }
 
     fn latest(&self, node: NodeId) -> Option<Process> {
-        lock(&self.state.latest).get(&node).cloned()
+        self.state.latest.lock().get(&node).cloned()
+    }
+
+    /// Returns whether a process is a member or a spare, and not a sidecar or a service.
+    fn is_store(&self, node: NodeId) -> bool {
+        node.0 <= self.target.nodes() + self.target.spares()
+    }
+
+    fn emit_change(&self, node: NodeId, process: &Process, change: ProcessChange) {
+        self.events.emit(Event::Process { node, pid: process.pid(), change });
+    }
+
+    async fn kill(&self, node: NodeId, process: &Process) -> anyhow::Result<()> {
+        self.observer().release(node);
+        if process.exit_status().is_some() {
+            // The reaper forgets a node whose process group is empty, but daemons may remain.
+            for daemon in process.family() {
+                daemon.signal(UnixSignal::SIGKILL);
+            }
+        }
+        process.kill().await?;
+        Ok(())
+    }
+
+    /// Sends the description's stop signal. It is not an error if the node keeps running.
+    async fn terminate(&self, node: NodeId, process: &Process) -> anyhow::Result<()> {
+        let description = self.target.description();
+        let name = description.launch.stop.as_deref().unwrap_or("SIGTERM");
+        let signal = name.parse().with_context(|| format!("there is no signal {name}"))?;
+        let timeout = description.timeouts().stop;
+
+        self.observer().expect_stop(node, &description.launch.exits);
+        match process.terminate(signal, &description.launch.exits, timeout).await {
+            Ok(_) | Err(ProcessError::Unconfirmed { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the roots of the other processes that use the same links: a node and its sidecars do.
+    fn roots_sharing_links(&self, node: NodeId) -> Vec<Root> {
+        let parent = self.topology.owner(node);
+        let mut roots = Vec::new();
+        for (&other, process) in self.state.latest.lock().iter() {
+            if other != node && self.topology.owner(other) == parent {
+                roots.push(process.root().clone());
+            }
+        }
+        roots
     }
 
     /// Returns the tracer of a process, if it is traced. Sidecars and services are not.
     fn tracer(&self, node: NodeId) -> anyhow::Result<Option<Arc<Tracer>>> {
-        let is_store = node.0 <= self.target.nodes() + self.target.spares();
-        let is_traced = is_store && self.instruments.contains(&Instrument::Tracer);
-        is_traced.then(|| self.state.tracers.get_or_start(node)).transpose()
+        let is_traced = self.is_store(node) && self.instruments.contains(&Instrument::Tracer);
+        if is_traced { self.state.tracers.get_or_start(node).map(Some) } else { Ok(None) }
     }
 
     /// Returns the system calls of a process that must be intercepted. Sidecars and services have none.
     fn intercepted(&self, node: NodeId) -> Vec<FileCall> {
-        let is_store = node.0 <= self.target.nodes() + self.target.spares();
+        if !self.is_store(node) {
+            return Vec::new();
+        }
         let is_needed = |call: &FileCall| self.instruments.contains(&Instrument::Calls(*call));
-        FileCall::ALL.into_iter().filter(|call| is_store && is_needed(call)).collect()
+        FileCall::ALL.into_iter().filter(is_needed).collect()
     }
 
     /// Returns whether a process runs on the FUSE layer, and can be given the calls that FUSE lacks.
     fn forwards_calls(&self, node: NodeId) -> bool {
-        let is_store = node.0 <= self.target.nodes() + self.target.spares();
         let uses_fuse = self.has_file_layer() && self.target.description().launch.disk.is_none();
-        is_store && uses_fuse && intercept::unavailable().is_none()
+        self.is_store(node) && uses_fuse && intercept::unavailable().is_none()
+    }
+
+    /// Gets ready to answer the system calls of the next start of a node, if any are intercepted.
+    fn supervise_calls(&self, node: NodeId, directory: &Path) -> anyhow::Result<()> {
+        let layer = if self.forwards_calls(node) { Some(self.files.0.disk(node)) } else { None };
+        if layer.is_none() && self.intercepted(node).is_empty() {
+            return Ok(());
+        }
+        intercept::supervise(node, directory, self.state.breakpoints.clone(), layer)
+            .with_context(|| format!("cannot intercept the system calls of {node}"))
     }
 
     /// Builds a node's command line and environment, with the instrumentation and the namespace.
     fn spec(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
         // All paths are absolute, because the node has another working directory.
         let LocalFiles(run) = &self.files;
-        let mut argv = self.target.command(node, &self.topology, self.latest(node).is_none())?;
+        let is_first_start = self.latest(node).is_none();
+        let mut command = self.target.command(node, &self.topology, is_first_start)?;
         let env = self.target.environment(node, &self.topology);
-        let replacement = program.map(|program| match program {
-            Replacement::Copy => absolute(run.copy_of_program()),
-            Replacement::File(path) => absolute(path),
-        });
-        if let (Some(first), Some(path)) = (argv.first_mut(), replacement) {
-            *first = path?.display().to_string();
+        if let Some(replacement) = program
+            && let Some(first) = command.first_mut()
+        {
+            let path = match replacement {
+                Replacement::Copy => absolute(run.copy_of_program())?,
+                Replacement::File(path) => absolute(path)?,
+            };
+            *first = path.display().to_string();
         }
-        let is_store = node.0 <= self.target.nodes() + self.target.spares();
+
+        let argv = self.wrap(node, command)?;
+        let (program, args) = argv.split_first().context("a node has no program")?;
+        let cwd = absolute(run.node(node))?;
+        Ok(ProcessSpec {
+            purpose: Purpose::Node(node),
+            program: PathBuf::from(program),
+            args: args.to_vec(),
+            env,
+            stdout: cwd.join("stdout.log"),
+            stderr: cwd.join("stderr.log"),
+            cwd,
+        })
+    }
+
+    /// Wraps a node's command line, from the inside out, in those of these that it needs: the tracer, the
+    /// filter for system calls, the file layer and the namespace.
+    fn wrap(&self, node: NodeId, mut argv: Vec<String>) -> anyhow::Result<Vec<String>> {
+        let LocalFiles(run) = &self.files;
+
         // Innermost, so that the server of the file layer is not traced.
         if let Some(tracer) = self.tracer(node)? {
             argv = tracer.wrap(argv)?;
         }
+
         // Inside the file layer, whose own calls must not be intercepted.
-        let calls = &self.intercepted(node);
+        let calls = self.intercepted(node);
         let forwards_calls = self.forwards_calls(node);
         if forwards_calls || !calls.is_empty() {
-            argv = intercept::wrap(&absolute(run.node(node))?, calls, argv)?;
+            argv = intercept::wrap(&absolute(run.node(node))?, &calls, argv)?;
         }
-        if self.instruments.contains(&Instrument::Disk) && is_store {
+
+        if self.instruments.contains(&Instrument::Disk) && self.is_store(node) {
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
                 .with_context(|| format!("cannot make {}", orders.display()))?;
@@ -285,19 +338,18 @@ impl LocalHost {
                 None => disk::under(&absolute(run.data(node))?, &orders, forwards_calls, argv)?,
             };
         }
+
         if let Some(namespace) = self.namespaces.get(&self.topology.owner(node)) {
             argv = namespace.wrap(argv);
         }
-        let (program, args) = argv.split_first().context("a node has no program")?;
-        let cwd = absolute(run.node(node))?;
-        Ok(ProcessSpec {
-            owner: Owner::Node(node),
-            program: PathBuf::from(program),
-            args: args.to_vec(),
-            env,
-            stdout: cwd.join("stdout.log"),
-            stderr: cwd.join("stderr.log"),
-            cwd,
-        })
+        Ok(argv)
+    }
+}
+
+/// Turns the error that a node had exited before a pause or a resume into a finding about the store.
+fn blame_store_if_ended(error: ProcessError) -> anyhow::Error {
+    match error {
+        ProcessError::Ended { .. } => TargetFailure::new(error.to_string()).into(),
+        _ => error.into(),
     }
 }

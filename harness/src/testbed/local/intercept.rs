@@ -117,16 +117,19 @@ fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallib
     let [directory, families, program, arguments @ ..] = args else {
         bail!("expected a directory, calls and a program")
     };
+
     let families = families.to_string_lossy();
     let wanted = |call: FileCall| families.split(',').any(|name| name == call.name());
     let numbers: Vec<c_long> =
         CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
+
     let harness = UnixStream::connect(socket_in(&File::open(directory)?)).context("connect")?;
     let listener =
         seccomp::install(&[&numbers, LAYER_CALLS].concat()).context("install the filter")?;
     descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
     // If the harness is gone, the calls must fail instead of waiting for this process itself.
     drop(listener);
+
     let error = Command::new(program).args(arguments).exec();
     Err(error).with_context(|| format!("exec {}", program.display()))
 }
@@ -145,31 +148,53 @@ pub(super) fn supervise(
     layer: Option<PathBuf>,
 ) -> io::Result<()> {
     let data = fs::canonicalize(directory)?.join("data");
+    let interceptor = Interceptor { node, data, breakpoints, layer };
+
     let directory = File::open(directory)?;
     fs::remove_file(socket_in(&directory)).ok();
     let socket = tokio::net::UnixListener::bind(socket_in(&directory))?;
+
     // After an error the wrapper or the node fails, and that is reported.
     tokio::spawn(async move {
         let (wrapper, _) = tokio::time::timeout(CONNECT_TIMEOUT, socket.accept()).await??;
         fs::remove_file(socket_in(&directory))?;
         let wrapper = wrapper.into_std()?;
         wrapper.set_nonblocking(false)?;
-        std::thread::Builder::new().name(format!("calls-{node}")).spawn(move || {
-            let listener = Arc::new(Listener(descriptor::receive(&wrapper)?));
-            while let Some(notification) = listener.receive() {
-                let waiting = Call { listener: listener.clone(), id: notification.id };
-                if let Some((call, files)) = identify(&notification, &data, &breakpoints) {
-                    breakpoints.offer(&HeldCall { node, call, files, waiting: Arc::new(waiting) });
-                } else if let Some(orders) = &layer
-                    && let Some(call) = layer_call(&notification, &data)
-                {
-                    waiting.forward(call, orders.clone());
-                }
-            }
-            io::Result::Ok(())
-        })
+        std::thread::Builder::new()
+            .name(format!("calls-{node}"))
+            .spawn(move || interceptor.serve(&wrapper))
     });
     Ok(())
+}
+
+/// Decides what happens to the intercepted calls of one start of a node.
+struct Interceptor {
+    node: NodeId,
+    /// The node's data directory, as an absolute path.
+    data: PathBuf,
+    breakpoints: Arc<Breakpoints>,
+    /// The directory with the orders of its FUSE file layer, if it has one.
+    layer: Option<PathBuf>,
+}
+
+impl Interceptor {
+    /// Receives the listener from the wrapper, and answers calls until no process is left under its filter.
+    fn serve(&self, wrapper: &UnixStream) -> io::Result<()> {
+        let listener = Arc::new(Listener(descriptor::receive(wrapper)?));
+        while let Some(notification) = listener.receive() {
+            // If neither branch takes the call, it is dropped, and so continues.
+            let waiting = WaitingCall { listener: listener.clone(), id: notification.id };
+            if let Some((call, files)) = identify(&notification, &self.data, &self.breakpoints) {
+                let held = HeldCall { node: self.node, call, files, waiting: Arc::new(waiting) };
+                self.breakpoints.offer(&held);
+            } else if let Some(orders) = &self.layer
+                && let Some(call) = layer_call(&notification, &self.data)
+            {
+                waiting.forward(call, orders.clone());
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the family of a call and its files in `data`, unless no breakpoint can match it.
@@ -180,14 +205,20 @@ fn identify(
 ) -> Option<(FileCall, Vec<PathBuf>)> {
     let number = c_long::from(notification.data.nr);
     let (_, call, operands) = CALLS.iter().find(|(known, ..)| *known == number)?;
-    breakpoints.has(*call).then_some(())?;
-    let in_data = |operand: &Operand| {
-        let file = resolve(notification.pid, &notification.data.args, *operand)?;
-        let file = file.strip_prefix(data).ok().filter(|file| !disk::is_of_the_layer(file))?;
-        Some(if file.as_os_str().is_empty() { ".".into() } else { file.to_path_buf() })
-    };
-    let files: Vec<PathBuf> = operands.iter().filter_map(in_data).collect();
-    (!files.is_empty()).then_some((*call, files))
+    if !breakpoints.has(*call) {
+        return None;
+    }
+
+    let files: Vec<PathBuf> =
+        operands.iter().filter_map(|operand| file_in_data(notification, *operand, data)).collect();
+    if files.is_empty() { None } else { Some((*call, files)) }
+}
+
+/// Returns the path of an operand relative to `data`, unless it is outside or belongs to the file layer.
+fn file_in_data(notification: &seccomp_notif, operand: Operand, data: &Path) -> Option<PathBuf> {
+    let path = resolve(notification.pid, &notification.data.args, operand)?;
+    let file = path.strip_prefix(data).ok().filter(|file| !disk::is_of_the_layer(file))?;
+    Some(if file.as_os_str().is_empty() { ".".into() } else { file.to_path_buf() })
 }
 
 /// Returns what the file layer over `data` must do for a call, if anything.
@@ -217,20 +248,24 @@ fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
         Operand::Path(at) => (libc::AT_FDCWD, args[at]),
         Operand::At(at) => (args[at] as i32, args[at + 1]),
     };
+
+    // The argument is the address of a C string in the memory of the thread.
     let mut bytes = [0; libc::PATH_MAX as usize];
     File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;
     let name = Path::new(OsStr::from_bytes(CStr::from_bytes_until_nul(&bytes).ok()?.to_bytes()));
+
     let path = if name.is_absolute() { name.to_path_buf() } else { opened(base)?.join(name) };
     // The node may reach its data through a symbolic link. The file itself need not exist.
     Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?))
 }
 
-struct Call {
+/// A system call that waits for its answer. Dropping it lets the kernel execute the call.
+struct WaitingCall {
     listener: Arc<Listener>,
     id: u64,
 }
 
-impl Call {
+impl WaitingCall {
     /// Answers with the result from the file layer. A stalled sync must not hold up other calls.
     fn forward(self, call: LayerCall, orders: PathBuf) {
         std::thread::spawn(move || {
@@ -240,7 +275,7 @@ impl Call {
     }
 }
 
-impl Waiting for Call {
+impl Waiting for WaitingCall {
     fn is_waiting(&self) -> bool {
         self.listener.is_waiting(self.id)
     }
@@ -250,7 +285,7 @@ impl Waiting for Call {
     }
 }
 
-impl Drop for Call {
+impl Drop for WaitingCall {
     fn drop(&mut self) {
         // The kernel refuses this if the call was answered, or its thread was killed.
         self.listener.answer(self.id, None);

@@ -24,16 +24,38 @@ pub(super) fn remove_segments(creators: &[(u32, SystemTime)]) {
     }
 }
 
+/// Returns the IDs of the segments in `table` that one of `creators` has created, and no process uses.
 fn unused_segments<'t>(table: &'t str, creators: &[(u32, SystemTime)]) -> Vec<&'t str> {
-    let segments = table.lines().filter_map(|line| {
-        let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-        let (id, creator, users) =
-            (fields.get(1)?, fields.get(4)?.parse::<u32>().ok()?, fields.get(6)?);
-        let created = UNIX_EPOCH + Duration::from_secs(fields.get(13)?.parse().ok()?);
-        let is_ours = |(pid, since): &(u32, _)| *pid == creator && created + STAMP_ERROR >= *since;
-        (*users == "0" && creators.iter().any(is_ours)).then_some(*id)
-    });
-    segments.collect()
+    let mut unused = Vec::new();
+    for segment in table.lines().filter_map(parse_segment) {
+        let is_ours = creators
+            .iter()
+            .any(|&(pid, since)| pid == segment.creator && segment.created + STAMP_ERROR >= since);
+        if is_ours && !segment.is_attached {
+            unused.push(segment.id);
+        }
+    }
+    unused
+}
+
+/// A row of [`SEGMENTS`].
+struct Segment<'t> {
+    id: &'t str,
+    /// The ID of the process that has created it.
+    creator: u32,
+    is_attached: bool,
+    created: SystemTime,
+}
+
+/// Parses the columns `shmid`, `cpid`, `nattch` and `ctime`. Returns `None` for the heading.
+fn parse_segment(line: &str) -> Option<Segment<'_>> {
+    let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+    Some(Segment {
+        id: fields.get(1).copied()?,
+        creator: fields.get(4)?.parse().ok()?,
+        is_attached: *fields.get(6)? != "0",
+        created: UNIX_EPOCH + Duration::from_secs(fields.get(13)?.parse().ok()?),
+    })
 }
 
 #[cfg(test)]

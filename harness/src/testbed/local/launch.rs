@@ -34,6 +34,7 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
         Ok(never) => match never {},
         Err(error) => error,
     };
+
     // The reaper may already be gone.
     let _ = socket.write_all(error.as_bytes());
     ExitCode::from(NOT_STARTED)
@@ -44,22 +45,24 @@ fn launch(
     args: Vec<OsString>,
 ) -> Result<std::convert::Infallible, String> {
     let mut args = args.into_iter();
-    let reaper: Option<i32> = args.next().and_then(|pid| pid.to_str()?.parse().ok());
-    let program = args.next();
-    let (Some(reaper), Some(program)) = (reaper, program) else {
-        return Err("expected a pid and a program".into());
-    };
+    let usage = "expected a pid and a program";
+    let reaper: i32 = args.next().and_then(|pid| pid.to_str()?.parse().ok()).ok_or(usage)?;
+    let program = args.next().ok_or(usage)?;
+
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(|error| format!("set PDEATHSIG: {error}"))?;
     // The reaper may have died before the line above; then the signal never comes.
     if getppid().as_raw() != reaper {
         return Err("the supervising process has ended".into());
     }
+
     // The reaper's blocked signals are inherited; the node starts with none.
     SigSet::empty().thread_set_mask().map_err(|error| format!("unblock signals: {error}"))?;
+
     let mut go = [0];
     if socket.read(&mut go).map_err(|error| format!("wait for the start: {error}"))? == 0 {
         return Err("the supervising process has ended".into());
     }
+
     let error = Command::new(&program).args(args).stdin(Stdio::null()).exec();
     Err(format!("exec {}: {error}", program.display()))
 }

@@ -13,8 +13,8 @@ use crate::testbed::host::ExitStatus;
 
 /// A call to the reaper. Each returns `Result<u32, String>`: the process ID, or why it was refused.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Call {
-    /// Fork a process that waits for [`Call::Run`].
+pub(crate) enum ReaperCall {
+    /// Fork a process that waits for [`ReaperCall::Run`].
     Prepare(ProcessSpec),
     /// Let a prepared process exec its program.
     Run { pid: u32 },
@@ -30,7 +30,11 @@ pub(crate) enum Call {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Report {
     /// The process was forked. This precedes the answer and all other reports about it.
-    Forked { pid: u32, owner: Owner },
+    Forked {
+        pid: u32,
+        #[serde(rename = "owner")]
+        purpose: Purpose,
+    },
     /// The kernel reported the process stopped.
     Stopped { pid: u32 },
     /// The kernel reported the process continued.
@@ -45,9 +49,9 @@ pub(crate) enum Report {
     Empty,
 }
 
-/// The owner of a supervised process.
+/// What a supervised process is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Owner {
+pub enum Purpose {
     /// A node, a sidecar or a service.
     Node(NodeId),
     /// A process that a node has started itself.
@@ -56,12 +60,12 @@ pub enum Owner {
     Command,
 }
 
-impl fmt::Display for Owner {
+impl fmt::Display for Purpose {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Owner::Node(node) => node.fmt(f),
-            Owner::Worker(node) => write!(f, "a worker of {node}"),
-            Owner::Command => f.write_str("a command"),
+            Purpose::Node(node) => node.fmt(f),
+            Purpose::Worker(node) => write!(f, "a worker of {node}"),
+            Purpose::Command => f.write_str("a command"),
         }
     }
 }
@@ -69,8 +73,9 @@ impl fmt::Display for Owner {
 /// The parameters for starting a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSpec {
-    /// The owner of the process.
-    pub owner: Owner,
+    /// What the process is for.
+    #[serde(rename = "owner")]
+    pub purpose: Purpose,
     /// The program: a path, or a name that is looked up on `PATH`.
     pub program: PathBuf,
     /// The arguments, without the program's name.
@@ -89,16 +94,17 @@ pub struct ProcessSpec {
 impl ProcessSpec {
     /// Returns the process's own directory. Only nodes have one.
     pub(super) fn directory(&self) -> &Path {
-        match self.owner {
-            Owner::Node(_) => &self.cwd,
-            Owner::Worker(_) | Owner::Command => Path::new(""),
+        match self.purpose {
+            Purpose::Node(_) => &self.cwd,
+            Purpose::Worker(_) | Purpose::Command => Path::new(""),
         }
     }
 
+    /// Returns the data that identifies the descendants, once the process has the ID `pid`.
     pub(super) fn root(&self, pid: u32, reaper: u32) -> Root {
-        match self.owner {
-            Owner::Node(_) => Root { pid, directory: self.cwd.clone(), reaper: Some(reaper) },
-            Owner::Worker(_) | Owner::Command => Root::alone(pid),
+        match self.purpose {
+            Purpose::Node(_) => Root { pid, directory: self.cwd.clone(), reaper: Some(reaper) },
+            Purpose::Worker(_) | Purpose::Command => Root::alone(pid),
         }
     }
 }

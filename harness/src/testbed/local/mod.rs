@@ -32,4 +32,4 @@ mod tracers;
 mod workers;
 
 pub use address::RunAddress;
-pub(crate) use host::LocalHost;
+pub(crate) use host::{LocalHost, OnFork};

@@ -17,12 +17,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use nix::unistd::{getegid, geteuid};
+use parking_lot::Mutex;
 
 use super::address::RunAddress;
 use super::interfaces::{Interface, Mac};
@@ -121,12 +122,13 @@ impl SocketSource {
         Ok(descriptor::receive(&self.stream)?)
     }
 
+    /// Returns a new socket. TCP sockets are requested [`PREFETCHED`] ahead.
     fn take(&mut self, kind: SocketKind) -> io::Result<OwnedFd> {
         if kind == SocketKind::Tcp {
             self.stream.write_all(&vec![kind as u8; PREFETCHED + 1 - self.requested])?;
             self.requested = PREFETCHED;
         } else {
-            // The answers come in order.
+            // The answers come in order, so the prefetched sockets must be discarded first.
             for _ in 0..std::mem::take(&mut self.requested) {
                 descriptor::receive(&self.stream).ok();
             }
@@ -154,6 +156,7 @@ impl Namespace {
         let address = RunAddress::take()?;
         let (mut sockets, theirs) = UnixStream::pair().context("cannot make a socket")?;
         sockets.write_all(&address.ip().octets())?;
+
         let process = Command::new(OWN_PROGRAM)
             .arg0("splitbrain")
             .arg(COMMAND)
@@ -164,12 +167,13 @@ impl Namespace {
             .process_group(0)
             .spawn()
             .context("cannot start a process for a namespace")?;
+
         let helper = Helper {
             address,
             process,
             sockets: Mutex::new(SocketSource { stream: sockets, requested: 0 }),
         };
-        let port = helper.sockets.lock().unwrap_or_else(PoisonError::into_inner).await_port()?;
+        let port = helper.sockets.lock().await_port()?;
         Ok(Namespace { helper: Arc::new(helper), port: Arc::new(port) })
     }
 
@@ -202,8 +206,7 @@ impl Namespace {
 
     /// Creates a socket in the namespace.
     pub(crate) fn socket(&self, kind: SocketKind) -> io::Result<OwnedFd> {
-        let mut sockets = self.helper.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-        sockets.take(kind)
+        self.helper.sockets.lock().take(kind)
     }
 }
 
@@ -212,9 +215,8 @@ impl Namespace {
 pub(crate) fn main() -> ExitCode {
     let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
     let mut harness = UnixStream::from(harness);
-    let Err(error) = make(&mut harness).and_then(|port| Ok(serve(&mut harness, port)?)) else {
-        return ExitCode::SUCCESS;
-    };
+    let served = make(&mut harness).and_then(|port| Ok(serve(&mut harness, port)?));
+    let Err(error) = served else { return ExitCode::SUCCESS };
 
     // The harness may already be gone.
     writeln!(harness, "{error:#}").ok();
@@ -224,7 +226,8 @@ pub(crate) fn main() -> ExitCode {
 /// Lets an unprivileged process create namespaces and mounts, by moving it into a new user namespace
 /// (user_namespaces(7)). The process keeps its user and group IDs.
 pub(crate) fn gain_namespace_privileges() -> Result<()> {
-    let (user, group) = (geteuid(), getegid());
+    let user = geteuid();
+    let group = getegid();
     if !user.is_root() {
         unshare(CloneFlags::CLONE_NEWUSER).context("cannot make a user namespace")?;
         fs::write("/proc/self/setgroups", "deny")?;
@@ -310,16 +313,20 @@ fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
     let [process, program, rest @ ..] = &args[..] else {
         bail!("expected a process and a program")
     };
+
     let process = process.to_string_lossy();
     let open = |kind: &str| {
         let path = format!("/proc/{process}/ns/{kind}");
         File::open(&path).with_context(|| format!("cannot open {path}"))
     };
-    let (user, network) = (open("user")?, open("net")?);
+    let user = open("user")?;
+    let network = open("net")?;
+
     if !geteuid().is_root() {
         setns(user, CloneFlags::CLONE_NEWUSER).context("cannot enter a user namespace")?;
     }
     setns(network, CloneFlags::CLONE_NEWNET).context("cannot enter a network namespace")?;
+
     Err(Command::new(program).args(rest).exec())
         .with_context(|| format!("cannot run {}", program.display()))
 }

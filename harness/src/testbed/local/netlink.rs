@@ -36,9 +36,10 @@ impl Netlink {
             let mut rest = &self.buffer[..length];
             while !rest.is_empty() {
                 let reply = NetlinkMessage::<M>::deserialize(rest).map_err(io::Error::other)?;
-                rest = rest
-                    .get(reply.header.length.next_multiple_of(4) as usize..)
-                    .unwrap_or_default();
+                // Each message begins at a multiple of four bytes.
+                let padded_length = reply.header.length.next_multiple_of(4) as usize;
+                rest = rest.get(padded_length..).unwrap_or_default();
+
                 match reply.payload {
                     NetlinkPayload::InnerMessage(message) => messages.push(message),
                     NetlinkPayload::Error(error) if error.code.is_some() => {
@@ -47,10 +48,12 @@ impl Netlink {
                     NetlinkPayload::Done(done) if done.code != 0 => {
                         return Err(io::Error::from_raw_os_error(-done.code));
                     }
+                    // An acknowledgement, or the end of a dump.
                     _ => return Ok(messages),
                 }
             }
 
+            // Only the reply to a dump takes more than one read.
             if flags & NLM_F_DUMP != NLM_F_DUMP {
                 return Ok(messages);
             }

@@ -2,16 +2,16 @@
 //! [workers](super::workers), and their [run-queue delay](super::run_queue).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use splitbrain_reports::record::{Event, ExitCause, WorkerExit};
 use splitbrain_workloads::operation::NodeId;
 
-use super::process::{Exit, Owner, Process};
+use super::process::{Exit, Process, Purpose};
 use super::process_table::ProcessTable;
-use super::reaper_client::lock;
 use super::run_queue::RunQueueDelays;
 use super::workers::{Ended, Workers};
 use crate::testbed::clock::micros;
@@ -48,12 +48,12 @@ impl Observer {
         let workers = Workers::new(client_port);
         let observed =
             Observed { node, main, workers, delays: RunQueueDelays::default(), stop_exits: None };
-        lock(&self.nodes).insert(node, observed);
+        self.nodes.lock().insert(node, observed);
     }
 
     /// Notes that a node is asked to stop. `exits` are the description's codes of an orderly shutdown.
     pub(super) fn expect_stop(&self, node: NodeId, exits: &[i32]) {
-        if let Some(observed) = lock(&self.nodes).get_mut(&node) {
+        if let Some(observed) = self.nodes.lock().get_mut(&node) {
             observed.report_exits(&self.events);
             let exits = exits.iter().map(|code| ExitStatus::Code(*code).behind_shell());
             observed.stop_exits = Some(exits.collect());
@@ -62,7 +62,7 @@ impl Observer {
 
     /// Reports the exits so far, and no later ones. Workers may abort when their node is killed.
     pub(super) fn release(&self, node: NodeId) {
-        if let Some(mut observed) = lock(&self.nodes).remove(&node) {
+        if let Some(mut observed) = self.nodes.lock().remove(&node) {
             observed.report_exits(&self.events);
         }
     }
@@ -88,15 +88,17 @@ impl Observed {
         self.delays.longest_since_last(&self.main.family_in(table))
     }
 
+    /// Reports the exits of workers that matter: crashes, and any exit of the server of a running node.
     fn report_exits(&mut self, events: &EventLog) {
         let node = self.node;
         let is_serving = self.stop_exits.is_none() && self.main.exit_status().is_none();
+
         for Ended { pid, status, was_server } in self.workers.take_ended() {
             let lost_server = was_server && is_serving;
             match status {
                 Some(status) if lost_server || self.is_hidden_crash(status) => {
-                    let owner = Owner::Worker(node);
-                    self.main.report_worker(Exit { owner, pid, status, cause: ExitCause::Crash });
+                    let purpose = Purpose::Worker(node);
+                    self.main.report_worker(Exit { purpose, pid, status, cause: ExitCause::Crash });
                 }
                 None if lost_server => {
                     events.emit(Event::WorkerExited { node, pid, exit: WorkerExit::Unknown });
@@ -106,6 +108,7 @@ impl Observed {
         }
     }
 
+    /// Returns whether a worker has crashed, and the exit of the main process does not show that anyway.
     fn is_hidden_crash(&self, status: ExitStatus) -> bool {
         let status = status.behind_shell();
         let is_passed_on = self.main.exit_status().map(ExitStatus::behind_shell) == Some(status);
@@ -123,7 +126,7 @@ fn survey_until_dropped(reaper: u32, nodes: &Weak<Nodes>, events: &EventLog) {
         let interval = std::mem::replace(&mut last, Instant::now()).elapsed();
 
         // The lock is held to the end, so that no event follows the release of the last node.
-        let mut nodes = lock(&nodes);
+        let mut nodes = nodes.lock();
         let delays =
             nodes.iter_mut().map(|(node, observed)| (observed.survey(&table, events), *node));
         if let Some((waited, node)) = delays.max()

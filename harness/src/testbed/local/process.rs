@@ -8,20 +8,21 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::ExitCause;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::message::Call;
-pub use super::message::{Owner, ProcessSpec};
+use super::message::ReaperCall;
+pub use super::message::{ProcessSpec, Purpose};
 use super::process_table::{ProcessStat, ProcessTable, Root};
 use super::reaper;
-use super::reaper_client::{Connection, State, lock};
+use super::reaper_client::{Connection, ProcessState};
 use super::stopping::StopRequest;
 use crate::testbed::ProcessSample;
 use crate::testbed::host::ExitStatus;
@@ -41,28 +42,28 @@ pub enum ProcessError {
     #[error("the process that supervises the nodes has ended during the run; was it killed?")]
     ReaperLost,
     /// The reaper could not carry out a request.
-    #[error("{owner}: {operation}: {reason}")]
+    #[error("{purpose}: {operation}: {reason}")]
     Refused {
-        /// The owner of the process.
-        owner: Owner,
+        /// What the process is for.
+        purpose: Purpose,
         /// The requested operation.
         operation: &'static str,
         /// The reaper's error message.
         reason: String,
     },
     /// The kernel did not confirm in time.
-    #[error("{owner}: {operation}: not confirmed within {} s", TIMEOUT.as_secs())]
+    #[error("{purpose}: {operation}: not confirmed within {} s", TIMEOUT.as_secs())]
     Unconfirmed {
-        /// The owner of the process.
-        owner: Owner,
+        /// What the process is for.
+        purpose: Purpose,
         /// The requested operation.
         operation: &'static str,
     },
     /// The process had exited, so it could not be paused or resumed.
-    #[error("{owner}: {operation}: the process has ended ({status})")]
+    #[error("{purpose}: {operation}: the process has ended ({status})")]
     Ended {
-        /// The owner of the process.
-        owner: Owner,
+        /// What the process is for.
+        purpose: Purpose,
         /// The requested operation.
         operation: &'static str,
         /// The exit status of the process.
@@ -134,19 +135,19 @@ impl Processes {
     ///
     /// [`ProcessError::Refused`] if the working directory or a log file cannot be opened.
     pub async fn prepare(&self, spec: ProcessSpec) -> Result<PreparedProcess, ProcessError> {
-        let owner = spec.owner;
-        let pid = self.connection.call(owner, "start", Call::Prepare(spec.clone())).await?;
+        let purpose = spec.purpose;
+        let pid = self.connection.call(purpose, "start", ReaperCall::Prepare(spec.clone())).await?;
         let watched = self.connection.watch(pid).ok_or_else(|| ProcessError::Refused {
-            owner,
+            purpose,
             operation: "start",
             reason: format!("process {pid} is gone"),
         })?;
 
         let line = format!("{} {}", spec.program.display(), spec.args.join(" "));
-        tracing::info!("{owner}: start process {pid}: {}", crate::results::secret::masked(&line));
+        tracing::info!("{purpose}: start process {pid}: {}", crate::results::secret::masked(&line));
         Ok(PreparedProcess {
             process: Process {
-                owner,
+                purpose,
                 root: spec.root(pid, self.connection.pid),
                 connection: Arc::clone(&self.connection),
                 state: watched,
@@ -175,7 +176,7 @@ impl Processes {
         let is_empty =
             timeout(TIMEOUT, self.connection.end()).await.map_err(|_| ProcessError::NotEmpty)?;
         // Closing the socket is the reaper's last action, so this blocks only briefly.
-        let _ = lock(&self.reaper).wait();
+        let _ = self.reaper.lock().wait();
         if is_empty { Ok(()) } else { Err(ProcessError::ReaperLost) }
     }
 }
@@ -202,17 +203,14 @@ impl PreparedProcess {
     ///
     /// [`ProcessError::Refused`] if the program cannot be executed.
     pub async fn run(self) -> Result<Process, ProcessError> {
-        let Process { owner, ref root, ref connection, .. } = self.process;
-        let pid = root.pid;
-        connection.call(owner, "start", Call::Run { pid }).await?;
+        self.process.call("start", ReaperCall::Run { pid: self.pid() }).await?;
         Ok(self.process)
     }
 
     /// Lets a command execute its program when the reaper ends, even after SIGKILL of the harness.
     /// Killing the returned process cancels that.
     pub async fn defer(self) -> Result<Process, ProcessError> {
-        let (Process { owner, connection, .. }, pid) = (&self.process, self.pid());
-        connection.call(*owner, "defer", Call::Defer { pid }).await?;
+        self.process.call("defer", ReaperCall::Defer { pid: self.pid() }).await?;
         Ok(self.process)
     }
 }
@@ -220,10 +218,10 @@ impl PreparedProcess {
 /// A handle to a supervised process. Dropping it does not end the process.
 #[derive(Clone)]
 pub struct Process {
-    owner: Owner,
+    purpose: Purpose,
     root: Root,
     connection: Arc<Connection>,
-    state: watch::Receiver<State>,
+    state: watch::Receiver<ProcessState>,
 }
 
 impl Process {
@@ -262,8 +260,8 @@ impl Process {
         if !self.state.borrow().gone {
             self.signal(Signal::SIGKILL, "kill").await?;
         }
-        let last = self.until("kill", TIMEOUT, |state| state.gone).await?;
-        last.exit.ok_or(ProcessError::Unconfirmed { owner: self.owner, operation: "kill" })
+        let last = self.wait_until("kill", TIMEOUT, |state| state.gone).await?;
+        last.exit.ok_or(ProcessError::Unconfirmed { purpose: self.purpose, operation: "kill" })
     }
 
     /// Sends SIGSTOP to the whole family, and waits until every member is stopped.
@@ -273,14 +271,19 @@ impl Process {
     /// [`ProcessError::Ended`] if the process has exited.
     pub async fn pause(&self) -> Result<(), ProcessError> {
         self.signal(Signal::SIGSTOP, "pause").await?;
-        let state =
-            self.until("pause", TIMEOUT, |state| state.stopped || state.exit.is_some()).await?;
-        self.alive(state, "pause")?;
+        let state = self
+            .wait_until("pause", TIMEOUT, |state| state.stopped || state.exit.is_some())
+            .await?;
+        self.ensure_alive(state, "pause")?;
+
         let deadline = Instant::now() + TIMEOUT;
         // Check twice: the second scan sees processes that were forked during the first.
         while !(self.is_stopped() && self.is_stopped()) {
             if Instant::now() > deadline {
-                return Err(ProcessError::Unconfirmed { owner: self.owner, operation: "pause" });
+                return Err(ProcessError::Unconfirmed {
+                    purpose: self.purpose,
+                    operation: "pause",
+                });
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
             // A process that was being forked may have missed the signal.
@@ -303,9 +306,10 @@ impl Process {
     /// [`ProcessError::Ended`] if the process has exited.
     pub async fn resume(&self) -> Result<(), ProcessError> {
         self.signal(Signal::SIGCONT, "resume").await?;
-        let state =
-            self.until("resume", TIMEOUT, |state| !state.stopped || state.exit.is_some()).await?;
-        self.alive(state, "resume")
+        let state = self
+            .wait_until("resume", TIMEOUT, |state| !state.stopped || state.exit.is_some())
+            .await?;
+        self.ensure_alive(state, "resume")
     }
 
     /// Sends a stop signal to the process group, and waits until the group has exited. `exits`
@@ -322,14 +326,18 @@ impl Process {
         within: Duration,
     ) -> Result<ExitStatus, ProcessError> {
         if self.exit_status().is_none() {
-            let (owner, pid, operation) = (self.owner, self.root.pid, "terminate");
-            tracing::info!("{owner}: {operation} process {pid}: {signal}");
+            tracing::info!("{}: terminate process {}: {signal}", self.purpose, self.pid());
             let stop = StopRequest { signal: signal as i32, exits: exits.to_vec(), within };
-            let sent = self.connection.call(owner, operation, Call::Stop { pid, stop });
+            let sent = self.call("terminate", ReaperCall::Stop { pid: self.pid(), stop }).await;
             // The process may have exited on its own in the meantime.
-            sent.await.map(drop).or_else(|error| self.exit_status().map(drop).ok_or(error))?;
+            if let Err(error) = sent
+                && self.exit_status().is_none()
+            {
+                return Err(error);
+            }
         }
-        let gone = self.until("terminate", within, |state| state.gone).await;
+
+        let gone = self.wait_until("terminate", within, |state| state.gone).await;
         match (self.exit_status(), gone) {
             (Some(status), _) => Ok(status),
             (None, Err(error)) => Err(error),
@@ -343,50 +351,62 @@ impl Process {
     ///
     /// [`ProcessError::Unconfirmed`] if it does not exit in time.
     pub async fn wait(&self, within: Duration) -> Result<ExitStatus, ProcessError> {
-        let state = self.until("wait for the end", within, |state| state.exit.is_some()).await?;
-        state
-            .exit
-            .ok_or(ProcessError::Unconfirmed { owner: self.owner, operation: "wait for the end" })
+        let state =
+            self.wait_until("wait for the end", within, |state| state.exit.is_some()).await?;
+        state.exit.ok_or(ProcessError::Unconfirmed {
+            purpose: self.purpose,
+            operation: "wait for the end",
+        })
     }
 
     fn is_stopped(&self) -> bool {
         self.family().iter().all(ProcessStat::is_stopped)
     }
 
+    /// Makes a call about this process to the reaper. `operation` names it in errors.
+    async fn call(&self, operation: &'static str, call: ReaperCall) -> Result<(), ProcessError> {
+        self.connection.call(self.purpose, operation, call).await.map(drop)
+    }
+
+    /// Sends a signal to the whole family, without waiting for its effect.
     async fn signal(&self, signal: Signal, operation: &'static str) -> Result<(), ProcessError> {
-        let (owner, pid) = (self.owner, self.root.pid);
-        tracing::info!("{owner}: {operation} process {pid}: {signal}");
-        let signal = signal as i32;
-        let sent = self.connection.call(owner, operation, Call::Signal { pid, signal }).await;
+        let purpose = self.purpose;
+        let pid = self.pid();
+        tracing::info!("{purpose}: {operation} process {pid}: {signal}");
+
+        let sent = self.call(operation, ReaperCall::Signal { pid, signal: signal as i32 }).await;
         match (sent, self.exit_status()) {
-            (Err(ProcessError::Refused { .. }), Some(status))
-                if signal != Signal::SIGKILL as i32 =>
-            {
-                Err(ProcessError::Ended { owner, operation, status })
-            }
             // The process exited just before the kill. The caller still waits for its group.
-            (Err(ProcessError::Refused { .. }), Some(_)) => Ok(()),
-            (sent, _) => sent.map(drop),
+            (Err(ProcessError::Refused { .. }), Some(_)) if signal == Signal::SIGKILL => Ok(()),
+            (Err(ProcessError::Refused { .. }), Some(status)) => {
+                Err(ProcessError::Ended { purpose, operation, status })
+            }
+            (sent, _) => sent,
         }
     }
 
-    async fn until(
+    /// Waits until the reaper has reported a state that is `reached`, and returns that.
+    async fn wait_until(
         &self,
         operation: &'static str,
         within: Duration,
-        reached: impl FnMut(&State) -> bool,
-    ) -> Result<State, ProcessError> {
+        reached: impl FnMut(&ProcessState) -> bool,
+    ) -> Result<ProcessState, ProcessError> {
         let mut state = self.state.clone();
         match timeout(within, state.wait_for(reached)).await {
             Ok(Ok(state)) => Ok(*state),
             Ok(Err(_)) => Err(ProcessError::ReaperLost),
-            Err(_) => Err(ProcessError::Unconfirmed { owner: self.owner, operation }),
+            Err(_) => Err(ProcessError::Unconfirmed { purpose: self.purpose, operation }),
         }
     }
 
-    fn alive(&self, state: State, operation: &'static str) -> Result<(), ProcessError> {
+    fn ensure_alive(
+        &self,
+        state: ProcessState,
+        operation: &'static str,
+    ) -> Result<(), ProcessError> {
         match state.exit {
-            Some(status) => Err(ProcessError::Ended { owner: self.owner, operation, status }),
+            Some(status) => Err(ProcessError::Ended { purpose: self.purpose, operation, status }),
             None => Ok(()),
         }
     }
@@ -395,8 +415,9 @@ impl Process {
 /// The exit of a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
-    /// The owner of the process.
-    pub owner: Owner,
+    /// What the process is for.
+    #[serde(rename = "owner")]
+    pub purpose: Purpose,
     /// The process ID.
     pub pid: u32,
     /// The exit status.

@@ -48,13 +48,11 @@ impl ProcessStat {
         let stat = process.stat().ok()?;
 
         // The first thread may exit before the others, and then stays as a zombie.
-        let of_other_thread = || {
-            let mut states =
-                process.tasks().ok()?.flatten().filter_map(|task| Some(task.stat().ok()?.state));
-            states.find(|state| !matches!(state, 'Z' | 'X'))
+        let state = if stat.state == 'Z' && stat.num_threads > 1 {
+            state_of_live_thread(process).unwrap_or(stat.state)
+        } else {
+            stat.state
         };
-        let has_others = stat.state == 'Z' && stat.num_threads > 1;
-        let state = has_others.then(of_other_thread).flatten().unwrap_or(stat.state);
 
         Some(ProcessStat {
             pid: stat.pid as u32,
@@ -112,6 +110,13 @@ pub(super) fn open(pid: u32) -> Option<Process> {
     Process::new(pid as i32).ok()
 }
 
+/// Returns the state letter of the first thread of a process that has not exited.
+fn state_of_live_thread(process: &Process) -> Option<char> {
+    let threads = process.tasks().ok()?.flatten();
+    let mut states = threads.filter_map(|thread| Some(thread.stat().ok()?.state));
+    states.find(|state| !matches!(state, 'Z' | 'X'))
+}
+
 fn status(pid: u32) -> Option<Status> {
     open(pid)?.status().ok()
 }
@@ -150,6 +155,7 @@ pub(crate) fn listening_at(address: SocketAddr) -> Option<ProcessStat> {
             && (ip == address.ip() || is_local && ip.is_unspecified())
     });
     let inodes: Vec<u64> = listeners.map(|socket| socket.inode).collect();
+
     let mut processes = ProcessTable::read().processes;
     processes.sort_by_key(|process| process.started);
     processes
@@ -177,12 +183,13 @@ impl Root {
 
     /// Returns whether an orphan belongs to this node: by its environment or, if it has cleared that, by
     /// its working directory.
-    fn owns(&self, pid: u32) -> bool {
+    fn includes_orphan(&self, pid: u32) -> bool {
         let Some(process) = open(pid) else { return false };
         let environment = process.environ().unwrap_or_default();
         let Some(directory) = environment.get(OsStr::new(DIRECTORY_VARIABLE)).map(Path::new) else {
             return process.cwd().is_ok_and(|cwd| cwd.starts_with(&self.directory));
         };
+
         // A script that sets the variable may know the directory through a symbolic link.
         let real = |path: &Path| path.canonicalize().ok();
         let is_same = || real(directory).is_some_and(|path| Some(path) == real(&self.directory));
@@ -238,13 +245,14 @@ impl ProcessTable {
     /// `started` lists the process groups that the harness has started. They are never taken for
     /// daemons, although a sidecar may work in its node's directory.
     pub fn node(&self, root: &Root, started: &[u32]) -> Vec<ProcessStat> {
-        let ours = root.reaper.into_iter().flat_map(|reaper| self.family(reaper));
-        let ours: BTreeSet<u32> = ours.map(|process| process.pid).collect();
+        let below_reaper = root.reaper.map(|reaper| self.family(reaper)).unwrap_or_default();
+        let ours: BTreeSet<u32> = below_reaper.iter().map(|process| process.pid).collect();
+
         self.with_descendants(&|process| {
             let is_orphan = ours.contains(&process.pid) && !started.contains(&process.group);
             process.pid == root.pid
                 || process.group == root.pid
-                || is_orphan && root.owns(process.pid)
+                || is_orphan && root.includes_orphan(process.pid)
         })
     }
 
@@ -253,14 +261,18 @@ impl ProcessTable {
         self.processes.iter().filter(move |process| process.parent == parent)
     }
 
+    /// Returns the processes for which `is_root` holds and their descendants, sorted by ID.
     fn with_descendants(&self, is_root: &dyn Fn(&ProcessStat) -> bool) -> Vec<ProcessStat> {
         let (mut family, mut others): (Vec<_>, Vec<_>) =
             self.processes.iter().partition(|process| is_root(process));
+
+        // A breadth-first search, with `family` as its queue.
         let mut next = 0;
         while let Some(&ProcessStat { pid, .. }) = family.get(next) {
             family.extend(others.extract_if(.., |process| process.parent == pid));
             next += 1;
         }
+
         family.sort_by_key(|process| process.pid);
         family
     }

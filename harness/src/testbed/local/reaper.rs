@@ -29,7 +29,7 @@ use nix::unistd::{Pid, setsid};
 use super::intercept;
 use super::ipc_cleanup;
 use super::launch;
-use super::message::{Call, ProcessSpec, Report};
+use super::message::{ProcessSpec, ReaperCall, Report};
 use super::namespace;
 use super::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
 use super::stopping::StopRequest;
@@ -54,6 +54,7 @@ const DEFERRED_TIMEOUT: Duration = Duration::from_secs(3);
 pub fn main() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let command = args.next()?;
+
     if command == launch::COMMAND {
         return Some(launch::main(args.collect()));
     }
@@ -66,24 +67,36 @@ pub fn main() -> Option<ExitCode> {
     if command == namespace::ENTER {
         return Some(namespace::enter(args.collect()));
     }
-    if command != COMMAND {
-        return tracer::main(command.to_str()?, &Vec::from_iter(args));
+    if command == COMMAND {
+        return Some(if reap().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
-    let Ok(socket) = io::stdin().as_fd().try_clone_to_owned().map(UnixStream::from) else {
-        return Some(ExitCode::FAILURE);
-    };
-    let code = match reap(socket) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(_) => ExitCode::FAILURE,
-    };
-    Some(code)
+    tracer::main(command.to_str()?, &Vec::from_iter(args))
 }
 
-fn reap(socket: UnixStream) -> io::Result<()> {
+/// Runs the reaper. Its standard input is the socket to the harness.
+fn reap() -> io::Result<()> {
+    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+
     // A new session keeps terminal signals away from the reaper. The call fails only for a process
     // group leader, which is already outside the harness's group.
     let _ = setsid();
     prctl::set_child_subreaper(true)?;
+    let signals = block_signals()?;
+
+    let reports = socket.try_clone()?;
+    let mut supervisor =
+        Supervisor { reports, children: BTreeMap::new(), since: SystemTime::now() };
+    supervisor.serve(&socket, &signals).ok();
+
+    supervisor.run_deferred();
+    supervisor.kill_all();
+    // The harness may already be gone.
+    let _ = supervisor.report(&Report::Empty);
+    Ok(())
+}
+
+/// Blocks SIGCHLD and the signals that would end the reaper, and returns a descriptor that gets them.
+fn block_signals() -> io::Result<SignalFd> {
     // Block the signals instead of ignoring them: the launcher unblocks them for the node, whereas
     // an ignored signal would stay ignored there.
     let signals = SigSet::from_iter([
@@ -94,16 +107,7 @@ fn reap(socket: UnixStream) -> io::Result<()> {
         Signal::SIGQUIT,
     ]);
     signals.thread_block()?;
-    let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
-    let reports = socket.try_clone()?;
-    let mut supervisor =
-        Supervisor { reports, children: BTreeMap::new(), since: SystemTime::now() };
-    supervisor.serve(&socket, &signals).ok();
-    supervisor.run_deferred();
-    supervisor.kill_all();
-    // The harness may already be gone.
-    let _ = supervisor.report(&Report::Empty);
-    Ok(())
+    Ok(SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?)
 }
 
 /// The state of the reaper.
@@ -132,6 +136,11 @@ struct Child {
 }
 
 impl Child {
+    /// Returns whether this is a command or a driver. Only the root of a node names the reaper.
+    fn is_command(&self) -> bool {
+        self.root.reaper.is_none()
+    }
+
     /// Returns whether a signal from the reaper explains this exit.
     fn was_asked(&self, exit: ExitStatus) -> bool {
         self.killed && exit.kind() == ExitKind::KILLED
@@ -165,6 +174,7 @@ impl Supervisor {
 
             while let Ok(Some(_)) = signals.read_signal() {}
             self.collect()?;
+            self.forget_gone()?;
 
             // Without a buffer, whose contents would not wake poll(2).
             if ready[0].any() != Some(false) {
@@ -174,59 +184,46 @@ impl Supervisor {
         }
     }
 
-    fn answer(&mut self, Request { number, call }: Request<Call>) -> io::Result<()> {
+    fn answer(&mut self, Request { number, call }: Request<ReaperCall>) -> io::Result<()> {
         let result = match call {
-            Call::Prepare(spec) => self.prepare(&spec),
-            Call::Run { pid } => self.run(pid),
-            Call::Defer { pid } => self.defer(pid),
-            Call::Signal { pid, signal } => self.signal(pid, signal),
-            Call::Stop { pid, stop } => self.stop(pid, stop),
+            ReaperCall::Prepare(spec) => self.prepare(&spec),
+            ReaperCall::Run { pid } => self.run(pid),
+            ReaperCall::Defer { pid } => self.defer(pid),
+            ReaperCall::Signal { pid, signal } => self.signal(pid, signal),
+            ReaperCall::Stop { pid, stop } => self.stop(pid, stop),
         };
         self.send(Message::Answer(number, Ok(serde_json::to_value(result)?)))
     }
 
+    /// Forks a launcher for the process, and begins to track it.
     fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
         let (release, theirs) =
             UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
         let since = SystemTime::now();
-        // This is the running executable, even if its file has been replaced.
-        let child = Command::new("/proc/self/exe")
-            .arg0("splitbrain")
-            .arg(launch::COMMAND)
-            .arg(std::process::id().to_string())
-            .arg(&spec.program)
-            .args(&spec.args)
-            .envs(&spec.env)
-            .env(DIRECTORY_VARIABLE, spec.directory())
-            .current_dir(&spec.cwd)
-            .stdin(Stdio::from(std::os::fd::OwnedFd::from(theirs)))
-            .stdout(append(&spec.stdout)?)
-            .stderr(append(&spec.stderr)?)
-            .process_group(0)
-            .spawn()
-            .map_err(|error| format!("fork in {}: {error}", spec.cwd.display()))?;
-        // Dropping the standard library's handle neither kills nor waits.
-        let pid = child.id();
-        let root = spec.root(pid, std::process::id());
+        let pid = spawn_launcher(spec, theirs)?;
+
         let child = Child {
+            root: spec.root(pid, std::process::id()),
             release: Some(release),
             is_deferred: false,
-            root,
             since,
             killed: false,
             stop: None,
             exit: None,
         };
         self.children.insert(pid, child);
-        self.report(&Report::Forked { pid, owner: spec.owner })
+
+        self.report(&Report::Forked { pid, purpose: spec.purpose })
             .map_err(|error| error.to_string())?;
         Ok(pid)
     }
 
+    /// Lets a launcher exec its program. It writes an error to its socket, or just closes that.
     fn run(&mut self, pid: u32) -> Result<u32, String> {
         let release = self.children.get_mut(&pid).and_then(|child| child.release.take());
         let mut release =
             release.ok_or_else(|| format!("process {pid} does not wait to be run"))?;
+
         let mut error = String::new();
         // Exec takes about a millisecond. The timeout keeps a stuck launcher from blocking the
         // reaper.
@@ -246,18 +243,29 @@ impl Supervisor {
 
     /// Runs the deferred commands in parallel. The nodes are killed later, so that `{pid}` is still valid.
     fn run_deferred(&mut self) {
-        let commands = self.children.iter().filter(|(_, child)| child.root.reaper.is_none());
-        let commands = commands.map(|(pid, child)| (*pid, child.is_deferred && !child.killed));
-        let (deferred, others): (Vec<_>, Vec<_>) = commands.partition(|(_, runs)| *runs);
+        let mut deferred = Vec::new();
+        let mut others = Vec::new();
+        for (&pid, child) in self.children.iter().filter(|(_, child)| child.is_command()) {
+            if child.is_deferred && !child.killed {
+                deferred.push(pid);
+            } else {
+                others.push(pid);
+            }
+        }
         if deferred.is_empty() {
             return;
         }
+
         // A command that is still running could undo the work of a deferred one.
-        others.iter().for_each(|(pid, _)| _ = self.signal(*pid, Signal::SIGKILL as i32));
-        deferred.iter().for_each(|(pid, _)| _ = self.run(*pid));
+        for pid in others {
+            self.signal(pid, Signal::SIGKILL as i32).ok();
+        }
+        for &pid in &deferred {
+            self.run(pid).ok();
+        }
+
         let deadline = Instant::now() + DEFERRED_TIMEOUT;
-        let runs = |pid| ProcessStat::read(pid).is_some_and(|process| !process.is_dead());
-        while deferred.iter().any(|(pid, _)| runs(*pid)) && Instant::now() < deadline {
+        while deferred.iter().any(|pid| is_alive(*pid)) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -298,7 +306,7 @@ impl Supervisor {
         loop {
             // Peek first: the group of a process can only be read until it is reaped.
             let pid = match waitid(Id::All, all | WaitPidFlag::WNOWAIT).map(|status| status.pid()) {
-                Ok(None) | Err(Errno::ECHILD) => break,
+                Ok(None) | Err(Errno::ECHILD) => return Ok(()),
                 Err(Errno::EINTR) => continue,
                 Err(error) => return Err(error.into()),
                 Ok(Some(pid)) => pid,
@@ -306,16 +314,24 @@ impl Supervisor {
             let group = ProcessStat::read(pid.as_raw() as u32).map(|process| process.group);
             self.report_change(waitid(Id::Pid(pid), all)?, group)?;
         }
+    }
+
+    /// Stops tracking the children of which no process is left, and reports them as gone.
+    fn forget_gone(&mut self) -> io::Result<()> {
         let started = self.started();
-        let is_left = |child: &Child| signal_all(&child.root, &started, Signal::SIGKILL) > 0;
-        let gone: Vec<u32> = self
-            .children
-            .iter()
-            .filter(|(pid, child)| child.exit.is_some() && group_is_empty(**pid))
+        let mut gone = Vec::new();
+        for (&pid, child) in &self.children {
+            if child.exit.is_none() || !group_is_empty(pid) {
+                continue;
+            }
             // A process forked during the kill has been reparented to the reaper. Kill it now.
-            .filter(|(_, child)| !(child.killed && is_left(child)))
-            .map(|(pid, _)| *pid)
-            .collect();
+            let has_survivors =
+                child.killed && signal_all(&child.root, &started, Signal::SIGKILL) > 0;
+            if !has_survivors {
+                gone.push(pid);
+            }
+        }
+
         for pid in gone {
             ipc_cleanup::remove_segments(&[(pid, self.since(pid))]);
             self.children.remove(&pid);
@@ -329,6 +345,8 @@ impl Supervisor {
         self.children.get(&pid).map_or(self.since, |child| child.since)
     }
 
+    /// Reports the state change of a tracked child, or the crash of an orphan in the process group of one.
+    /// `group` is the process group of the process that has changed.
     fn report_change(&mut self, status: WaitStatus, group: Option<u32>) -> io::Result<()> {
         let Some(pid) = status.pid().map(|pid| pid.as_raw() as u32) else { return Ok(()) };
         let is_child = self.children.contains_key(&pid);
@@ -339,18 +357,20 @@ impl Supervisor {
             WaitStatus::Continued(_) if is_child => return self.report(&Report::Continued { pid }),
             _ => return Ok(()),
         };
+
         if let Some(child) = self.children.get_mut(&pid) {
             child.exit = Some(exit);
             let asked = child.was_asked(exit);
             return self.report(&Report::Exited { pid, status: exit, asked });
         }
-        let has_crashed = |group: &u32| {
-            self.children.get(group).is_some_and(|first| first.is_crash_of_member(exit))
-        };
-        match group.filter(has_crashed) {
-            Some(group) => self.report(&Report::Crashed { pid: group, member: pid, status: exit }),
-            None => Ok(()),
+
+        if let Some(group) = group
+            && let Some(leader) = self.children.get(&group)
+            && leader.is_crash_of_member(exit)
+        {
+            return self.report(&Report::Crashed { pid: group, member: pid, status: exit });
         }
+        Ok(())
     }
 
     fn report(&mut self, report: &Report) -> io::Result<()> {
@@ -363,30 +383,68 @@ impl Supervisor {
 
     /// Kills and reaps until no child is left. It kills only direct children, whose IDs cannot be
     /// reused before they are reaped. Their children are then reparented to the reaper in turn.
-    fn kill_all(&mut self) {
-        let me = std::process::id();
-        let mut collected = Vec::new();
+    fn kill_all(&self) {
+        let reaper = std::process::id();
+        let mut reaped = Vec::new();
         loop {
-            for child in ProcessTable::read().children(me) {
+            for child in ProcessTable::read().children(reaper) {
                 let _ = kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL);
             }
-            loop {
-                match waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG) {
-                    Ok(WaitStatus::StillAlive) => break,
-                    Err(Errno::ECHILD) => return ipc_cleanup::remove_segments(&collected),
-                    Ok(status) => {
-                        if let Some(pid) = status.pid() {
-                            let pid = pid.as_raw() as u32;
-                            collected.push((pid, self.since(pid)));
-                        }
-                    }
-                    Err(_) => {}
-                }
+            let has_children = self.reap_exited(&mut reaped);
+            if !has_children {
+                break;
             }
             // Spinning would take the CPU away from the exiting processes.
             std::thread::sleep(Duration::from_millis(1));
         }
+
+        ipc_cleanup::remove_segments(&reaped);
     }
+
+    /// Reaps the children that have exited, and adds each to `reaped` with a time before its start.
+    /// Returns whether any child is left.
+    fn reap_exited(&self, reaped: &mut Vec<(u32, SystemTime)>) -> bool {
+        loop {
+            match waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG) {
+                Ok(WaitStatus::StillAlive) => return true,
+                Err(Errno::ECHILD) => return false,
+                Ok(status) => {
+                    if let Some(pid) = status.pid() {
+                        let pid = pid.as_raw() as u32;
+                        reaped.push((pid, self.since(pid)));
+                    }
+                }
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+/// Starts a launcher in a process group of its own, and returns its ID. It waits for a byte on `release`.
+fn spawn_launcher(spec: &ProcessSpec, release: UnixStream) -> Result<u32, String> {
+    // This is the running executable, even if its file has been replaced.
+    let child = Command::new("/proc/self/exe")
+        .arg0("splitbrain")
+        .arg(launch::COMMAND)
+        .arg(std::process::id().to_string())
+        .arg(&spec.program)
+        .args(&spec.args)
+        .envs(&spec.env)
+        .env(DIRECTORY_VARIABLE, spec.directory())
+        .current_dir(&spec.cwd)
+        .stdin(Stdio::from(std::os::fd::OwnedFd::from(release)))
+        .stdout(append(&spec.stdout)?)
+        .stderr(append(&spec.stderr)?)
+        .process_group(0)
+        .spawn()
+        .map_err(|error| format!("fork in {}: {error}", spec.cwd.display()))?;
+
+    // Dropping the standard library's handle neither kills nor waits.
+    Ok(child.id())
+}
+
+fn is_alive(pid: u32) -> bool {
+    ProcessStat::read(pid).is_some_and(|process| !process.is_dead())
 }
 
 fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
@@ -406,11 +464,13 @@ fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
     if children().next().is_none() || wrapper.is_stopped() || wrapper.handles(signal) {
         return;
     }
+
     wrapper.signal(signal);
     let deadline = Instant::now() + WRAPPER_DIES;
-    while ProcessStat::read(pid).is_some_and(|now| !now.is_dead()) && Instant::now() < deadline {
+    while is_alive(pid) && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(1));
     }
+
     children().for_each(|child| end_wrappers(table, child.pid, signal));
 }
 

@@ -3,15 +3,16 @@
 use std::collections::HashMap;
 use std::io;
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use splitbrain_reports::record::ExitCause;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::message::{Call, Report};
-use super::process::{Exit, Owner, ProcessError, TIMEOUT, exit_cause};
+use super::message::{ReaperCall, Report};
+use super::process::{Exit, ProcessError, Purpose, TIMEOUT, exit_cause};
 use crate::testbed::channel::{Channel, Observer};
 use crate::testbed::host::ExitStatus;
 
@@ -20,24 +21,31 @@ pub(super) type OnExit = Box<dyn FnMut(Exit) + Send>;
 
 /// The state of one process, as the reaper has reported it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct State {
+pub(super) struct ProcessState {
     pub(super) stopped: bool,
     pub(super) exit: Option<ExitStatus>,
+    /// Whether its whole process group has exited too.
     pub(super) gone: bool,
 }
 
 pub(super) struct Connection {
     pub(super) pid: u32,
-    channel: Arc<Channel<Call>>,
+    channel: Arc<Channel<ReaperCall>>,
     reported: Arc<Reported>,
 }
 
 /// What the reports of the reaper have said.
 struct Reported {
-    processes: Mutex<HashMap<u32, (Owner, watch::Sender<State>)>>,
+    processes: Mutex<HashMap<u32, Tracked>>,
     on_exit: Mutex<OnExit>,
     /// Whether the reaper has confirmed that no process is left.
     is_empty: AtomicBool,
+}
+
+/// A process that was forked and is not gone yet.
+struct Tracked {
+    purpose: Purpose,
+    state: watch::Sender<ProcessState>,
 }
 
 impl Connection {
@@ -53,42 +61,46 @@ impl Connection {
     }
 
     pub(super) fn on_exit(&self) -> MutexGuard<'_, OnExit> {
-        lock(&self.reported.on_exit)
+        self.reported.on_exit.lock()
     }
 
     /// Returns the process groups of all requested processes.
     pub(super) fn started(&self) -> Vec<u32> {
-        lock(&self.reported.processes).keys().copied().collect()
+        self.reported.processes.lock().keys().copied().collect()
     }
 
     /// Returns the commands and drivers that have not exited.
     pub(super) fn commands(&self) -> Vec<u32> {
-        let processes = lock(&self.reported.processes);
-        let running = processes.iter().filter(|(_, (owner, state))| {
-            *owner == Owner::Command && state.borrow().exit.is_none()
+        let processes = self.reported.processes.lock();
+        let running = processes.iter().filter(|(_, process)| {
+            process.purpose == Purpose::Command && process.state.borrow().exit.is_none()
         });
         running.map(|(pid, _)| *pid).collect()
     }
 
     /// Subscribes to the state of a process; `None` if it is gone.
-    pub(super) fn watch(&self, pid: u32) -> Option<watch::Receiver<State>> {
-        lock(&self.reported.processes).get(&pid).map(|(_, state)| state.subscribe())
+    pub(super) fn watch(&self, pid: u32) -> Option<watch::Receiver<ProcessState>> {
+        self.reported.processes.lock().get(&pid).map(|process| process.state.subscribe())
     }
 
+    /// Makes a call, and returns the ID of the process. `purpose` and `operation` are for errors.
     pub(super) async fn call(
         &self,
-        owner: Owner,
+        purpose: Purpose,
         operation: &'static str,
-        call: Call,
+        call: ReaperCall,
     ) -> Result<u32, ProcessError> {
-        let reason = match timeout(TIMEOUT, self.channel.call(call)).await {
-            Ok(Ok(Ok(pid))) => return Ok(pid),
-            Ok(Ok(Err(reason))) => reason,
-            Ok(Err(_)) if self.channel.is_gone() => return Err(ProcessError::ReaperLost),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => return Err(ProcessError::Unconfirmed { owner, operation }),
+        let Ok(answer) = timeout(TIMEOUT, self.channel.call(call)).await else {
+            return Err(ProcessError::Unconfirmed { purpose, operation });
         };
-        Err(ProcessError::Refused { owner, operation, reason })
+
+        let reason = match answer {
+            Ok(Ok(pid)) => return Ok(pid),
+            Ok(Err(refusal)) => refusal,
+            Err(_) if self.channel.is_gone() => return Err(ProcessError::ReaperLost),
+            Err(error) => error.to_string(),
+        };
+        Err(ProcessError::Refused { purpose, operation, reason })
     }
 
     /// Ends the reaper, and returns whether it has confirmed that no process is left.
@@ -99,13 +111,19 @@ impl Connection {
     }
 }
 
-impl Observer<Call> for Arc<Reported> {
+impl Observer<ReaperCall> for Arc<Reported> {
     type Report = Report;
 
-    fn report(&mut self, _: &Arc<Channel<Call>>, report: Report, _: Vec<u8>) -> anyhow::Result<()> {
+    fn report(
+        &mut self,
+        _: &Arc<Channel<ReaperCall>>,
+        report: Report,
+        _: Vec<u8>,
+    ) -> anyhow::Result<()> {
         match report {
-            Report::Forked { pid, owner } => {
-                lock(&self.processes).insert(pid, (owner, watch::Sender::default()));
+            Report::Forked { pid, purpose } => {
+                let process = Tracked { purpose, state: watch::Sender::default() };
+                self.processes.lock().insert(pid, process);
             }
             Report::Stopped { pid } => self.update(pid, |state| state.stopped = true),
             Report::Continued { pid } => self.update(pid, |state| state.stopped = false),
@@ -117,8 +135,8 @@ impl Observer<Call> for Arc<Reported> {
                 self.announce_exit(pid, member, status, ExitCause::Crash)
             }
             Report::Gone { pid } => {
-                if let Some((_, state)) = lock(&self.processes).remove(&pid) {
-                    state.send_modify(|state| state.gone = true);
+                if let Some(process) = self.processes.lock().remove(&pid) {
+                    process.state.send_modify(|state| state.gone = true);
                 }
             }
             Report::Empty => self.is_empty.store(true, Ordering::SeqCst),
@@ -128,30 +146,26 @@ impl Observer<Call> for Arc<Reported> {
 
     fn closed(self, error: io::Error) -> String {
         // Dropping the senders wakes all waiters with an error.
-        lock(&self.processes).clear();
+        self.processes.lock().clear();
         error.to_string()
     }
 }
 
 impl Reported {
-    fn update(&self, pid: u32, change: impl FnOnce(&mut State)) {
-        if let Some((_, state)) = lock(&self.processes).get(&pid) {
-            state.send_modify(change);
+    fn update(&self, pid: u32, change: impl FnOnce(&mut ProcessState)) {
+        if let Some(process) = self.processes.lock().get(&pid) {
+            process.state.send_modify(change);
         }
     }
 
+    /// Passes the exit of `pid`, a member of the process group `group`, to the callback.
     fn announce_exit(&self, group: u32, pid: u32, status: ExitStatus, cause: ExitCause) {
-        let Some(owner) = lock(&self.processes).get(&group).map(|(owner, _)| *owner) else {
+        let Some(purpose) = self.processes.lock().get(&group).map(|process| process.purpose) else {
             return;
         };
-        tracing::info!("{owner}: process {pid} has ended ({status})");
-        lock(&self.on_exit)(Exit { owner, pid, status, cause });
+        tracing::info!("{purpose}: process {pid} has ended ({status})");
+        self.on_exit.lock()(Exit { purpose, pid, status, cause });
     }
-}
-
-/// Locks a mutex, ignoring poisoning: a panic cannot leave these tables inconsistent.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -176,7 +190,7 @@ mod tests {
         });
         for pid in 1..=PROCESSES {
             let status = ExitStatus::Code(7);
-            let forked = Report::Forked { pid, owner: Owner::Node(NodeId(1)) };
+            let forked = Report::Forked { pid, purpose: Purpose::Node(NodeId(1)) };
             for report in [forked, Report::Exited { pid, status, asked: false }] {
                 reaper.write_all(&frame::encode(&Message::Report(report), &[]).unwrap()).unwrap();
             }

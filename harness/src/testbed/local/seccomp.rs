@@ -36,11 +36,32 @@ pub(super) struct Listener(pub(super) OwnedFd);
 /// children. This cannot be undone.
 pub(super) fn install(numbers: &[c_long]) -> Result<Listener, Errno> {
     let architecture = ARCHITECTURE.ok_or(Errno::ENOSYS)?;
+    let mut steps = build_filter(architecture, numbers);
+
+    nix::sys::prctl::set_no_new_privs()?;
+    let program = sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+    // SAFETY: `program` and the steps that it points to outlive the call, which copies them.
+    let result = unsafe {
+        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, FLAGS, &raw const program)
+    };
+    let descriptor = Errno::result(result)?;
+
+    // Waking another processor costs more than handling the call. Kernels before 6.6 refuse this.
+    // SAFETY: this request takes its flags by value.
+    unsafe { libc::ioctl(descriptor as i32, libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
+    // SAFETY: with `NEW_LISTENER` the result is a new descriptor, which nothing else owns.
+    Ok(Listener(unsafe { OwnedFd::from_raw_fd(descriptor as i32) }))
+}
+
+/// Returns a BPF program that notifies the listener of the calls with these numbers, and allows all others.
+fn build_filter(architecture: u32, numbers: &[c_long]) -> Vec<sock_filter> {
     let step = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
     let load =
         |offset: usize| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
     let compare = |k, jt, jf| step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k, jt, jf);
     let answer = |action| step(libc::BPF_RET | libc::BPF_K, action, 0, 0);
+
+    // `compare(k, jt, jf)` skips `jt` steps if the loaded value is `k`, and `jf` steps otherwise.
     let mut steps = vec![
         load(offset_of!(seccomp_data, arch)),
         compare(architecture, 1, 0),
@@ -51,19 +72,7 @@ pub(super) fn install(numbers: &[c_long]) -> Result<Listener, Errno> {
         steps.extend([compare(*number as u32, 0, 1), answer(libc::SECCOMP_RET_USER_NOTIF)]);
     }
     steps.push(answer(libc::SECCOMP_RET_ALLOW));
-
-    nix::sys::prctl::set_no_new_privs()?;
-    let program = sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
-    // SAFETY: `program` and the steps that it points to outlive the call, which copies them.
-    let result = unsafe {
-        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, FLAGS, &raw const program)
-    };
-    let descriptor = Errno::result(result)?;
-    // Waking another processor costs more than handling the call. Kernels before 6.6 refuse this.
-    // SAFETY: this request takes its flags by value.
-    unsafe { libc::ioctl(descriptor as i32, libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
-    // SAFETY: with `NEW_LISTENER` the result is a new descriptor, which nothing else owns.
-    Ok(Listener(unsafe { OwnedFd::from_raw_fd(descriptor as i32) }))
+    steps
 }
 
 impl Listener {
@@ -76,6 +85,7 @@ impl Listener {
                 Ok(_) if polled[0].revents()?.contains(PollFlags::POLLHUP) => return None,
                 result => result.ok()?,
             };
+
             let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
             let mut call = seccomp_notif { id: 0, pid: 0, flags: 0, data };
             // SAFETY: this request writes one `seccomp_notif`.

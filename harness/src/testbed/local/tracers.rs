@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
 use parking_lot::Mutex;
+use splitbrain_reports::Diagnostic;
 use splitbrain_workloads::operation::NodeId;
 use tokio::time::{Instant, sleep};
 
@@ -119,20 +120,24 @@ fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
         }
     }
 
+    // Each process sees only the sockets of its own network namespace.
     let mut in_namespaces = programs.keys().map(|pid| listening_on(port, *pid));
     let sockets = in_namespaces.find(|found| !found.is_empty()).unwrap_or_default();
-    let listens = |pid: u32| process_table::sockets(pid).any(|socket| sockets.contains(&socket));
-    let of_server: Vec<_> =
-        programs.iter().filter(|(pid, _)| listens(**pid)).map(|(_, program)| program).collect();
+    let mut server_programs = Vec::new();
+    for (&pid, program) in &programs {
+        if process_table::sockets(pid).any(|socket| sockets.contains(&socket)) {
+            server_programs.push(program);
+        }
+    }
 
     // A process also hides its program for a moment while it starts or exits.
-    let is_hidden = |pid: &u32| of_server.is_empty() && !listening_on(port, *pid).is_empty();
-    if let Some(pid) = forbidden.filter(is_hidden) {
-        bail!("cannot inspect process {pid}{PRIVILEGE_HELP}");
+    if let Some(pid) = forbidden
+        && server_programs.is_empty()
+        && !listening_on(port, pid).is_empty()
+    {
+        bail!(Diagnostic::new(format!("cannot inspect process {pid}"), PRIVILEGE_HELP));
     }
-    Ok(programs
-        .iter()
-        .filter(|(_, program)| of_server.contains(program))
-        .map(|(pid, _)| *pid)
-        .collect())
+
+    let servers = programs.iter().filter(|(_, program)| server_programs.contains(program));
+    Ok(servers.map(|(pid, _)| *pid).collect())
 }

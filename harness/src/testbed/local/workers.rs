@@ -27,6 +27,7 @@ struct Worker {
     pidfd: Option<Pidfd>,
     /// The number of surveys that have seen it.
     age: u32,
+    /// Whether it holds a socket that listens on the client port.
     listens: bool,
 }
 
@@ -87,12 +88,14 @@ impl Workers {
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
             if is_due && !worker.listens && !self.is_pool {
                 let held: Vec<u32> = process_table::sockets(stat.pid).collect();
-                if !held.is_empty() && std::mem::take(&mut is_outdated) {
+                if is_outdated && !held.is_empty() {
                     self.sockets = listening_on(self.client_port, stat.pid);
+                    is_outdated = false;
                 }
                 worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
             }
         }
+
         self.is_pool |= self.innermost_listeners().len() > 1;
     }
 
@@ -115,6 +118,7 @@ impl Workers {
             .collect()
     }
 
+    /// Returns the listening workers that have no listening child.
     fn innermost_listeners(&self) -> Vec<u32> {
         let listeners = self.known.values().filter(|worker| worker.listens);
         let parents: Vec<u32> = listeners.clone().map(|worker| worker.stat.parent).collect();

@@ -22,6 +22,7 @@ const ANY_COOKIE: [u8; 8] = [0xff; 8];
 const BYTE_COUNTERS: [usize; 2] = [120, 128];
 
 // Sets of states, one bit for each state of net/tcp_states.h.
+const ALL_STATES: u32 = u32::MAX;
 pub(super) const LISTENING: u32 = 1 << 10;
 const SYN_SENT: u32 = 1 << 2;
 pub(super) const TIME_WAIT: u32 = 1 << 6;
@@ -98,7 +99,8 @@ impl SockDiag {
             interface_id: 0,
             cookie: ANY_COOKIE,
         };
-        Ok(self.query(inet_request(socket_id, IPPROTO_TCP, u32::MAX), 0, inet_socket)?.pop())
+        let request = inet_request(socket_id, IPPROTO_TCP, ALL_STATES);
+        Ok(self.query(request, 0, inet_socket)?.pop())
     }
 
     /// Returns the longest time until a retransmission, among the chosen sockets that a process holds.
@@ -118,13 +120,13 @@ impl SockDiag {
 
     /// Returns all bound UDP sockets, or none if the kernel lacks the module `udp_diag`.
     pub(super) fn udp(&mut self) -> io::Result<Vec<InetSocket>> {
-        self.inet(IPPROTO_UDP, u32::MAX)
+        self.inet(IPPROTO_UDP, ALL_STATES)
     }
 
     /// Returns all Unix domain sockets, or none if the kernel lacks the module `unix_diag`.
     pub(super) fn unix(&mut self) -> io::Result<Vec<UnixSocket>> {
         let request = UnixRequest {
-            state_flags: unix::StateFlags::from_bits_retain(u32::MAX),
+            state_flags: unix::StateFlags::from_bits_retain(ALL_STATES),
             inode: 0,
             show_flags: ShowFlags::NAME | ShowFlags::PEER,
             cookie: ANY_COOKIE,
@@ -191,7 +193,12 @@ fn inet_socket(message: SockDiagMessage) -> Option<InetSocket> {
 /// Reads `struct tcp_info` by offsets, because its length depends on the kernel.
 fn transferred_bytes(attribute: &Nla) -> Option<u64> {
     let Nla::TcpInfo(info) = attribute else { return None };
-    BYTE_COUNTERS.iter().map(|at| Some(u64::from_ne_bytes(*info.get(*at..)?.first_chunk()?))).sum()
+
+    let mut total = 0;
+    for offset in BYTE_COUNTERS {
+        total += u64::from_ne_bytes(*info.get(offset..)?.first_chunk()?);
+    }
+    Some(total)
 }
 
 fn unix_socket(message: SockDiagMessage) -> Option<UnixSocket> {

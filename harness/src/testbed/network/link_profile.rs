@@ -58,10 +58,33 @@ pub(crate) struct DueTime {
 pub(crate) struct Shaper {
     /// The permanent profile of the link, without any fault.
     distance: LinkProfile,
-    /// The profiles of faults, each with the time at which it was added.
-    profiles: Vec<(LinkProfile, Stream, Instant)>,
+    faults: Vec<ActiveProfile>,
     /// The time at which the last queued transmission ends.
-    free: Instant,
+    busy_until: Instant,
+}
+
+/// The profile of a fault that is not healed yet.
+#[derive(Debug)]
+struct ActiveProfile {
+    profile: LinkProfile,
+    /// The source of its jitter.
+    rng: Stream,
+    /// The start of its ramp.
+    added: Instant,
+}
+
+impl ActiveProfile {
+    /// Draws the delay of a chunk that was read at `now`.
+    fn draw_delay(&mut self, now: Instant) -> Duration {
+        let LinkProfile { delay, jitter, ramp, .. } = self.profile;
+        let jitter = jitter.min(delay);
+        let range = 2 * u64::try_from(jitter.as_nanos()).unwrap_or(u64::MAX / 2);
+        let offset = if range == 0 { 0 } else { self.rng.random_range(0..=range) };
+        let full_delay = delay - jitter + Duration::from_nanos(offset);
+
+        let age = now.saturating_duration_since(self.added);
+        if age < ramp { full_delay.mul_f64(age.div_duration_f64(ramp)) } else { full_delay }
+    }
 }
 
 /// The range of chunk sizes under a bandwidth limit. Chunks hold 10 ms of traffic, so that bytes
@@ -70,7 +93,7 @@ const CHUNK: std::ops::RangeInclusive<u64> = 512..=64 << 10;
 
 impl Default for Shaper {
     fn default() -> Shaper {
-        Shaper { distance: LinkProfile::default(), profiles: Vec::new(), free: Instant::now() }
+        Shaper { distance: LinkProfile::default(), faults: Vec::new(), busy_until: Instant::now() }
     }
 }
 
@@ -85,13 +108,14 @@ impl Shaper {
     }
 
     pub(crate) fn add(&mut self, profile: LinkProfile) {
-        self.profiles.push((profile, Stream::seed_from_u64(profile.seed), Instant::now()));
+        let rng = Stream::seed_from_u64(profile.seed);
+        self.faults.push(ActiveProfile { profile, rng, added: Instant::now() });
     }
 
     /// Removes a profile, and returns whether the link is still slow.
     pub(crate) fn remove(&mut self, profile: LinkProfile) -> bool {
-        if let Some(index) = self.profiles.iter().position(|(known, ..)| *known == profile) {
-            self.profiles.remove(index);
+        if let Some(index) = self.faults.iter().position(|fault| fault.profile == profile) {
+            self.faults.remove(index);
         }
         self.is_slow()
     }
@@ -105,42 +129,41 @@ impl Shaper {
     /// Returns the due time of a chunk of `bytes` that was read at `now`.
     pub(crate) fn due(&mut self, bytes: usize, now: Instant) -> DueTime {
         let distance = self.distance.delay;
+        let has_fault = !self.faults.is_empty();
         let mut delay = distance;
-        for (profile, rng, added) in &mut self.profiles {
-            let jitter = profile.jitter.min(profile.delay);
-            let range = 2 * u64::try_from(jitter.as_nanos()).unwrap_or(u64::MAX / 2);
-            let offset = if range == 0 { 0 } else { rng.random_range(0..=range) };
-            let full = profile.delay - jitter + Duration::from_nanos(offset);
-            delay += match now.saturating_duration_since(*added) {
-                age if age < profile.ramp => full.mul_f64(age.div_duration_f64(profile.ramp)),
-                _ => full,
-            };
+        for fault in &mut self.faults {
+            delay += fault.draw_delay(now);
         }
-        let has_fault = !self.profiles.is_empty();
+
         let Some(rate) = self.bandwidth() else {
             return DueTime { at: now + delay, waited: false, distance, has_fault };
         };
-        let waited = self.free > now && self.distance.bytes_per_second != Some(rate);
-        let nanos = u128::from(bytes as u64) * 1_000_000_000 / u128::from(rate.max(1));
-        let transmission = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        self.free = self.free.max(now) + transmission;
-        DueTime { at: self.free + delay, waited, distance, has_fault }
+
+        let is_limited_by_fault = self.distance.bytes_per_second != Some(rate);
+        let waited = is_limited_by_fault && self.busy_until > now;
+        self.busy_until = self.busy_until.max(now) + transmission_time(bytes, rate);
+        DueTime { at: self.busy_until + delay, waited, distance, has_fault }
     }
 
     /// Forgets the queued transmissions, so that they can be scheduled again.
     pub(super) fn clear_backlog(&mut self) {
-        self.free = Instant::now();
+        self.busy_until = Instant::now();
     }
 
     /// Returns whether the link has any profile.
     pub(super) fn is_slow(&self) -> bool {
-        !self.profiles.is_empty() || self.distance != LinkProfile::default()
+        !self.faults.is_empty() || self.distance != LinkProfile::default()
     }
 
     fn bandwidth(&self) -> Option<u64> {
-        let faults = self.profiles.iter().map(|(profile, ..)| profile);
+        let faults = self.faults.iter().map(|fault| &fault.profile);
         faults.chain([&self.distance]).filter_map(|profile| profile.bytes_per_second).min()
     }
+}
+
+fn transmission_time(bytes: usize, bytes_per_second: u64) -> Duration {
+    let nanos = u128::from(bytes as u64) * 1_000_000_000 / u128::from(bytes_per_second.max(1));
+    Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]
@@ -168,7 +191,7 @@ mod tests {
     fn a_ramp_lets_the_delay_grow_until_it_is_reached() {
         let mut shaper = Shaper::default();
         shaper.add(LinkProfile { delay: 1000 * MS, ramp: 4000 * MS, ..LinkProfile::default() });
-        let added = shaper.profiles[0].2;
+        let added = shaper.faults[0].added;
         let delays = [0, 1000, 2000, 4000, 9000].map(|age| {
             let now = added + age * MS;
             shaper.due(100, now).at - now

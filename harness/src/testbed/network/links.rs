@@ -68,15 +68,24 @@ pub(crate) struct AllLinks(pub(crate) Vec<Arc<dyn Links>>);
 #[async_trait]
 impl Links for AllLinks {
     async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
-        join_all(self.0.iter().map(|part| part.change(links, change))).await.into_iter().collect()
+        let results = join_all(self.0.iter().map(|part| part.change(links, change))).await;
+        results.into_iter().collect()
     }
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {
-        self.0.iter().try_fold(LinkEvidence::default(), |sum, part| Some(sum + part.traffic(link)?))
+        let mut sum = LinkEvidence::default();
+        for part in &self.0 {
+            sum += part.traffic(link)?;
+        }
+        Some(sum)
     }
 
     fn backoff(&self) -> anyhow::Result<Duration> {
-        self.0.iter().try_fold(Duration::ZERO, |longest, part| Ok(longest.max(part.backoff()?)))
+        let mut longest = Duration::ZERO;
+        for part in &self.0 {
+            longest = longest.max(part.backoff()?);
+        }
+        Ok(longest)
     }
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {

@@ -3,46 +3,50 @@
 //! It owns the processes and files of the host's nodes. When its input closes or falls silent, it kills all
 //! processes and removes the files. If the agent itself is killed, its reaper kills the processes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fs::{File, Permissions};
 use std::io::{self, BufReader, Write as _};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
 use nix::errno::Errno;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value as Json;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::Event;
 use splitbrain_workloads::operation::NodeId;
 use tempfile::TempDir;
+use tokio::runtime::Runtime;
+use tokio::sync::mpsc;
 use tokio::task::{block_in_place, spawn_blocking};
 
 use super::copy::Copier;
-use super::message::{Call, Inspection, PortableTarget, Prepared, Report, SILENCE, Setup};
-use crate::results::directory::SuiteDirectory;
+use super::message::{Inspection, PortableTarget, Prepared, Report, SILENCE, Setup, SshCall};
+use crate::results::directory::{RunDirectory, SuiteDirectory};
 use crate::results::hash::hash;
 use crate::results::space;
-use crate::store::{Topology, disk, template};
+use crate::store::{Target, Topology, disk, template};
 use crate::testbed::channel::frame::{self, Heartbeat, MARKER, Sender, Timed};
 use crate::testbed::channel::{Message, Request};
 use crate::testbed::clock::Clock;
 use crate::testbed::events::{EventLog, Subscription};
 use crate::testbed::host::breakpoints::HeldCall;
 use crate::testbed::host::files::NodeFile;
-use crate::testbed::host::{Host as _, Instrument};
+use crate::testbed::host::{Host as _, Instrument, Replacement, Signal};
 use crate::testbed::local::command::Commands;
 use crate::testbed::local::files::LocalFiles;
 use crate::testbed::local::process::{Processes, Reaper};
-use crate::testbed::local::{LocalHost, RunAddress, intercept, limits};
+use crate::testbed::local::{LocalHost, OnFork, RunAddress, intercept, limits};
 use crate::testbed::network::proxies::{
-    Proxies, UnknownPeer, check_peer_identification, own_addresses,
+    OtherHost, Proxies, UnknownPeer, check_peer_identification, own_addresses,
 };
 use crate::testbed::tracer;
 
@@ -68,6 +72,7 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let reaper = Arc::new(reaper.into_async()?);
+
     writeln!(output, "{MARKER}started")?;
     let agent = Arc::new(Agent {
         sender: Sender::start(output, Heartbeat::On)?,
@@ -78,21 +83,14 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
         held: Mutex::default(),
         next_held: AtomicU64::new(0),
     });
-    let mut input = BufReader::new(Timed(input, SILENCE));
-    let ended = loop {
-        match frame::receive(&mut input) {
-            Ok((Request { number, call }, bytes)) => {
-                runtime.spawn(agent.clone().answer(number, call, bytes));
-            }
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break Ok(()),
-            Err(error) => break Err(anyhow!("the harness is gone: {error}")),
-        }
-    };
+    let ended = agent.receive_calls(input, &runtime);
+
     // These exits are no findings about the store.
     reaper.on_exit(|_| {});
     let killed = runtime.block_on(reaper.shutdown());
     runtime.shutdown_timeout(Duration::from_millis(200));
-    let removed = lock(&agent.files).take().map(TempDir::close).transpose();
+    let removed = agent.files.lock().take().map(TempDir::close).transpose();
+
     killed?;
     removed.context("cannot remove the files of the run")?;
     ended
@@ -105,15 +103,17 @@ struct Agent {
     files: Mutex<Option<TempDir>>,
     /// The events of the local host that have not been sent yet.
     events: Mutex<Option<Subscription>>,
-    run: OnceLock<Run>,
+    run: OnceLock<HostRun>,
+    /// The system calls that wait for the harness, by their numbers.
     held: Mutex<HashMap<u64, HeldCall>>,
     next_held: AtomicU64,
 }
 
 /// This host's part of the run.
-struct Run {
+struct HostRun {
     host: LocalHost,
     proxies: Proxies,
+    /// The processes that run on this host.
     own: Vec<NodeId>,
     secret: String,
     copier: Copier,
@@ -121,10 +121,78 @@ struct Run {
     watcher: Mutex<Option<tokio::task::JoinHandle<()>>>,
 }
 
+impl HostRun {
+    async fn start(
+        &self,
+        node: NodeId,
+        program: Option<&Replacement>,
+        has_rejoined: bool,
+    ) -> anyhow::Result<()> {
+        if has_rejoined {
+            self.host.topology.rejoined.lock().insert(node);
+        }
+        self.host.start(node, program).await
+    }
+
+    async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
+        self.host.signal(node, signal).await?;
+        self.proxies.refresh(self.host.topology.owner(node)).await?;
+        Ok(())
+    }
+
+    /// Expands a command line for a node, and runs it.
+    async fn run_line(
+        &self,
+        node: NodeId,
+        line: &str,
+        limit: Duration,
+    ) -> anyhow::Result<(u16, String)> {
+        let argv = self.host.target.argv(line, node, &self.host.topology)?;
+        self.host.run(node, &argv, limit).await
+    }
+
+    /// Expands and writes one of the description's `files`.
+    async fn configure(&self, node: NodeId, name: &str, is_private: bool) -> anyhow::Result<()> {
+        let files = self.host.target.files(node, &self.host.topology)?;
+        let text = files.get(name).with_context(|| format!("there is no file {name}"))?;
+        let file = if is_private { NodeFile::PrivateConfig(name) } else { NodeFile::Config(name) };
+        self.host.files().write(node, file, text.as_bytes()).await
+    }
+
+    /// Reads a file in a node's directory; `None` if it does not exist.
+    fn read_file(&self, node: NodeId, name: &Path) -> anyhow::Result<Option<Vec<u8>>> {
+        let path = self.host.files.0.node(node).join(name);
+        match block_in_place(|| std::fs::read(&path)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).with_context(|| format!("cannot read {}", path.display())),
+        }
+    }
+
+    /// Replaces a file in a node's directory.
+    fn write_file(&self, node: NodeId, name: &Path, contents: &[u8]) -> anyhow::Result<()> {
+        let written = self.host.files.0.open_node(node)?.write(name, contents);
+        written.with_context(|| format!("cannot write {} of {node}", name.display()))
+    }
+}
+
 impl Agent {
+    /// Answers each call in a task of its own, until the input closes or falls silent.
+    fn receive_calls(self: &Arc<Self>, input: File, runtime: &Runtime) -> anyhow::Result<()> {
+        let mut input = BufReader::new(Timed(input, SILENCE));
+        loop {
+            match frame::receive(&mut input) {
+                Ok((Request { number, call }, bytes)) => {
+                    runtime.spawn(self.clone().answer(number, call, bytes));
+                }
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
+                Err(error) => return Err(anyhow!("the harness is gone: {error}")),
+            }
+        }
+    }
+
     /// Sends a message, after all events that happened before it.
     fn send(&self, message: Message<Report>, bytes: &[u8]) -> io::Result<()> {
-        let mut events = lock(&self.events);
+        let mut events = self.events.lock();
         while let Some(record) = events.as_mut().and_then(|events| events.try_recv().ok()) {
             self.sender.send(&Message::Report(Report::Event(record.event)), &[])?;
         }
@@ -136,170 +204,197 @@ impl Agent {
         self.send(Message::Report(report), &[]).ok();
     }
 
-    fn hold(&self, call: HeldCall) -> u64 {
+    /// Keeps a system call waiting under a new number, and reports it to the harness.
+    fn hold(&self, held: HeldCall) {
         let number = self.next_held.fetch_add(1, Ordering::Relaxed);
-        lock(&self.held).insert(number, call);
-        number
+        let report =
+            Report::Held { number, node: held.node, call: held.call, files: held.files.clone() };
+        self.held.lock().insert(number, held);
+
+        // The harness cannot release a call of which it has not heard.
+        if self.send(Message::Report(report), &[]).is_err() {
+            self.held.lock().remove(&number);
+        }
     }
 
     fn held_call(&self, number: u64) -> anyhow::Result<HeldCall> {
-        lock(&self.held)
+        self.held
+            .lock()
             .get(&number)
             .cloned()
             .with_context(|| format!("no system call has the number {number}"))
     }
 
-    fn run(&self) -> anyhow::Result<&Run> {
+    fn run(&self) -> anyhow::Result<&HostRun> {
         self.run.get().context("the run has not been prepared")
     }
 
-    async fn answer(self: Arc<Self>, number: u64, call: Call, mut bytes: Vec<u8>) {
+    fn host(&self) -> anyhow::Result<&LocalHost> {
+        Ok(&self.run()?.host)
+    }
+
+    async fn answer(self: Arc<Self>, number: u64, call: SshCall, mut bytes: Vec<u8>) {
         let agent = self.clone();
         // In a task of its own, so that a panic becomes an error instead of a call without an answer.
         let executed = tokio::spawn(async move { (agent.execute(call, &mut bytes).await, bytes) });
         let (result, bytes) =
             executed.await.unwrap_or_else(|panic| (Err(panic.into()), Vec::new()));
+
+        // If the answer cannot be encoded, that error takes its place.
         if let Err(error) = self.send(Message::Answer(number, result.map_err(Into::into)), &bytes) {
             self.send(Message::Answer(number, Err(anyhow!(error).into())), &[]).ok();
         }
     }
 
     /// Executes a call. `bytes` are those of its frame, and become those of the answer.
-    async fn execute(self: &Arc<Self>, call: Call, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
-        let (host, proxies) =
-            (|| self.run().map(|run| &run.host), || self.run().map(|run| &run.proxies));
+    async fn execute(self: &Arc<Self>, call: SshCall, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
         match call {
-            Call::Inspect(target, programs) => {
+            // The run as a whole.
+            SshCall::Inspect(target, programs) => {
                 json(spawn_blocking(move || inspect(target, &programs)).await??)
             }
-            Call::Time => json(chrono::Utc::now().timestamp_micros()),
-            Call::Prepare(setup) => json(self.prepare(*setup).await?),
-            Call::Join(others) => {
-                proxies()?.join_hosts(self.run()?.secret.clone(), others).await?;
-                *lock(&self.run()?.watcher) = Some(tokio::spawn(self.clone().watch()));
-                json(())
+            SshCall::Time => json(chrono::Utc::now().timestamp_micros()),
+            SshCall::Prepare(setup) => json(self.prepare(*setup).await?),
+            SshCall::Join(others) => json(self.join(others).await?),
+            SshCall::Links(call) => call.execute(&self.run()?.proxies).await,
+            SshCall::Shutdown => json(self.shutdown().await?),
+
+            // Processes.
+            SshCall::Start { node, program, has_rejoined } => {
+                json(self.run()?.start(node, program.as_ref(), has_rejoined).await?)
             }
-            Call::Start { node, program, has_rejoined } => {
-                if has_rejoined {
-                    lock(&host()?.topology.rejoined).insert(node);
-                }
-                json(host()?.start(node, program.as_ref()).await?)
+            SshCall::Signal(node, signal) => json(self.run()?.signal(node, signal).await?),
+            SshCall::ForbidWrites(node, forbid) => {
+                json(self.host()?.forbid_writes(node, forbid).await?)
             }
-            Call::Signal(node, signal) => {
-                host()?.signal(node, signal).await?;
-                json(proxies()?.refresh(host()?.topology.owner(node)).await?)
+            SshCall::MainProcess(node) => json(self.host()?.main_process(node).await),
+            SshCall::Processes(node) => json(self.host()?.processes(node).await),
+            SshCall::ExitStatus(node, limit) => json(self.host()?.exit_status(node, limit).await),
+            SshCall::Program(node) => json(self.host()?.program(node).await),
+            SshCall::Trace(node, call) => self.host()?.trace(node, call).await,
+
+            // Commands and requests.
+            SshCall::Run(node, line, limit) => {
+                json(self.run()?.run_line(node, &line, limit).await?)
             }
-            Call::ForbidWrites(node, forbid) => json(host()?.forbid_writes(node, forbid).await?),
-            Call::MainProcess(node) => json(host()?.main_process(node).await),
-            Call::Processes(node) => json(host()?.processes(node).await),
-            Call::ExitStatus(node, timeout) => json(host()?.exit_status(node, timeout).await),
-            Call::Program(node) => json(host()?.program(node).await),
-            Call::Trace(node, call) => host()?.trace(node, call).await,
-            Call::Run(node, line, limit) => {
-                let argv = host()?.target.argv(&line, node, &host()?.topology)?;
-                json(host()?.run(node, &argv, limit).await?)
+            SshCall::SetCleanup(node, line) => {
+                json(self.host()?.set_cleanup(node, line.as_deref()).await?)
             }
-            Call::SetCleanup(node, line) => json(host()?.set_cleanup(node, line.as_deref()).await?),
-            Call::Ask(question) => json(host()?.target.answer(&host()?.topology, &question).await),
-            Call::Configure { node, name, is_private } => {
-                let files = host()?.target.files(node, &host()?.topology)?;
-                let text = files.get(&name).with_context(|| format!("there is no file {name}"))?;
-                let file = if is_private {
-                    NodeFile::PrivateConfig(&name)
-                } else {
-                    NodeFile::Config(&name)
-                };
-                json(host()?.files().write(node, file, text.as_bytes()).await?)
+            SshCall::Ask(question) => {
+                let host = self.host()?;
+                json(host.target.answer(&host.topology, &question).await)
             }
-            Call::Read(node, name) => {
-                let path = host()?.files.0.node(node).join(name);
-                let read = block_in_place(|| std::fs::read(&path));
-                if read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+
+            // Files.
+            SshCall::Configure { node, name, is_private } => {
+                json(self.run()?.configure(node, &name, is_private).await?)
+            }
+            SshCall::Read(node, name) => {
+                let Some(contents) = self.run()?.read_file(node, &name)? else {
                     return json(false);
-                }
-                *bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
+                };
+                *bytes = contents;
                 json(true)
             }
-            Call::Write(node, name) => {
-                let written = host()?.files.0.open_node(node)?.write(&name, &std::mem::take(bytes));
-                json(
-                    written
-                        .with_context(|| format!("cannot write {} of {node}", name.display()))?,
-                )
+            SshCall::Write(node, name) => {
+                json(self.run()?.write_file(node, &name, &std::mem::take(bytes))?)
             }
-            Call::ListData(node, dir) => json(host()?.files().list_data(node, dir).await?),
-            Call::ChangeData(node, change) => {
-                json(host()?.files().change_data(node, change).await?)
+            SshCall::ListData(node, dir) => json(self.host()?.files().list_data(node, dir).await?),
+            SshCall::ChangeData(node, change) => {
+                json(self.host()?.files().change_data(node, change).await?)
             }
-            Call::CopyLogs => json(self.run()?.copier.send_logs()?),
-            Call::IsWaiting(number) => json(self.held_call(number)?.waiting.is_waiting()),
-            Call::Fail(number, errno) => {
+            SshCall::CopyLogs => json(self.run()?.copier.send_logs()?),
+
+            // Held system calls.
+            SshCall::IsWaiting(number) => json(self.held_call(number)?.waiting.is_waiting()),
+            SshCall::Fail(number, errno) => {
                 json(self.held_call(number)?.waiting.fail(Errno::from_raw(errno)))
             }
-            Call::Release(number) => json(lock(&self.held).remove(&number).is_some()),
-            Call::Links(call) => call.execute(proxies()?).await,
-            Call::Shutdown => json(self.shutdown().await?),
+            SshCall::Release(number) => json(self.held.lock().remove(&number).is_some()),
         }
+    }
+
+    /// Connects to the agents of the other hosts, and begins to watch them.
+    async fn join(self: &Arc<Self>, others: Vec<OtherHost>) -> anyhow::Result<()> {
+        let run = self.run()?;
+        run.proxies.join_hosts(run.secret.clone(), others).await?;
+        *run.watcher.lock() = Some(tokio::spawn(self.clone().watch()));
+        Ok(())
     }
 
     /// Creates the directory, the proxies and the local host, as the cluster does on one machine.
     async fn prepare(self: &Arc<Self>, setup: Setup) -> anyhow::Result<Prepared> {
         let Setup { target, own, instruments, secret, forwarded, .. } = setup;
         let target = spawn_blocking(|| target.open()).await??;
-        let root = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent_directory())?;
-        // Some stores run as a user of their own.
-        std::fs::set_permissions(root.path(), Permissions::from_mode(0o755))?;
-        let directory = SuiteDirectory::at(root.path()).run("run");
-        *lock(&self.files) = Some(root);
-        directory.create(target.processes())?;
-        space::enough(directory.path(), u16::try_from(own.len())?).map_err(full_disk)?;
+        let directory = self.create_directory(&target, &own)?;
         if setup.copies_program {
             block_in_place(|| directory.copy_program(target.program()))?;
         }
 
         check_peer_identification()?;
-        let address = RunAddress::at(*forwarded.ip()).map_err(|error| {
-            anyhow!(
-                "{error}\n  = help: it must be another machine than this one and the other hosts"
-            )
-        })?;
-        let (proxies, mut unknown_peers) = Proxies::new(Arc::new(address));
+        let (proxies, unknown_peers) = Proxies::new(Arc::new(lock_address(*forwarded.ip())?));
         let mut topology: Topology = serde_json::from_value(setup.topology)?;
         for (node, endpoints) in &mut topology.nodes {
             endpoints.folder = directory.node(*node);
+            // The links of a sidecar are those of its node.
             if topology.sidecars.get(node).is_none_or(|sidecar| sidecar.of.is_none()) {
                 proxies.add_node(*node, endpoints.peer, endpoints.client);
             }
         }
         proxies.open_proxies(setup.proxies)?;
+
+        // The harness comes through the port that `ssh` forwards, and other hosts to the public address.
         let ports: Vec<_> = own.iter().flat_map(|node| topology.ports_of(*node)).collect();
         proxies.follow_ports(&ports)?;
         proxies.accept_tunnels(forwarded.into(), &secret, &ports).await?;
         let tunnel = proxies.accept_tunnels((public_address()?, 0).into(), &secret, &ports).await?;
 
+        let host = self.create_host(target, topology, instruments, &directory, &proxies)?;
+        self.forward_unknown_peers(unknown_peers);
+        self.forward_system_calls(&host);
+        let has_file_layer = block_in_place(|| host.has_file_layer());
+
+        let copier = Copier::new(directory, &own, self.sender.clone());
+        let run = HostRun { host, proxies, own, secret, copier, watcher: Mutex::default() };
+        ensure!(self.run.set(run).is_ok(), "the run has been prepared before");
+        Ok(Prepared { has_file_layer, tunnel, addresses: own_addresses()? })
+    }
+
+    /// Creates the temporary directory of the run, and checks that it has space for the nodes `own`.
+    fn create_directory(&self, target: &Target, own: &[NodeId]) -> anyhow::Result<RunDirectory> {
+        let root = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent_directory())?;
+        // Some stores run as a user of their own.
+        std::fs::set_permissions(root.path(), Permissions::from_mode(0o755))?;
+        let directory = SuiteDirectory::at(root.path()).run("run");
+        *self.files.lock() = Some(root);
+
+        directory.create(target.processes())?;
+        space::enough(directory.path(), u16::try_from(own.len())?).map_err(full_disk)?;
+        Ok(directory)
+    }
+
+    /// Creates a local host whose events, forks and exits are reported to the harness.
+    fn create_host(
+        self: &Arc<Self>,
+        target: Arc<Target>,
+        mut topology: Topology,
+        instruments: BTreeSet<Instrument>,
+        directory: &RunDirectory,
+        proxies: &Proxies,
+    ) -> anyhow::Result<LocalHost> {
         let commands =
             Commands::new(self.reaper.clone(), directory.path().into(), topology.environment());
         proxies.set_commands(commands.clone());
         topology.commands = Some(Arc::new(commands.clone()));
         let topology = Arc::new(topology);
+
         let events = Arc::new(EventLog::create(&directory.events(), Clock::start())?);
-        *lock(&self.events) = Some(events.subscribe());
+        *self.events.lock() = Some(events.subscribe());
         let agent = self.clone();
         self.reaper.on_exit(move |exit| agent.report(Report::Exited(exit)));
-        let agent = self.clone();
-        tokio::spawn(async move {
-            while let Some(UnknownPeer { link, caller }) = unknown_peers.recv().await {
-                agent.report(Report::Event(Event::UnknownPeer { link, caller }));
-            }
-        });
-        let agent = self.clone();
-        let registry = proxies.clone();
-        let owners = topology.clone();
-        let host = LocalHost {
-            on_fork: Box::new(move |node, pid, roots| {
-                registry.set_processes(owners.owner(node), roots);
-                agent.report(Report::Forked(node, pid));
-            }),
+
+        Ok(LocalHost {
+            on_fork: self.on_fork(topology.clone(), proxies.clone()),
             namespaces: Default::default(),
             state: Default::default(),
             files: LocalFiles(directory.clone()),
@@ -309,35 +404,39 @@ impl Agent {
             commands,
             events,
             instruments,
-        };
-        self.forward_system_calls(&host);
-        let has_file_layer = block_in_place(|| host.has_file_layer());
-        let copier = Copier::new(directory, &own, self.sender.clone());
-        let watcher = Mutex::default();
-        let run = Run { host, proxies, own, secret, copier, watcher };
-        ensure!(self.run.set(run).is_ok(), "the run has been prepared before");
-        Ok(Prepared { has_file_layer, tunnel, addresses: own_addresses()? })
+        })
+    }
+
+    /// Returns the callback that announces a new main process to the proxies and to the harness.
+    fn on_fork(self: &Arc<Self>, topology: Arc<Topology>, proxies: Proxies) -> OnFork {
+        let agent = self.clone();
+        Box::new(move |node, pid, roots| {
+            proxies.set_processes(topology.owner(node), roots);
+            agent.report(Report::Forked(node, pid));
+        })
+    }
+
+    fn forward_unknown_peers(self: &Arc<Self>, mut unknown_peers: mpsc::Receiver<UnknownPeer>) {
+        let agent = self.clone();
+        tokio::spawn(async move {
+            while let Some(UnknownPeer { link, caller }) = unknown_peers.recv().await {
+                agent.report(Report::Event(Event::UnknownPeer { link, caller }));
+            }
+        });
     }
 
     /// Lets the harness decide about every intercepted call on a node's data. That costs a round trip for
     /// each, but no call can pass a breakpoint that the harness has just set.
     fn forward_system_calls(self: &Arc<Self>, host: &LocalHost) {
+        let Some(breakpoints) = host.breakpoints() else { return };
         for instrument in &host.instruments {
-            let (Instrument::Calls(family), Some(breakpoints)) = (instrument, host.breakpoints())
-            else {
-                continue;
-            };
-            let (agent, mut calls) = (self.clone(), breakpoints.set(*family, None, |_| true));
+            let Instrument::Calls(family) = instrument else { continue };
+
+            let mut calls = breakpoints.set(*family, None, |_| true);
+            let agent = self.clone();
             tokio::spawn(async move {
                 while let Some(held) = calls.recv().await {
-                    let (node, call, files) = (held.node, held.call, held.files.clone());
-                    let number = agent.hold(held);
-                    if agent
-                        .send(Message::Report(Report::Held { number, node, call, files }), &[])
-                        .is_err()
-                    {
-                        lock(&agent.held).remove(&number);
-                    }
+                    agent.hold(held);
                 }
             });
         }
@@ -355,6 +454,7 @@ impl Agent {
                 }
             }
         };
+
         let error = tokio::select! {
             error = copying => error,
             error = space::runs_out(run.host.files.0.path()) => full_disk(error),
@@ -364,10 +464,14 @@ impl Agent {
         self.report(Report::Unusable(format!("{error:#}")));
     }
 
+    /// Kills the nodes, and sends their files even if that fails.
     async fn shutdown(&self) -> anyhow::Result<()> {
         let run = self.run()?;
-        lock(&run.watcher).iter().for_each(|watcher| watcher.abort());
+        if let Some(watcher) = run.watcher.lock().as_ref() {
+            watcher.abort();
+        }
         let killed = run.host.shutdown().await;
+
         run.copier.send_logs()?;
         for &node in &run.own {
             if let Err(error) = block_in_place(|| run.copier.send_files(node)) {
@@ -375,10 +479,12 @@ impl Agent {
                 self.report(Report::Event(Event::Note(note)));
             }
         }
+
         killed?;
-        run.proxies
-            .exhausted()
-            .map_or(Ok(()), |why| Err(anyhow!("a connection was not carried: {why}")))
+        match run.proxies.exhausted() {
+            Some(why) => Err(anyhow!("a connection was not carried: {why}")),
+            None => Ok(()),
+        }
     }
 }
 
@@ -388,10 +494,12 @@ fn inspect(target: PortableTarget, programs: &[PathBuf]) -> anyhow::Result<Inspe
         ensure!(program.is_file(), "there is no program {}", program.display());
     }
     space::enough(&parent_directory(), 1).map_err(full_disk)?;
+
     let is_builtin = target.program() == std::env::current_exe()?;
+    let sha256 = if is_builtin { None } else { Some(hash(target.program())?) };
     Ok(Inspection {
         version: target.version().to_string(),
-        sha256: (!is_builtin).then(|| hash(target.program())).transpose()?,
+        sha256,
         cannot_mount: disk::cannot_mount().map(String::from),
         cannot_intercept: intercept::unavailable().map(String::from),
         cannot_trace: tracer::unavailable().map(String::from),
@@ -400,9 +508,17 @@ fn inspect(target: PortableTarget, programs: &[PathBuf]) -> anyhow::Result<Inspe
 
 /// Replaces the advice in an error of [`space`], which is about the results directory.
 fn full_disk(error: anyhow::Error) -> anyhow::Error {
-    let text = error.to_string();
-    let what = text.lines().next().unwrap_or_default();
-    anyhow!("{what}\n  = help: make space there, or set TMPDIR for SSH sessions on that host")
+    let help = "make space there, or set TMPDIR for SSH sessions on that host";
+    match error.downcast::<Diagnostic>() {
+        Ok(diagnostic) => Diagnostic::new(diagnostic.message, help).into(),
+        Err(other) => other,
+    }
+}
+
+/// Locks the loopback address of the run on this host.
+fn lock_address(ip: Ipv4Addr) -> Result<RunAddress, Diagnostic> {
+    let help = "it must be another machine than this one and the other hosts";
+    RunAddress::at(ip).map_err(|error| Diagnostic::new(error, help))
 }
 
 /// Returns the directory for runs. Unlike /tmp, /var/tmp is on a disk, where a sync has its real cost.
@@ -421,8 +537,4 @@ fn public_address() -> anyhow::Result<IpAddr> {
 
 fn json(value: impl Serialize) -> anyhow::Result<Json> {
     Ok(serde_json::to_value(value)?)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no holder of this lock panics")
 }

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::HostName;
-use super::message::{Call, Report, SILENCE};
+use super::message::{Report, SILENCE, SshCall};
 use super::session::Session;
 use crate::testbed::channel::{Channel, Observer};
 
-pub(super) type Connection = Channel<Call>;
+pub(super) type Connection = Channel<SshCall>;
 
 /// Implements [`Observer::report`].
 pub(super) type OnReport =
@@ -20,7 +20,7 @@ struct HostObserver {
     on_report: OnReport,
 }
 
-impl Observer<Call> for HostObserver {
+impl Observer<SshCall> for HostObserver {
     type Report = Report;
 
     fn report(
@@ -37,28 +37,32 @@ impl Observer<Call> for HostObserver {
     }
 }
 
+/// A host to connect to.
+pub(super) struct Destination {
+    pub(super) name: HostName,
+    /// An address on this machine that is to lead to the same address on the host.
+    pub(super) forward: Option<SocketAddr>,
+    pub(super) on_report: OnReport,
+}
+
 /// Blocks until the agent runs; see [`Session::open`].
-fn connect(
-    name: &HostName,
-    forward: Option<SocketAddr>,
-    on_report: OnReport,
-) -> anyhow::Result<Arc<Connection>> {
-    let session = Session::open(name, forward)?;
+fn connect(destination: Destination) -> anyhow::Result<Arc<Connection>> {
+    let Destination { name, forward, on_report } = destination;
+    let session = Session::open(&name, forward)?;
     let stream = session.stream.try_clone()?;
-    Ok(Channel::open(
-        format!("host {name}"),
-        stream,
-        Some(SILENCE),
-        HostObserver { session, on_report },
-    )?)
+    let observer = HostObserver { session, on_report };
+    Ok(Channel::open(format!("host {name}"), stream, Some(SILENCE), observer)?)
 }
 
 /// A system call that an agent holds under a number, until this is dropped.
-pub(super) struct Held(pub(super) Arc<Connection>, pub(super) u64);
+pub(super) struct Held {
+    pub(super) agent: Arc<Connection>,
+    pub(super) number: u64,
+}
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.0.notify(Call::Release(self.1));
+        self.agent.notify(SshCall::Release(self.number));
     }
 }
 
@@ -69,20 +73,21 @@ pub(super) struct Connections(pub(super) Vec<Arc<Connection>>);
 impl Connections {
     /// Connects to several hosts concurrently, and blocks until all agents run. The error lists every
     /// host that failed.
-    pub(super) fn open(
-        hosts: Vec<(HostName, Option<SocketAddr>, OnReport)>,
-    ) -> anyhow::Result<Connections> {
-        let open = |(name, forward, on_report): (HostName, _, _)| {
-            std::thread::spawn(move || connect(&name, forward, on_report))
-        };
-        let threads: Vec<_> = hosts.into_iter().map(open).collect();
-        let (mut connections, mut errors) = (Connections::default(), Vec::new());
+    pub(super) fn open(destinations: Vec<Destination>) -> anyhow::Result<Connections> {
+        let mut threads = Vec::new();
+        for destination in destinations {
+            threads.push(std::thread::spawn(move || connect(destination)));
+        }
+
+        let mut connections = Connections::default();
+        let mut errors = Vec::new();
         for thread in threads {
             match thread.join().expect("connecting does not panic") {
                 Ok(connection) => connections.0.push(connection),
                 Err(error) => errors.push(format!("{error:#}")),
             }
         }
+
         anyhow::ensure!(errors.is_empty(), "{}", errors.join("\n"));
         Ok(connections)
     }

@@ -6,8 +6,8 @@ use std::fs::Permissions;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use splitbrain_workloads::operation::NodeId;
 
 use super::message::Report;
@@ -37,7 +37,7 @@ impl Copier {
 
     /// Sends what the nodes have printed since the last call.
     pub(super) fn send_logs(&self) -> anyhow::Result<()> {
-        let mut sent = self.sent.lock().expect("no holder of this lock panics");
+        let mut sent = self.sent.lock();
         for (&(node, log), offset) in sent.iter_mut() {
             // A node that was never started has no log.
             let Ok(mut file) = self.directory.open_node(node)?.file(log, Access::Read) else {
@@ -46,7 +46,7 @@ impl Copier {
             let mut added = Vec::new();
             file.seek(SeekFrom::Start(*offset))?;
             if file.read_to_end(&mut added)? > 0 {
-                self.sender.send(&Message::Report(Report::Log(node, log.into())), &added)?;
+                self.send(Report::Log(node, log.into()), &added)?;
                 *offset += added.len() as u64;
             }
         }
@@ -58,6 +58,8 @@ impl Copier {
         self.send_tree(node, &self.directory.open_node(node)?, Path::new(""), &mut 0)
     }
 
+    /// Sends the files in the directory `below` of `root`, and in its subdirectories. `sent` counts the
+    /// bytes of the node so far.
     fn send_tree(
         &self,
         node: NodeId,
@@ -65,26 +67,37 @@ impl Copier {
         below: &Path,
         sent: &mut usize,
     ) -> io::Result<()> {
-        let send = |report, bytes: &[u8]| self.sender.send(&Message::Report(report), bytes);
-        for (name, kind) in root.dir(below)?.list()? {
-            let name = below.join(name);
+        for (entry, kind) in root.dir(below)?.list()? {
+            let name = below.join(entry);
+            let is_log = LOGS.iter().any(|log| name == Path::new(log));
             if kind.is_dir() {
                 self.send_tree(node, root, &name, sent)?;
-            } else if kind.is_file() && !LOGS.iter().any(|log| name == Path::new(log)) {
-                let file = root.file(&name, Access::Read)?;
-                let (length, mode) =
-                    file.metadata().map(|at| (at.len(), at.permissions().mode()))?;
-                send(Report::File { node, name: name.clone(), length, mode }, &[])?;
-                sparse::for_each_data_block(&file, |offset, bytes| {
-                    *sent += bytes.len();
-                    if *sent > BYTES_MAX {
-                        return Err(io::Error::other(format!("they exceed {BYTES_MAX} bytes")));
-                    }
-                    send(Report::Block(node, name.clone(), offset), bytes)
-                })?;
+            } else if kind.is_file() && !is_log {
+                self.send_file(node, root, &name, sent)?;
             }
         }
         Ok(())
+    }
+
+    /// Announces a file, and sends its data blocks.
+    fn send_file(&self, node: NodeId, root: &Dir, name: &Path, sent: &mut usize) -> io::Result<()> {
+        let file = root.file(name, Access::Read)?;
+        let metadata = file.metadata()?;
+        let length = metadata.len();
+        let mode = metadata.permissions().mode();
+        self.send(Report::File { node, name: name.into(), length, mode }, &[])?;
+
+        sparse::for_each_data_block(&file, |offset, bytes| {
+            *sent += bytes.len();
+            if *sent > BYTES_MAX {
+                return Err(io::Error::other(format!("they exceed {BYTES_MAX} bytes")));
+            }
+            self.send(Report::Block(node, name.into(), offset), bytes)
+        })
+    }
+
+    fn send(&self, report: Report, bytes: &[u8]) -> io::Result<()> {
+        self.sender.send(&Message::Report(report), bytes)
     }
 }
 

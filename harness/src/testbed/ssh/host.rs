@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use splitbrain_workloads::operation::NodeId;
 
 use super::Hosts;
-use super::message::Call;
+use super::message::SshCall;
 use crate::store::Topology;
 use crate::testbed::host::breakpoints::Breakpoints;
 use crate::testbed::host::files::{DataChange, DataDir, Listing, LogPosition, NodeFile, NodeFiles};
@@ -30,13 +30,13 @@ pub(crate) struct SshHost {
 }
 
 impl SshHost {
-    async fn call<T: DeserializeOwned>(&self, node: NodeId, call: Call) -> anyhow::Result<T> {
-        self.hosts.of(node).call(call).await
+    async fn call<T: DeserializeOwned>(&self, node: NodeId, call: SshCall) -> anyhow::Result<T> {
+        self.hosts.agent_of(node).call(call).await
     }
 
     /// Brings the copies of a node's logs up to date. Without the host, they have all that is known.
     async fn copy_logs(&self, node: NodeId) {
-        self.call::<()>(node, Call::CopyLogs).await.ok();
+        self.call::<()>(node, SshCall::CopyLogs).await.ok();
     }
 }
 
@@ -51,36 +51,37 @@ impl Host for SshHost {
     }
 
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        let (program, has_rejoined) = (program.cloned(), self.topology.has_rejoined(node));
-        self.call(node, Call::Start { node, program, has_rejoined }).await
+        let program = program.cloned();
+        let has_rejoined = self.topology.has_rejoined(node);
+        self.call(node, SshCall::Start { node, program, has_rejoined }).await
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
-        self.call(node, Call::Signal(node, signal)).await
+        self.call(node, SshCall::Signal(node, signal)).await
     }
 
     async fn forbid_writes(&self, node: NodeId, forbid: bool) -> anyhow::Result<()> {
-        self.call(node, Call::ForbidWrites(node, forbid)).await
+        self.call(node, SshCall::ForbidWrites(node, forbid)).await
     }
 
     async fn main_process(&self, node: NodeId) -> Option<ProcessInfo> {
-        self.call(node, Call::MainProcess(node)).await.unwrap_or_default()
+        self.call(node, SshCall::MainProcess(node)).await.unwrap_or_default()
     }
 
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo> {
-        self.call(node, Call::Processes(node)).await.unwrap_or_default()
+        self.call(node, SshCall::Processes(node)).await.unwrap_or_default()
     }
 
     async fn exit_status(&self, node: NodeId, timeout: Duration) -> Option<ExitStatus> {
-        self.call(node, Call::ExitStatus(node, timeout)).await.unwrap_or_default()
+        self.call(node, SshCall::ExitStatus(node, timeout)).await.unwrap_or_default()
     }
 
     async fn program(&self, node: NodeId) -> Option<Program> {
-        self.call(node, Call::Program(node)).await.unwrap_or_default()
+        self.call(node, SshCall::Program(node)).await.unwrap_or_default()
     }
 
     async fn trace(&self, node: NodeId, call: TraceCall) -> anyhow::Result<serde_json::Value> {
-        self.call(node, Call::Trace(node, call)).await
+        self.call(node, SshCall::Trace(node, call)).await
     }
 
     async fn run(&self, node: NodeId, _: &[String], _: Duration) -> anyhow::Result<(u16, String)> {
@@ -88,7 +89,7 @@ impl Host for SshHost {
     }
 
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
-        self.call(node, Call::SetCleanup(node, line.map(String::from))).await
+        self.call(node, SshCall::SetCleanup(node, line.map(String::from))).await
     }
 
     fn breakpoints(&self) -> Option<&Breakpoints> {
@@ -112,7 +113,7 @@ impl Host for SshHost {
         for &node in self.topology.nodes.keys() {
             self.signal(node, Signal::Kill).await.ok();
         }
-        let ended = self.hosts.call_all::<()>(|| Call::Shutdown).await;
+        let ended = self.hosts.call_all::<()>(|| SshCall::Shutdown).await;
         self.hosts.check().and(ended.map(drop))
     }
 }
@@ -124,8 +125,9 @@ impl NodeFiles for SshHost {
             self.copy_logs(node).await;
             return self.copies.read(node, file).await;
         }
-        let call = Call::Read(node, self.copies.name(node, file)?);
-        let (exists, contents) = self.hosts.of(node).call_with::<bool>(call, &[]).await?;
+
+        let call = SshCall::Read(node, self.copies.name(node, file)?);
+        let (exists, contents) = self.hosts.agent_of(node).call_with::<bool>(call, &[]).await?;
         Ok(exists.then_some(contents))
     }
 
@@ -133,11 +135,13 @@ impl NodeFiles for SshHost {
         if let NodeFile::Config(name) | NodeFile::PrivateConfig(name) = file {
             // These contents have the paths of this machine, where a driver may read them.
             self.copies.write(node, file, contents).await?;
-            let (name, is_private) = (name.to_string(), matches!(file, NodeFile::PrivateConfig(_)));
-            return self.call(node, Call::Configure { node, name, is_private }).await;
+            let name = name.to_string();
+            let is_private = matches!(file, NodeFile::PrivateConfig(_));
+            return self.call(node, SshCall::Configure { node, name, is_private }).await;
         }
-        let call = Call::Write(node, self.copies.name(node, file)?);
-        self.hosts.of(node).call_with::<()>(call, contents).await.map(drop)
+
+        let call = SshCall::Write(node, self.copies.name(node, file)?);
+        self.hosts.agent_of(node).call_with::<()>(call, contents).await.map(drop)
     }
 
     async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail {
@@ -151,10 +155,10 @@ impl NodeFiles for SshHost {
     }
 
     async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
-        self.call(node, Call::ListData(node, dir)).await
+        self.call(node, SshCall::ListData(node, dir)).await
     }
 
     async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
-        self.call(node, Call::ChangeData(node, change)).await
+        self.call(node, SshCall::ChangeData(node, change)).await
     }
 }

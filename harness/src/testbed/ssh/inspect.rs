@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use super::HostName;
-use super::connection::{Connections, OnReport};
-use super::message::{Call, Inspection, PortableTarget};
+use super::connection::{Connections, Destination};
+use super::message::{Inspection, PortableTarget, SshCall};
 use crate::store::Target;
 
 /// Agents that run no node. All methods block.
@@ -16,9 +16,12 @@ pub struct Inspector {
 impl Inspector {
     /// Logs in to the hosts, and copies this program to them.
     pub fn open(hosts: &[HostName]) -> anyhow::Result<Inspector> {
-        let ignoring =
-            |host: &HostName| (host.clone(), None, Box::new(|_: &_, _, _| Ok(())) as OnReport);
-        let agents = Connections::open(hosts.iter().map(ignoring).collect())?;
+        let destinations = hosts.iter().map(|host| Destination {
+            name: host.clone(),
+            forward: None,
+            on_report: Box::new(|_: &_, _, _| Ok(())),
+        });
+        let agents = Connections::open(destinations.collect())?;
         Ok(Inspector { hosts: hosts.to_vec(), agents })
     }
 
@@ -34,7 +37,7 @@ impl Inspector {
     ) -> anyhow::Result<Vec<(HostName, Inspection)>> {
         let mut all = Vec::new();
         for (host, agent) in self.hosts.iter().zip(&self.agents.0) {
-            let call = Call::Inspect(PortableTarget::of(target), programs.to_vec());
+            let call = SshCall::Inspect(PortableTarget::from_target(target), programs.to_vec());
             all.push((host.clone(), agent.call_blocking(call)?));
         }
         Ok(all)

@@ -29,7 +29,7 @@ pub(super) const SILENCE: Duration = Duration::from_secs(3);
 
 /// A call to an agent. Most are methods of `Host` or `NodeFiles`, and return the same.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Call {
+pub(super) enum SshCall {
     /// Returns an [`Inspection`] for a target, and checks that these other programs exist.
     Inspect(PortableTarget, Vec<PathBuf>),
     /// Returns the wall clock, in microseconds since 1970.
@@ -78,9 +78,9 @@ pub(super) enum Call {
     Shutdown,
 }
 
-impl From<LinksCall> for Call {
-    fn from(call: LinksCall) -> Call {
-        Call::Links(call)
+impl From<LinksCall> for SshCall {
+    fn from(call: LinksCall) -> SshCall {
+        SshCall::Links(call)
     }
 }
 
@@ -124,7 +124,7 @@ pub(super) struct PortableTarget {
 }
 
 impl PortableTarget {
-    pub(super) fn of(target: &Target) -> PortableTarget {
+    pub(super) fn from_target(target: &Target) -> PortableTarget {
         let TargetSpec { kind, nodes, settings, set, own } = target.spec().clone();
         PortableTarget { kind, nodes, settings, set, own: own.as_deref().map(to_json) }
     }
@@ -169,7 +169,7 @@ pub(super) struct Setup {
     pub(super) forwarded: SocketAddrV4,
 }
 
-/// The answer to [`Call::Prepare`].
+/// The answer to [`SshCall::Prepare`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct Prepared {
     pub(super) has_file_layer: bool,

@@ -10,10 +10,12 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, bail};
+use parking_lot::Mutex;
+use splitbrain_reports::Diagnostic;
 
 use super::{HostName, agent};
 use crate::results::hash::hash;
@@ -62,13 +64,13 @@ impl Session {
     pub(super) fn open(host: &HostName, forward: Option<SocketAddr>) -> anyhow::Result<Session> {
         /// The hosts on which this process has checked the hash of its copy.
         static CHECKED: Mutex<BTreeSet<HostName>> = Mutex::new(BTreeSet::new());
-        let checked = || CHECKED.lock().expect("no holder of this lock panics");
-        let is_checked = checked().contains(host);
+
+        let is_checked = CHECKED.lock().contains(host);
         let mut session = Session::spawn(host, forward, &script(is_checked)?)?;
         if let Err(error) = session.start_agent(host) {
             bail!("host {host}: {error:#}");
         }
-        checked().insert(host.clone());
+        CHECKED.lock().insert(host.clone());
         Ok(session)
     }
 
@@ -82,7 +84,9 @@ impl Session {
         let (program, arguments) = words
             .split_first()
             .with_context(|| format!("{SSH_VARIABLE}: expected a command, got `{line}`"))?;
-        let ((stream, theirs), errors) = (UnixStream::pair()?, tempfile::tempfile()?);
+
+        let (stream, theirs) = UnixStream::pair()?;
+        let errors = tempfile::tempfile()?;
         let ssh = Command::new(program)
             .args(arguments)
             .args(OPTIONS.map(|option| format!("-o{option}")))
@@ -95,34 +99,44 @@ impl Session {
             .process_group(0)
             .spawn()
             .map_err(|error| {
-                anyhow!("cannot run {program}: {error}\n  = help: install the OpenSSH client")
+                Diagnostic::new(
+                    format!("cannot run {program}: {error}"),
+                    "install the OpenSSH client",
+                )
             })?;
         Ok(Session { ssh, errors, stream })
     }
 
+    /// Follows the [`script`], which prints a marked line at each of its steps.
     fn start_agent(&mut self, host: &HostName) -> anyhow::Result<()> {
         let help = format!("`ssh {host} true` must succeed without asking anything");
         let theirs =
             self.next_line().map_err(|error| self.failed("cannot log in", error, &help))?;
         let ours = format!("Linux {}", std::env::consts::ARCH);
-        ensure!(
-            theirs == ours,
-            "it is {theirs}, but this program is built for {ours}\n  = help: run splitbrain on a \
-             machine of the same kind as the hosts"
-        );
+        if theirs != ours {
+            bail!(Diagnostic::new(
+                format!("it is {theirs}, but this program is built for {ours}"),
+                "run splitbrain on a machine of the same kind as the hosts",
+            ));
+        }
+
         let help = "~/.cache/splitbrain needs free space, and must allow programs to be executed";
-        let copied = self.next_line().and_then(|line| {
-            if line == "absent" {
-                self.stream.set_write_timeout(Some(STEP_TIMEOUT))?;
-                io::copy(&mut File::open(PROGRAM)?, &mut self.stream)?;
-                self.next_line()?;
-            }
-            Ok(())
-        });
-        copied.map_err(|error| self.failed("cannot copy splitbrain there", error, help))?;
+        self.copy_program_if_absent()
+            .map_err(|error| self.failed("cannot copy splitbrain there", error, help))?;
+
         let help = "the host needs the same C library as this machine or a newer one; or use a \
                     static build";
         self.next_line().map_err(|error| self.failed("splitbrain does not start", error, help))?;
+        Ok(())
+    }
+
+    /// Sends this program if the host asks for it, and waits until it is present there.
+    fn copy_program_if_absent(&mut self) -> io::Result<()> {
+        if self.next_line()? == "absent" {
+            self.stream.set_write_timeout(Some(STEP_TIMEOUT))?;
+            io::copy(&mut File::open(PROGRAM)?, &mut self.stream)?;
+            self.next_line()?;
+        }
         Ok(())
     }
 
@@ -130,31 +144,40 @@ impl Session {
         frame::next_marked_line(Timed(&self.stream, STEP_TIMEOUT))
     }
 
-    fn failed(&mut self, what: &str, error: io::Error, help: &str) -> anyhow::Error {
-        anyhow!("{what}: {}\n  = help: {help}", self.explain(error))
+    fn failed(&mut self, what: &str, error: io::Error, help: &str) -> Diagnostic {
+        Diagnostic::new(format!("{what}: {}", self.explain(error)), help)
     }
 
     /// Describes a failed read or write, with the last lines that `ssh` and the host have printed.
     pub(super) fn explain(&mut self, error: io::Error) -> String {
-        let mut text = error.to_string();
-        if error.kind() != io::ErrorKind::TimedOut {
-            text = "the connection has ended".to_string();
-            let deadline = Instant::now() + EXIT_GRACE;
-            while matches!(self.ssh.try_wait(), Ok(None)) && Instant::now() < deadline {
-                std::thread::sleep(Duration::from_millis(5));
-            }
+        if error.kind() == io::ErrorKind::TimedOut {
+            return format!("{error}{}", self.quote_errors());
         }
+
+        let deadline = Instant::now() + EXIT_GRACE;
+        while matches!(self.ssh.try_wait(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        format!("the connection has ended{}", self.quote_errors())
+    }
+
+    /// Returns the last three lines of the standard error of `ssh`, indented to continue a message.
+    fn quote_errors(&self) -> String {
         let length = self.errors.metadata().map_or(0, |file| file.len());
-        let mut end = vec![0; length.min(4096) as usize];
-        self.errors.read_exact_at(&mut end, length - length.min(4096)).ok();
-        let end = String::from_utf8_lossy(&end);
+        let searched = length.min(4096);
+        let mut bytes = vec![0; searched as usize];
+        self.errors.read_exact_at(&mut bytes, length - searched).ok();
+        let end = String::from_utf8_lossy(&bytes);
+
         // `ssh` also reports each forwarded connection that failed as a consequence.
         let is_shown = |line: &&str| !line.trim().is_empty() && !line.starts_with("channel ");
         let lines: Vec<&str> = end.lines().filter(is_shown).collect();
+
+        let mut quoted = String::new();
         for line in &lines[lines.len().saturating_sub(3)..] {
-            text += &format!("\n  | {}", line.trim().replace(char::is_control, " "));
+            quoted += &format!("\n  | {}", line.trim().replace(char::is_control, " "));
         }
-        text
+        quoted
     }
 }
 
@@ -173,16 +196,21 @@ fn script(is_checked: bool) -> anyhow::Result<String> {
     let sha256 = SHA256.get_or_init(|| hash(Path::new(PROGRAM))).as_ref();
     let sha256 = sha256.map_err(|error| anyhow!("cannot read {PROGRAM}: {error}"))?;
     let size = std::fs::metadata(PROGRAM)?.len();
+
     let is_present = if is_checked { "test -f" } else { "is_ours" };
     let lines = [
+        // Print the kind of the machine.
         format!(r#"echo "{MARKER}$(uname -sm)""#),
+        // Look for the program in the cache.
         format!(r#"d="${{XDG_CACHE_HOME:-$HOME/.cache}}/splitbrain/{}""#, &sha256[..16]),
         format!(r#"is_ours() {{ test -f "$1" && sha256sum <"$1" | grep -q ^{sha256}; }}"#),
         format!(r#"if {is_present} "$d/splitbrain"; then :; else mkdir -p "$d" || exit"#),
+        // If it is absent, read it from standard input into a temporary file, check that and rename it.
         format!(r#"t=$(mktemp "$d/part.XXXXXX") || exit; echo "{MARKER}absent""#),
         format!(
             r#"head -c {size} >"$t" && is_ours "$t" && chmod 755 "$t" && mv "$t" "$d/splitbrain""#
         ) + r#" || { rm -f "$t"; echo "the copy is incomplete or has another hash" >&2; exit 1; }"#,
+        // Start the agent.
         format!(r#"fi; echo "{MARKER}present"; exec "$d/splitbrain" {}"#, agent::COMMAND),
     ];
     Ok(lines.join("; "))

@@ -64,37 +64,72 @@ impl InvariantTracker {
     /// Returns the events for the answer to a poll that was sent at `asked`.
     pub(super) fn observe(&mut self, answer: Option<&NodeStatus>, asked: Micros) -> Vec<Event> {
         let replicas = answer.map(|answer| answer.replicas.clone()).unwrap_or_default();
-        let (node, since) = (self.node, self.asked);
-        let (mut events, mut claims) = (Vec::new(), BTreeMap::new());
-        for now in &replicas {
-            let group = now.group;
-            if let Some(before) = self.previous.iter().find(|before| before.group == group) {
-                let fell = |from: Option<u64>, to: Option<u64>| {
-                    let (from, to) = from.zip(to)?;
-                    (to < from).then_some(Decrease { node, group, from, to, since })
-                };
-                events.extend(fell(before.epoch, now.epoch).map(Event::EpochFell));
-                events.extend(fell(before.committed, now.committed).map(Event::CommitFell));
+
+        let mut events = Vec::new();
+        let mut claims = BTreeMap::new();
+        for replica in &replicas {
+            self.report_decreases(replica, &mut events);
+            if let Some(claim) = self.next_claim(replica, asked, &mut events) {
+                claims.insert(replica.group, claim);
             }
-            let (Role::Leader, Some(epoch)) = (now.role, now.epoch) else { continue };
-            let state = match self.claims.get(&group) {
-                Some(claim) if claim.epoch == epoch => {
-                    let state = claim.repeated(asked, self.previous.is_empty());
-                    if state == ClaimState::Recorded && claim.state != state {
-                        events.push(Event::Led(Leadership { node, group, epoch }));
-                    }
-                    state
-                }
-                Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
-                _ => ClaimState::New,
-            };
-            claims.insert(group, Claim { epoch, state });
         }
+
+        // The claims of a silent node last until it answers again.
         if answer.is_some() {
             self.claims = claims;
         }
-        (self.asked, self.previous) = (asked, replicas);
+        self.asked = asked;
+        self.previous = replicas;
         events
+    }
+
+    /// Adds an event for each number of a replica that is lower than in the previous answer.
+    fn report_decreases(&self, replica: &Replica, events: &mut Vec<Event>) {
+        let group = replica.group;
+        let Some(before) = self.previous.iter().find(|before| before.group == group) else {
+            return;
+        };
+
+        if let Some(decrease) = self.decrease(group, before.epoch, replica.epoch) {
+            events.push(Event::EpochFell(decrease));
+        }
+        if let Some(decrease) = self.decrease(group, before.committed, replica.committed) {
+            events.push(Event::CommitFell(decrease));
+        }
+    }
+
+    /// Returns the decrease of a number, if both answers have it and it has fallen.
+    fn decrease(&self, group: GroupId, from: Option<u64>, to: Option<u64>) -> Option<Decrease> {
+        let (from, to) = from.zip(to)?;
+        (to < from).then_some(Decrease { node: self.node, group, from, to, since: self.asked })
+    }
+
+    /// Returns the claim of a replica that leads in a known epoch. Adds an event when the claim is confirmed.
+    fn next_claim(
+        &self,
+        replica: &Replica,
+        asked: Micros,
+        events: &mut Vec<Event>,
+    ) -> Option<Claim> {
+        if replica.role != Role::Leader {
+            return None;
+        }
+        let group = replica.group;
+        let epoch = replica.epoch?;
+
+        let state = match self.claims.get(&group) {
+            Some(claim) if claim.epoch == epoch => {
+                let follows_silence = self.previous.is_empty();
+                let state = claim.repeated(asked, follows_silence);
+                if state == ClaimState::Recorded && claim.state != ClaimState::Recorded {
+                    events.push(Event::Led(Leadership { node: self.node, group, epoch }));
+                }
+                state
+            }
+            Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
+            _ => ClaimState::New,
+        };
+        Some(Claim { epoch, state })
     }
 
     /// Returns whether the last answer named a new leader. The second answer should follow at once,

@@ -11,7 +11,7 @@ use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
 
 use super::ClusterStatus;
-use crate::store::GroupId;
+use crate::store::{GroupId, Replica};
 
 /// The resolution of lag events in microseconds: two polling intervals.
 const RESOLUTION: u64 = 100_000;
@@ -20,18 +20,32 @@ const RESOLUTION: u64 = 100_000;
 #[derive(Default)]
 pub(super) struct LagTracker {
     group: GroupId,
-    /// When the leader first reported each commit index. Sorted by both.
-    committed: Vec<(Micros, u64)>,
+    /// The commit indices that the leader has reported, sorted by both time and index.
+    commits: Vec<Commit>,
     /// Until when each node is known to have been up to date.
     up_to_date: BTreeMap<NodeId, Micros>,
     /// The last applied index that each node reported.
     applied: BTreeMap<NodeId, u64>,
-    /// The measured and the reported lag in each node's last event, in units of [`RESOLUTION`].
-    emitted: BTreeMap<NodeId, (u64, Option<u64>)>,
+    /// The lag in each node's last event.
+    emitted: BTreeMap<NodeId, RoundedLag>,
+}
+
+/// A commit index, and when the leader first reported it.
+struct Commit {
+    reported_at: Micros,
+    index: u64,
+}
+
+/// The lag of a node in units of [`RESOLUTION`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct RoundedLag {
+    measured: u64,
+    /// The delay that the node itself reports, if it does.
+    reported: Option<u64>,
 }
 
 impl LagTracker {
-    pub(super) fn of(group: GroupId) -> LagTracker {
+    pub(super) fn new(group: GroupId) -> LagTracker {
         LagTracker { group, ..LagTracker::default() }
     }
 
@@ -44,40 +58,67 @@ impl LagTracker {
         now: Micros,
     ) -> Option<Event> {
         let replica = status.replica(node, self.group)?;
+
         // A node that loses its leader may stop reporting a position, but it still falls behind.
-        self.applied.extend(replica.position.applied().map(|applied| (node, applied)));
+        if let Some(applied) = replica.position.applied() {
+            self.applied.insert(node, applied);
+        }
         let applied = *self.applied.get(&node)?;
-        // With two leaders in one epoch, it is unknown whose commit index counts.
-        let mut rivals =
-            status.leaders(replica.group).filter(|(_, leader)| leader.epoch >= replica.epoch);
-        if rivals.next().is_some_and(|(leader, _)| leader == node)
-            && rivals.next().is_none()
+
+        if is_sole_leader(status, node, replica)
             && let Some(committed) = replica.position.committed()
         {
-            // A new leader may lack entries that its predecessor reported as committed.
-            self.committed
-                .truncate(self.committed.partition_point(|(_, index)| *index <= committed));
-            if self.committed.last().is_none_or(|(_, index)| *index < committed) {
-                self.committed.push((now, committed));
-            }
+            self.record_commit(committed, now);
         }
-        let earlier = &self.committed[..self.committed.partition_point(|(at, _)| *at < asked)];
-        let (_, newest) = earlier.last()?;
-        let missing = earlier.get(earlier.partition_point(|(_, index)| *index <= applied));
-        let up_to_date = self.up_to_date.entry(node).or_default();
-        *up_to_date = missing.map_or(asked, |(since, _)| *since).max(*up_to_date);
-        let behind = Micros(asked.0 - up_to_date.0);
-        let rounded =
-            (behind.0 / RESOLUTION, replica.reported_delay.map(|delay| delay.0 / RESOLUTION));
-        let event = Event::Lag {
-            node,
-            group: self.group,
-            behind,
-            positions: newest.saturating_sub(applied),
-            reported: replica.reported_delay,
+
+        let positions = self.commits_before(asked).last()?.index.saturating_sub(applied);
+        let behind = self.measure_lag(node, applied, asked);
+        let reported = replica.reported_delay;
+
+        let rounded = RoundedLag {
+            measured: behind.0 / RESOLUTION,
+            reported: reported.map(|delay| delay.0 / RESOLUTION),
         };
-        (self.emitted.insert(node, rounded) != Some(rounded)).then_some(event)
+        if self.emitted.insert(node, rounded) == Some(rounded) {
+            return None;
+        }
+        Some(Event::Lag { node, group: self.group, behind, positions, reported })
     }
+
+    /// Records the commit index that the leader reports now.
+    fn record_commit(&mut self, index: u64, now: Micros) {
+        // A new leader may lack entries that its predecessor reported as committed.
+        let still_committed = self.commits.partition_point(|commit| commit.index <= index);
+        self.commits.truncate(still_committed);
+
+        if self.commits.last().is_none_or(|last| last.index < index) {
+            self.commits.push(Commit { reported_at: now, index });
+        }
+    }
+
+    fn commits_before(&self, time: Micros) -> &[Commit] {
+        &self.commits[..self.commits.partition_point(|commit| commit.reported_at < time)]
+    }
+
+    /// Notes until when a node was up to date, and returns the time from then until it was asked.
+    fn measure_lag(&mut self, node: NodeId, applied: u64, asked: Micros) -> Micros {
+        let commits = self.commits_before(asked);
+        let oldest_missing = commits.get(commits.partition_point(|commit| commit.index <= applied));
+        let behind_since = oldest_missing.map_or(asked, |commit| commit.reported_at);
+
+        // This time never goes back, although the applied index does while a node replays its log.
+        let up_to_date = self.up_to_date.entry(node).or_default();
+        *up_to_date = behind_since.max(*up_to_date);
+        Micros(asked.0 - up_to_date.0)
+    }
+}
+
+/// Returns whether a node leads, and no other one does in the same or a later epoch. With two leaders in
+/// one epoch, it is unknown whose commit index counts.
+fn is_sole_leader(status: &ClusterStatus, node: NodeId, replica: &Replica) -> bool {
+    let mut leaders =
+        status.leaders(replica.group).filter(|(_, leader)| leader.epoch >= replica.epoch);
+    leaders.next().is_some_and(|(leader, _)| leader == node) && leaders.next().is_none()
 }
 
 #[cfg(test)]
@@ -85,7 +126,7 @@ mod tests {
     use splitbrain_reports::record::Role;
 
     use super::*;
-    use crate::store::{Position, Replica};
+    use crate::store::Position;
 
     fn replica(role: Role, epoch: u64, applied: u64) -> Option<Replica> {
         Some(Replica {

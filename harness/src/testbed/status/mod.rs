@@ -30,7 +30,7 @@ pub type CommitIndices = BTreeMap<GroupId, u64>;
 /// The latest status of every node.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterStatus {
-    samples: BTreeMap<NodeId, Sample>,
+    samples: BTreeMap<NodeId, StatusSample>,
     /// The groups in each node's last answer, so that a silent node remains a member.
     hosted: BTreeMap<NodeId, Vec<GroupId>>,
     /// The replicas that claimed to lead in their last answers.
@@ -41,7 +41,7 @@ pub struct ClusterStatus {
 
 /// The result of one status request.
 #[derive(Clone, Debug)]
-struct Sample {
+struct StatusSample {
     /// When the request was sent. The status describes some later moment.
     asked: Instant,
     /// `None` if the node did not answer.
@@ -63,13 +63,13 @@ impl Extend<(NodeId, Option<Replica>)> for ClusterStatus {
     fn extend<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(&mut self, nodes: I) {
         for (node, replica) in nodes {
             let status = replica.map(NodeStatus::from);
-            self.insert(node, Sample { asked: Instant::now(), status, is_spare: false });
+            self.insert(node, StatusSample { asked: Instant::now(), status, is_spare: false });
         }
     }
 }
 
 impl ClusterStatus {
-    fn insert(&mut self, node: NodeId, sample: Sample) {
+    fn insert(&mut self, node: NodeId, sample: StatusSample) {
         if let Some(status) = &sample.status {
             self.claims.update(node, status);
         }
@@ -133,16 +133,18 @@ impl ClusterStatus {
     pub fn members(&self) -> BTreeMap<GroupId, Vec<NodeId>> {
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for (node, groups) in &self.hosted {
-            groups.iter().for_each(|group| members.entry(*group).or_default().push(*node));
+            for group in groups {
+                members.entry(*group).or_default().push(*node);
+            }
         }
         members
     }
 
     /// Returns whether another group than those of a node is known to own a key.
     pub fn is_no_replica(&self, node: NodeId, key: &Key) -> bool {
-        let known =
-            self.owners.as_ref().and_then(|owners| owners.of(key)).zip(self.hosted.get(&node));
-        known.is_some_and(|(owner, groups)| !groups.contains(&owner))
+        let Some(owners) = &self.owners else { return false };
+        let Some(groups) = self.hosted.get(&node) else { return false };
+        owners.of(key).is_some_and(|owner| !groups.contains(&owner))
     }
 
     /// Returns the groups that a node claims to lead.
@@ -232,12 +234,11 @@ impl ClusterStatus {
 
     /// Returns whether the replicas of a group that answer follow one leader in one epoch, or have no roles.
     pub fn is_group_ready(&self, group: GroupId) -> bool {
-        match self.leading_replica(group) {
-            Some((node, leader)) => self
-                .replicas(group)
-                .all(|(_, replica)| replica.leader == Some(node) && replica.epoch == leader.epoch),
-            None => self.is_leaderless(group),
-        }
+        let Some((node, leader)) = self.leading_replica(group) else {
+            return self.is_leaderless(group);
+        };
+        self.replicas(group)
+            .all(|(_, replica)| replica.leader == Some(node) && replica.epoch == leader.epoch)
     }
 
     /// Returns whether the cluster is ready, and every replica is known to have reached its goal.
@@ -256,39 +257,58 @@ impl ClusterStatus {
         goals: &CommitIndices,
         before: &ClusterStatus,
     ) -> bool {
-        let has_caught_up = |replica: &Replica| {
-            let group = replica.group;
-            // A log from another epoch may hold other entries at the same indices.
-            let follows = match self.leading_replica(group) {
-                Some((_, leader)) => replica.epoch == leader.epoch,
-                None => self.is_leaderless(group),
-            };
-            follows
-                && match (replica.position, before.replica(node, group).map(|old| old.position)) {
-                    (Position::Lag(lag), Some(Position::Lag(usual))) => lag <= usual,
-                    (position, _) => position.has_reached(goals.get(&group).copied()),
-                }
+        let Some(status) = self.status(node) else { return false };
+
+        // A restarted node may answer before it has opened its replicas.
+        if status.replicas.is_empty() {
+            return self.has_positions() && before.hosted.get(&node).is_none_or(Vec::is_empty);
+        }
+
+        status.replicas.iter().all(|replica| {
+            let goal = goals.get(&replica.group).copied();
+            self.has_replica_caught_up(replica, goal, before.replica(node, replica.group))
+        })
+    }
+
+    /// Like [`has_caught_up`](Self::has_caught_up), for one replica and its earlier state.
+    fn has_replica_caught_up(
+        &self,
+        replica: &Replica,
+        goal: Option<u64>,
+        before: Option<&Replica>,
+    ) -> bool {
+        // A log from another epoch may hold other entries at the same indices.
+        let follows = match self.leading_replica(replica.group) {
+            Some((_, leader)) => replica.epoch == leader.epoch,
+            None => self.is_leaderless(replica.group),
         };
-        match self.status(node).map(|status| &status.replicas[..]) {
-            None => false,
-            // A restarted node may answer before it has opened its replicas.
-            Some([]) => self.has_positions() && before.hosted.get(&node).is_none_or(Vec::is_empty),
-            Some(replicas) => replicas.iter().all(has_caught_up),
+        if !follows {
+            return false;
+        }
+
+        match (replica.position, before.map(|old| old.position)) {
+            (Position::Lag(lag), Some(Position::Lag(usual))) => lag <= usual,
+            (position, _) => position.has_reached(goal),
         }
     }
 
     /// Returns the nodes that keep the cluster from settling, each with a reason such as "has no leader".
     pub fn lagging_nodes(&self, goals: &CommitIndices) -> Vec<(NodeId, String)> {
-        let why = |node| match self.status(node) {
-            Some(status) => status.replicas.iter().find_map(|replica| {
-                Some(self.why_lagging(replica, goals)? + &replica.group.suffix())
-            }),
-            None => Some("does not answer".to_string()),
-        };
-        self.nodes().filter_map(|node| Some((node, why(node)?))).collect()
+        self.nodes().filter_map(|node| Some((node, self.why_node_lags(node, goals)?))).collect()
     }
 
-    fn why_lagging(&self, replica: &Replica, goals: &CommitIndices) -> Option<String> {
+    /// Returns why a node keeps the cluster from settling: it is silent, or one of its replicas lags.
+    fn why_node_lags(&self, node: NodeId, goals: &CommitIndices) -> Option<String> {
+        let Some(status) = self.status(node) else { return Some("does not answer".to_string()) };
+        for replica in &status.replicas {
+            if let Some(why) = self.why_replica_lags(replica, goals) {
+                return Some(why + &replica.group.suffix());
+            }
+        }
+        None
+    }
+
+    fn why_replica_lags(&self, replica: &Replica, goals: &CommitIndices) -> Option<String> {
         let leader = self.leader(replica.group);
         match (replica.role, replica.position, goals.get(&replica.group)) {
             // Of two leaders neither is behind: each has data of its own.

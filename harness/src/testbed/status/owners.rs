@@ -4,9 +4,10 @@
 //! uses it, unless the last answer is recent. Each new answer is an event.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use splitbrain_reports::record::Event;
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::{Key, NodeId};
@@ -23,12 +24,14 @@ const RECENT: Duration = Duration::from_millis(200);
 
 /// The latest known owner of each key.
 #[derive(Debug, Default)]
-pub struct Owners(Mutex<State>);
+pub struct Owners {
+    table: Mutex<OwnerTable>,
+}
 
 #[derive(Debug, Default)]
-struct State {
-    /// The last answer for each key, and when it was requested.
-    known: BTreeMap<Key, (GroupId, Instant)>,
+struct OwnerTable {
+    /// The last answer for each key.
+    known: BTreeMap<Key, Answer>,
     /// The keys to ask about next.
     due: BTreeSet<Key>,
     /// The keys that are asked about even if no client uses them.
@@ -37,39 +40,69 @@ struct State {
     error: Option<String>,
 }
 
-impl State {
+/// The owner that the store has named for a key.
+#[derive(Clone, Copy, Debug)]
+struct Answer {
+    group: GroupId,
+    /// When the request was sent.
+    asked: Instant,
+}
+
+impl OwnerTable {
     fn request(&mut self, key: &Key) {
-        if self.known.get(key).is_none_or(|(_, asked)| asked.elapsed() >= RECENT) {
+        if self.known.get(key).is_none_or(|answer| answer.asked.elapsed() >= RECENT) {
             self.due.insert(key.clone());
         }
+    }
+
+    /// Requests the watched keys, and returns all keys that are due.
+    fn collect_due(&mut self) -> BTreeSet<Key> {
+        for key in self.watched.clone() {
+            self.request(&key);
+        }
+        self.due.clone()
+    }
+
+    /// Stores an answer, and emits an event if it is the first or the key has moved.
+    fn record(&mut self, key: Key, answer: Answer, events: &EventLog) {
+        self.due.remove(&key);
+        let previous = self.known.insert(key.clone(), answer);
+        if previous.is_some_and(|previous| previous.group == answer.group) {
+            return;
+        }
+
+        // The key has moved at some time after the previous request.
+        let age = previous.map(|previous| micros(previous.asked.elapsed()));
+        let moved_after = age.map(|age| Micros(events.now().0.saturating_sub(age.0)));
+        events.emit(Event::Owner { key, group: answer.group, moved_after });
     }
 }
 
 impl Owners {
     /// Returns the last known owner of a key.
     pub fn of(&self, key: &Key) -> Option<GroupId> {
-        self.state().known.get(key).map(|(group, _)| *group)
+        self.table.lock().known.get(key).map(|answer| answer.group)
     }
 
     /// Returns the groups that are known to own a key.
     pub fn groups(&self) -> BTreeSet<GroupId> {
-        self.state().known.values().map(|(group, _)| *group).collect()
+        self.table.lock().known.values().map(|answer| answer.group).collect()
     }
 
     /// Makes the poller ask about a key, unless the last answer is recent.
     pub fn request(&self, key: &Key) {
-        self.state().request(key);
+        self.table.lock().request(key);
     }
 
     /// Makes the poller ask again about every key whose owner is known.
     pub fn request_all(&self) {
-        let State { known, due, .. } = &mut *self.state();
+        let OwnerTable { known, due, .. } = &mut *self.table.lock();
         due.extend(known.keys().cloned());
     }
 
     /// Makes the poller ask about a key regularly from now on.
     pub fn watch(&self, key: &Key) {
-        self.state().watched.insert(key.clone());
+        self.table.lock().watched.insert(key.clone());
     }
 
     /// Asks about these keys, and waits until all have a recent answer, at most `bound` for each.
@@ -78,23 +111,23 @@ impl Owners {
     ///
     /// A message with the first key that has none, and the last error.
     pub async fn refresh(&self, keys: &[&Key], bound: Duration) -> Result<(), String> {
-        keys.iter().for_each(|key| self.request(key));
+        for key in keys {
+            self.request(key);
+        }
+
         // In the order in which they are asked.
         for key in BTreeSet::from_iter(keys) {
             let began = Instant::now();
-            while self.state().due.contains(*key) {
+            while self.table.lock().due.contains(*key) {
                 if began.elapsed() >= bound {
-                    let why = self.state().error.clone().unwrap_or("no node has a replica".into());
+                    let last_error = self.table.lock().error.clone();
+                    let why = last_error.unwrap_or("no node has a replica".into());
                     return Err(format!("the owner of {key} is unknown: {why}"));
                 }
                 tokio::time::sleep(INTERVAL / 10).await;
             }
         }
         Ok(())
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no holder of this lock panics")
     }
 
     /// Asks about the keys that are due, one at a time. Never returns.
@@ -106,39 +139,30 @@ impl Owners {
         events: Arc<EventLog>,
     ) {
         let timeout = target.description().timeouts().status;
+        // The number of failed requests for each key. Each attempt goes to the next node.
         let mut failures = BTreeMap::<Key, usize>::new();
+
         loop {
-            let due = {
-                let mut state = self.state();
-                state.watched.clone().iter().for_each(|key| state.request(key));
-                state.due.clone()
-            };
+            let due = self.table.lock().collect_due();
             for key in due {
                 let nodes = informed_first(&status.borrow(), &key);
                 let attempt = failures.remove(&key).unwrap_or(0);
-                let Some(node) = attempt.checked_rem(nodes.len()).map(|index| nodes[index]) else {
+                if nodes.is_empty() {
                     break;
-                };
+                }
+                let node = nodes[attempt % nodes.len()];
+
                 let asked = Instant::now();
                 // A node that has just been paused must not hold up the questions about all other keys.
-                let answer = tokio::select! {
-                    answer = target.owner(&topology, node, &key, timeout) => answer,
+                let owner = tokio::select! {
+                    owner = target.owner(&topology, node, &key, timeout) => owner,
                     _ = status.wait_for(|status| !status.answers(node)) => Err("no answer".to_string()),
                 };
-                let mut state = self.state();
-                match answer {
-                    Ok(group) => {
-                        state.due.remove(&key);
-                        let before = state.known.insert(key.clone(), (group, asked));
-                        if before.is_none_or(|(before, _)| before != group) {
-                            let age = before.map(|(_, asked)| micros(asked.elapsed()));
-                            let moved_after =
-                                age.map(|age| Micros(events.now().0.saturating_sub(age.0)));
-                            events.emit(Event::Owner { key, group, moved_after });
-                        }
-                    }
+
+                match owner {
+                    Ok(group) => self.table.lock().record(key, Answer { group, asked }, &events),
                     Err(why) => {
-                        state.error = Some(format!("`owner` at {node}: {why}"));
+                        self.table.lock().error = Some(format!("`owner` at {node}: {why}"));
                         failures.insert(key, attempt + 1);
                     }
                 }

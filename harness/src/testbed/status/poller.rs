@@ -1,10 +1,11 @@
-//! The only code that asks nodes for their status. It uses their real ports, bypassing the proxies.
+//! The only code that asks nodes for their status. It connects directly to their real ports.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use splitbrain_reports::record::{Event, ReplicaRecord, Role};
 use splitbrain_workloads::history::Micros;
 use splitbrain_workloads::operation::NodeId;
@@ -14,7 +15,7 @@ use tokio::task::JoinSet;
 use super::invariants::InvariantTracker;
 use super::lag::LagTracker;
 use super::response_times::ResponseTimes;
-use super::{ClusterStatus, Owners, Sample};
+use super::{ClusterStatus, Owners, StatusSample};
 use crate::store::{GroupId, NodeStatus, Replica, Target, Topology};
 use crate::testbed::events::EventLog;
 
@@ -74,39 +75,28 @@ impl StatusPoller {
         events: &Arc<EventLog>,
     ) {
         let mut tasks = self.tasks.lock().await;
-        let lags = Arc::new(Mutex::new(BTreeMap::new()));
-        let silent = |node: NodeId| {
-            (
-                node,
-                Sample { asked: Instant::now(), status: None, is_spare: node.0 > target.nodes() },
-            )
-        };
-        let nodes = || NodeId::first(target.nodes() + target.spares());
-        let owners = target.description().is_sharded().then(Arc::<Owners>::default);
-        let samples = nodes().map(silent).collect();
-        self.status.send_replace(ClusterStatus {
-            samples,
-            owners: owners.clone(),
-            ..ClusterStatus::default()
-        });
+        let status = initial_status(target);
+        let owners = status.owners();
+        self.status.send_replace(status);
+
         if let Some(owners) = owners {
-            tasks.spawn(owners.poll(
-                target.clone(),
-                topology.clone(),
-                self.watch(),
-                events.clone(),
-            ));
+            let poll = owners.poll(target.clone(), topology.clone(), self.watch(), events.clone());
+            tasks.spawn(poll);
         }
-        for node in nodes() {
-            let is_spare = node.0 > target.nodes();
+
+        let lags = Arc::new(Mutex::new(BTreeMap::new()));
+        let has_invariants = !target.invariants().is_empty();
+        for node in members_and_spares(target) {
+            let is_spare = is_spare(target, node);
             let poller = NodePoller {
                 node,
                 is_spare,
                 events: events.clone(),
                 status: self.status.clone(),
                 lags: lags.clone(),
-                invariants: (!target.invariants().is_empty()).then(|| InvariantTracker::new(node)),
+                invariants: has_invariants.then(|| InvariantTracker::new(node)),
                 response_times: ResponseTimes::default(),
+                // A spare is expected to be silent, so that is no event.
                 last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
                 last_replicas: None,
             };
@@ -129,6 +119,7 @@ impl StatusPoller {
     pub(crate) async fn fresh(&self) -> ClusterStatus {
         let now = Instant::now();
         self.refresh.send_replace(());
+
         let is_fresh =
             |status: &ClusterStatus| status.samples.values().all(|sample| sample.asked >= now);
         // A request that is in flight must end before the next one is sent.
@@ -136,6 +127,28 @@ impl StatusPoller {
         tokio::time::timeout(limit, self.watch().wait_for(is_fresh)).await.ok();
         self.status.borrow().since(now)
     }
+}
+
+fn members_and_spares(target: &Target) -> impl Iterator<Item = NodeId> + use<> {
+    NodeId::first(target.nodes() + target.spares())
+}
+
+fn is_spare(target: &Target, node: NodeId) -> bool {
+    node.0 > target.nodes()
+}
+
+/// Returns the status before the first poll, in which all nodes are silent.
+fn initial_status(target: &Target) -> ClusterStatus {
+    let mut status = ClusterStatus::default();
+    if target.description().is_sharded() {
+        status.owners = Some(Arc::new(Owners::default()));
+    }
+
+    for node in members_and_spares(target) {
+        let is_spare = is_spare(target, node);
+        status.insert(node, StatusSample { asked: Instant::now(), status: None, is_spare });
+    }
+    status
 }
 
 /// The task that polls one node.
@@ -196,8 +209,9 @@ impl NodePoller {
 
     fn publish(&mut self, answer: Option<NodeStatus>, asked: Instant, asked_at: Micros) {
         if let Some(tracker) = &mut self.invariants {
-            let observed = tracker.observe(answer.as_ref(), asked_at);
-            observed.into_iter().for_each(|event| self.events.emit(event));
+            for event in tracker.observe(answer.as_ref(), asked_at) {
+                self.events.emit(event);
+            }
         }
 
         let replicas = answer.iter().flat_map(|answer| &answer.replicas);
@@ -206,7 +220,7 @@ impl NodePoller {
             if answer.is_some() {
                 status.hosted.insert(self.node, groups.clone());
             }
-            let sample = Sample { asked, status: answer, is_spare: self.is_spare };
+            let sample = StatusSample { asked, status: answer, is_spare: self.is_spare };
             status.insert(self.node, sample);
 
             // Inside the closure, so that the events precede any reaction to the new status.
@@ -217,21 +231,25 @@ impl NodePoller {
     fn emit_changes(&mut self, status: &ClusterStatus, groups: &[GroupId], asked_at: Micros) {
         let role = role_event(status, self.node);
         if self.last_role.as_ref() != Some(&role) {
-            self.events.emit(self.last_role.insert(role).clone());
+            self.events.emit(role.clone());
+            self.last_role = Some(role);
         }
 
         let replicas = replicas_event(status, self.node);
         if replicas != self.last_replicas {
-            replicas.iter().for_each(|event| self.events.emit(event.clone()));
+            if let Some(event) = &replicas {
+                self.events.emit(event.clone());
+            }
             self.last_replicas = replicas;
         }
 
-        let mut lags = self.lags.lock().expect("no holder of this lock panics");
-        let lag = groups.iter().filter_map(|&group| {
-            let lags = lags.entry(group).or_insert_with(|| LagTracker::of(group));
-            lags.observe(status, self.node, asked_at, self.events.now())
-        });
-        lag.for_each(|event| self.events.emit(event));
+        let mut lags = self.lags.lock();
+        for &group in groups {
+            let tracker = lags.entry(group).or_insert_with(|| LagTracker::new(group));
+            if let Some(event) = tracker.observe(status, self.node, asked_at, self.events.now()) {
+                self.events.emit(event);
+            }
+        }
     }
 }
 
@@ -245,23 +263,27 @@ fn role_event(status: &ClusterStatus, node: NodeId) -> Event {
             leader: replica.leader,
         };
     }
-    let role = status.status(node).map_or(Role::Silent, |status| {
-        let has = |role: &Role| status.replicas.iter().any(|replica| replica.role == *role);
-        [Role::Leader, Role::Candidate, Role::Follower].into_iter().find(has).unwrap_or(Role::Up)
-    });
+
+    let role = status.status(node).map_or(Role::Silent, highest_role);
     Event::Role { node, role, epoch: None, leader: None }
+}
+
+fn highest_role(status: &NodeStatus) -> Role {
+    let has = |role: &Role| status.replicas.iter().any(|replica| replica.role == *role);
+    [Role::Leader, Role::Candidate, Role::Follower].into_iter().find(has).unwrap_or(Role::Up)
 }
 
 /// Returns the event for the replicas of a node, if the store is sharded and the node answers.
 fn replicas_event(status: &ClusterStatus, node: NodeId) -> Option<Event> {
-    let answer = status.status(node).filter(|_| status.owners.is_some())?;
-    let record = |&Replica { group, role, epoch, leader, .. }: &Replica| ReplicaRecord {
-        group,
-        role,
-        epoch,
-        leader,
-    };
-    let mut replicas: Vec<ReplicaRecord> = answer.replicas.iter().map(record).collect();
+    let is_sharded = status.owners.is_some();
+    if !is_sharded {
+        return None;
+    }
+
+    let mut replicas = Vec::new();
+    for &Replica { group, role, epoch, leader, .. } in &status.status(node)?.replicas {
+        replicas.push(ReplicaRecord { group, role, epoch, leader });
+    }
     replicas.sort_by_key(|replica| replica.group);
     Some(Event::Replicas { node, replicas })
 }

@@ -17,7 +17,7 @@ use serde_json::{Value as Json, to_value};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::functions::{self, FunctionPattern, Located};
-use super::message::{Call, Failed, OnHit, StalledThread};
+use super::message::{Failed, OnHit, StalledThread, TracerCommand};
 use super::{ClockKind, Skew, TRACER, WRAPPER};
 use crate::testbed::channel::{Channel, Observer};
 
@@ -89,7 +89,7 @@ pub fn unavailable() -> Option<&'static str> {
 /// A tracer. Dropping it kills the process, and with it all that it traces.
 pub(crate) struct Tracer {
     process: Child,
-    channel: Arc<Channel<Call>>,
+    channel: Arc<Channel<TracerCommand>>,
     /// The functions at which the latest stall aims, by their addresses.
     aimed_at: Mutex<BTreeMap<u64, String>>,
 }
@@ -123,13 +123,13 @@ impl Tracer {
 
     /// Names the process that is about to run such a command line.
     pub(crate) async fn expect(&self, pid: u32) -> anyhow::Result<()> {
-        self.call(Call::Expect(pid)).await
+        self.call(TracerCommand::Expect(pid)).await
     }
 
     /// Returns whether a signal or a stall has stopped a process. `/proc` also shows a process as stopped
     /// that only waits for its tracer.
     pub(crate) async fn is_stopped(&self, pid: u32) -> bool {
-        self.call(Call::IsStopped(pid)).await.unwrap_or(false)
+        self.call(TracerCommand::IsStopped(pid)).await.unwrap_or(false)
     }
 
     /// Returns why the tracer has ended, if it has.
@@ -144,7 +144,7 @@ impl Tracer {
         server: impl Future<Output = anyhow::Result<Vec<u32>>>,
     ) -> anyhow::Result<Json> {
         Ok(match call {
-            TraceCall::Skew(skew) => self.call(Call::Skew(skew)).await?,
+            TraceCall::Skew(skew) => self.call(TracerCommand::Skew(skew)).await?,
             TraceCall::ClocksRead => to_value(self.clocks_read(server.await?).await?)?,
             TraceCall::ReadFunctions => {
                 // A stall reports any error, if it hits this node.
@@ -161,13 +161,17 @@ impl Tracer {
     }
 
     async fn clocks_read(&self, server: Vec<u32>) -> anyhow::Result<ClocksRead> {
-        let mut all = ClocksRead::default();
+        let mut skew = Skew::default();
+        let mut read = Vec::new();
         for pid in server {
-            let (skew, clocks): (Skew, Vec<ClockKind>) = self.call(Call::ClocksRead(pid)).await?;
-            let is_read = |clock: &ClockKind| all.clocks.contains(clock) || clocks.contains(clock);
-            all = ClocksRead { skew, clocks: ClockKind::ALL.into_iter().filter(is_read).collect() };
+            let (current_skew, clocks): (Skew, Vec<ClockKind>) =
+                self.call(TracerCommand::ClocksRead(pid)).await?;
+            skew = current_skew;
+            read.extend(clocks);
         }
-        Ok(all)
+
+        let clocks = ClockKind::ALL.into_iter().filter(|clock| read.contains(clock)).collect();
+        Ok(ClocksRead { skew, clocks })
     }
 
     async fn stall(
@@ -184,11 +188,11 @@ impl Tracer {
         while self.current_stall().await?.is_none() && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }
-        self.call::<Vec<u64>>(Call::ClearBreakpoints).await.map(drop)
+        self.call::<Vec<u64>>(TracerCommand::ClearBreakpoints).await.map(drop)
     }
 
     async fn current_stall(&self) -> anyhow::Result<Option<Stall>> {
-        let stalled: Option<StalledThread> = self.call(Call::StalledThread).await?;
+        let stalled: Option<StalledThread> = self.call(TracerCommand::StalledThread).await?;
         let Some(StalledThread { thread, address, others, stopped }) = stalled else {
             return Ok(None);
         };
@@ -203,9 +207,9 @@ impl Tracer {
             return Ok(());
         }
 
-        self.call::<()>(Call::ResumeOthers).await?;
+        self.call::<()>(TracerCommand::ResumeOthers).await?;
         sleep(late).await;
-        self.call(Call::ResumeStalled).await
+        self.call(TracerCommand::ResumeStalled).await
     }
 
     async fn record(&self, server: Vec<u32>, time: Duration) -> anyhow::Result<BTreeSet<String>> {
@@ -214,7 +218,7 @@ impl Tracer {
 
         self.set_breakpoints(&located, OnHit::Continue).await?;
         sleep(time).await;
-        let hits: Vec<u64> = self.call(Call::ClearBreakpoints).await?;
+        let hits: Vec<u64> = self.call(TracerCommand::ClearBreakpoints).await?;
 
         let names = names(&located);
         Ok(hits.iter().filter_map(|address| names.get(address).cloned()).collect())
@@ -222,15 +226,16 @@ impl Tracer {
 
     async fn set_breakpoints(&self, located: &[Located], on_hit: OnHit) -> anyhow::Result<()> {
         for Located { pid, functions } in located {
-            for some in functions.chunks(BREAKPOINTS_AT_ONCE) {
-                let addresses = some.iter().map(|(address, _)| *address).collect();
-                self.call::<()>(Call::SetBreakpoints { pid: *pid, addresses, on_hit }).await?;
+            for batch in functions.chunks(BREAKPOINTS_AT_ONCE) {
+                let addresses = batch.iter().map(|(address, _)| *address).collect();
+                let command = TracerCommand::SetBreakpoints { pid: *pid, addresses, on_hit };
+                self.call::<()>(command).await?;
             }
         }
         Ok(())
     }
 
-    async fn call<T: DeserializeOwned>(&self, call: Call) -> anyhow::Result<T> {
+    async fn call<T: DeserializeOwned>(&self, call: TracerCommand) -> anyhow::Result<T> {
         let answer = timeout(CALL_TIMEOUT, self.channel.call(call)).await;
         answer
             .with_context(|| format!("a tracer did not answer for {} s", CALL_TIMEOUT.as_secs()))?
@@ -262,10 +267,15 @@ fn names(located: &[Located]) -> BTreeMap<u64, String> {
 /// Turns the report of a tracer into the failure of its channel.
 struct Failures;
 
-impl Observer<Call> for Failures {
+impl Observer<TracerCommand> for Failures {
     type Report = Failed;
 
-    fn report(&mut self, _: &Arc<Channel<Call>>, why: Failed, _: Vec<u8>) -> anyhow::Result<()> {
+    fn report(
+        &mut self,
+        _: &Arc<Channel<TracerCommand>>,
+        why: Failed,
+        _: Vec<u8>,
+    ) -> anyhow::Result<()> {
         bail!(why.0)
     }
 

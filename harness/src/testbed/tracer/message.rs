@@ -6,7 +6,7 @@ use super::Skew;
 
 /// A call to a tracer.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Call {
+pub(super) enum TracerCommand {
     /// Attach to this process when its wrapper asks for that.
     Expect(u32),
     /// Returns whether a signal or a stall has stopped this process.

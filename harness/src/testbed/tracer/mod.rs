@@ -25,7 +25,7 @@ pub use functions::FunctionPattern;
 pub use skew::{ClockKind, Skew};
 
 /// The advice for a process that the kernel does not let us inspect.
-pub(crate) const PRIVILEGE_HELP: &str = "\n  = help: a process that changes its user, or clears its flag \
+pub(crate) const PRIVILEGE_HELP: &str = "a process that changes its user, or clears its flag \
     PR_SET_DUMPABLE, can only be traced with CAP_SYS_PTRACE";
 
 /// The hidden subcommand of the tracer.

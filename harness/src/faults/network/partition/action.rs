@@ -70,7 +70,11 @@ impl PartitionAction {
         let Some(counters) = self.counters.take() else { return Ok(()) };
         self.stats.cuts += 1;
         match counters.since(ctx) {
-            Ok(links) => links.into_iter().for_each(|(link, stats)| self.stats.add(link, stats)),
+            Ok(links) => {
+                for (link, stats) in links {
+                    self.stats.add(link, stats);
+                }
+            }
             Err(why) => self.stats.unknown = Some(why),
         }
         ctx.links().change(&self.cut, LinkChange::Heal(self.action)).await
@@ -101,19 +105,27 @@ impl CutStats {
         if self.used.is_empty() {
             return Err("no bytes were sent on a cut link".to_string());
         }
+
         // A client that is waiting for a response may send nothing during the whole cut.
         let was_hit = |link: Link| {
-            self.used.contains(&link) || !link.is_between_nodes() && has_carried(ctx, link)
+            self.used.contains(&link) || (!link.is_between_nodes() && has_carried(ctx, link))
         };
         let cut: Vec<Link> = self.cut.iter().copied().collect();
         check_every_part(ctx, &cut, was_hit, "no bytes were sent on a cut link")?;
+
         if flap.is_some() && self.cuts < 2 {
             return Err("the links were cut only once".to_string());
         }
+        Ok(self.describe(flap))
+    }
+
+    /// Describes what the cuts did to the traffic, and names the cut links that had none.
+    fn describe(&self, flap: Option<Flap>) -> String {
         let mut text = String::new();
         if flap.is_some() {
             text.push_str(&format!("cut {} times, ", self.cuts));
         }
+
         let effects = [
             ("dropped", self.total.dropped, "packet"),
             ("held", self.total.held, "byte"),
@@ -124,11 +136,12 @@ impl CutStats {
             text.push_str(&format!("{verb} {}, ", units::counted(count, noun)));
         }
         text.push_str("nothing passed");
+
         let idle: Vec<String> = self.cut.difference(&self.used).map(Link::to_string).collect();
         if !idle.is_empty() {
             text.push_str(&format!("; nothing was sent on {}", idle.join(", ")));
         }
-        Ok(text)
+        text
     }
 }
 

@@ -55,6 +55,7 @@ impl TryFrom<PartitionKeys> for Partition {
             keys.bridge.map(PartitionForm::Bridge),
             keys.one_way.map(PartitionForm::OneWay),
         ];
+
         let mut given = forms.into_iter().flatten();
         match (given.next(), given.next()) {
             (Some(form), None) => Ok(Partition { form, direction, scope, action, flap }),

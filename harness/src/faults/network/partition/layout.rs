@@ -28,23 +28,20 @@ pub(super) enum Layout {
 impl Layout {
     /// Returns whether the link from one node to another is cut.
     fn cuts(&self, victims: &[NodeId], from: NodeId, to: NodeId) -> bool {
-        let (near, far) = (victims.contains(&from), victims.contains(&to));
+        let is_from_victim = victims.contains(&from);
+        let is_to_victim = victims.contains(&to);
         match self {
-            Layout::Isolate => near || far,
-            Layout::Split => near != far,
-            Layout::Bridge(bridge) => near != far && from != *bridge && to != *bridge,
+            Layout::Isolate => is_from_victim || is_to_victim,
+            Layout::Split => is_from_victim != is_to_victim,
+            Layout::Bridge(bridge) => {
+                is_from_victim != is_to_victim && from != *bridge && to != *bridge
+            }
             Layout::Groups(groups) => {
                 let group = |node| groups.iter().position(|group| group.contains(&node));
                 group(from) != group(to)
             }
             Layout::Links(links) => links.contains(&Link::peers(from, to)),
-            Layout::Ring(ring) => {
-                let position = |node| ring.iter().position(|other| *other == node);
-                let (Some(from), Some(to)) = (position(from), position(to)) else { return false };
-                let majority = ring.len() / 2 + 1;
-                let first = to + ring.len() - majority / 2;
-                (from + 2 * ring.len() - first) % ring.len() >= majority
-            }
+            Layout::Ring(ring) => ring_cuts(ring, from, to),
         }
     }
 
@@ -64,4 +61,16 @@ impl Layout {
             }),
         }
     }
+}
+
+/// Returns whether `from` is outside the majority of consecutive nodes that is centered on `to`.
+fn ring_cuts(ring: &[NodeId], from: NodeId, to: NodeId) -> bool {
+    let position = |node| ring.iter().position(|other| *other == node);
+    let (Some(sender), Some(receiver)) = (position(from), position(to)) else { return false };
+
+    // Positions count modulo the length. Multiples of it are added so that none becomes negative.
+    let majority = ring.len() / 2 + 1;
+    let first_of_majority = receiver + ring.len() - majority / 2;
+    let distance = (sender + 2 * ring.len() - first_of_majority) % ring.len();
+    distance >= majority
 }

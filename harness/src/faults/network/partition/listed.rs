@@ -27,13 +27,16 @@ pub(super) fn ring_problems(ring: &[NodeId], nodes: u16) -> Vec<Problem> {
 
 pub(super) fn group_problems(groups: &[Vec<NodeId>], nodes: u16) -> Vec<Problem> {
     let listed = groups.concat();
-    let is_one = groups.len() < 2 || groups.iter().any(Vec::is_empty);
-    let one = "expected two groups or more, and none of them empty";
-    let is_few = !is_one && listed.len() < usize::from(nodes);
+    let is_undivided = groups.len() < 2 || groups.iter().any(Vec::is_empty);
+    let undivided = "expected two groups or more, and none of them empty";
+    let is_few = !is_undivided && listed.len() < usize::from(nodes);
     let few = format!("the groups name only {} of {nodes} nodes", listed.len());
     let help = "name every node once, such as `[[n1, n2], [n3]]`, or write `random`";
     list_problems(&listed, nodes, "groups").unwrap_or_else(|| {
-        Problem::found(&[(is_one, &["groups"], one, help), (is_few, &["groups"], &few, help)])
+        Problem::found(&[
+            (is_undivided, &["groups"], undivided, help),
+            (is_few, &["groups"], &few, help),
+        ])
     })
 }
 
@@ -43,5 +46,5 @@ fn list_problems(listed: &[NodeId], nodes: u16, key: &'static str) -> Option<Vec
     let unknown = listed.iter().flat_map(|node| unknown_node(*node, nodes, &[key], ""));
     let twice = Problem::found(&[(has_duplicates(listed), &[key], "a node is named twice", help)]);
     let problems: Vec<Problem> = unknown.chain(twice).collect();
-    (!problems.is_empty()).then_some(problems)
+    if problems.is_empty() { None } else { Some(problems) }
 }

@@ -129,6 +129,7 @@ impl Fault for Partition {
         let action = CutAction::Drop;
         let plain = |form| Partition { form, direction: None, scope, action, flap: None };
         let flap = Some(Flap { cut: Time::from_millis(300), healed: Time::from_millis(100) });
+
         let mut examples = vec![
             plain(PartitionForm::LeaderSide(Side::Minority)),
             plain(PartitionForm::MajoritiesRing(ListOrRandom::Random)),
@@ -136,6 +137,7 @@ impl Fault for Partition {
             plain(PartitionForm::Links(ListOrRandom::Random)),
             Partition { flap, ..plain(PartitionForm::Halves(ListOrRandom::Redrawn)) },
         ];
+
         for node in Selector::ROLES {
             let isolate = plain(PartitionForm::Isolate(node.clone()));
             let one_way =
@@ -166,31 +168,17 @@ impl Fault for Partition {
             _ => is_list || self.scope != Scope::Clients,
         };
         let effect = if self.flap.is_some() { OnLinks::CutByTurns } else { OnLinks::Cut };
+
         Needs {
             features,
             blocks_clients: self.scope.has_clients(),
             victims: if is_list { VictimKinds::LinkEnds } else { VictimKinds::Nodes },
-            ..Needs::of_links(effect, has_peers)
+            ..Needs::for_links(effect, has_peers)
         }
     }
 
     fn describe(&self) -> String {
-        let mut text = match &self.form {
-            PartitionForm::Isolate(node) => format!("{node} alone"),
-            PartitionForm::Halves(side @ ListOrRandom::Listed(_)) => {
-                format!("{side} from the rest")
-            }
-            PartitionForm::Halves(members) => format!("{members} halves"),
-            PartitionForm::Groups(groups @ ListOrRandom::Listed(_)) => format!("groups {groups}"),
-            PartitionForm::Groups(members) => format!("{members} groups"),
-            PartitionForm::Links(links @ ListOrRandom::Listed(_)) => format!("links {links}"),
-            PartitionForm::Links(members) => format!("{members} links"),
-            PartitionForm::LeaderSide(Side::Minority) => "leader in a minority".to_string(),
-            PartitionForm::LeaderSide(Side::Majority) => "leader in the majority".to_string(),
-            PartitionForm::MajoritiesRing(ring) => format!("majorities ring {ring}"),
-            PartitionForm::Bridge(node) => format!("{node} as a bridge"),
-            PartitionForm::OneWay(OneWay { node, direction }) => format!("{node} {direction}"),
-        };
+        let mut text = self.form.describe();
         if let Some(direction) = self.direction {
             text.push_str(&format!(", {direction}"));
         }
@@ -217,12 +205,13 @@ impl Fault for Partition {
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let needed = self.form.nodes_needed();
-        let few = format!(
+        let message = format!(
             "a partition of this form needs at least {needed} nodes, the cluster has {nodes}"
         );
         let help = "raise `nodes` of the target, or use `kill` or `pause`";
-        let few = Problem::found(&[(nodes < needed, &[], &few, help)]);
-        [self.form.problems(nodes), few, self.contradictions()].concat()
+        let too_few_nodes = Problem::found(&[(nodes < needed, &[], &message, help)]);
+        [self.form.problems(nodes), too_few_nodes, self.contradictions(), self.flap_problems()]
+            .concat()
     }
 
     fn draw(&mut self, nodes: u16, rng: &mut Stream) {
@@ -283,7 +272,8 @@ impl Partition {
     /// Returns a function that chooses new random links for each cut. All nodes must be reserved.
     fn redraw(&self, view: &ClusterView, rng: &mut Stream) -> Redraw {
         let mut rng = Stream::seed_from_u64(rng.next_u64());
-        let (partition, view) = (self.clone(), view.clone());
+        let partition = self.clone();
+        let view = view.clone();
         Box::new(move || {
             partition.choose_cut(&view, &mut rng).map_or_else(|_| Vec::new(), |(_, links)| links)
         })
@@ -291,29 +281,57 @@ impl Partition {
 
     /// Validates the combination of keys.
     fn contradictions(&self) -> Vec<Problem> {
-        let directed = self.direction.is_some();
-        let ring = matches!(self.form, PartitionForm::MajoritiesRing(_));
-        let one_way = matches!(self.form, PartitionForm::OneWay(_));
-        let links = matches!(self.form, PartitionForm::Links(_));
-        let ring_is_directed = "`majorities-ring` already cuts links in one direction";
-        let ring_hits_all = "`majorities-ring` has no victims whose clients could be cut off";
-        let one_way_is_directed = "`one-way` already has a direction";
-        let links_are_directed = "`links` already names a direction for every link";
-        let links_are_all = "`links` names every link, also those of clients";
-        let use_isolate = "remove it, or use `isolate` with `direction`";
-        let list_clients = "remove `scope`, and list links such as `client->n1`";
-        let one_cut = "`redrawn` is random anew for each cut, but there is only one cut";
-        let add_flap = "add `flap: { cut: 300ms, healed: 200ms }`, or write `random`";
-        let redrawn = self.form.redrawn();
-        let mut problems = Problem::found(&[
-            (ring && directed, &["direction"], ring_is_directed, "remove `direction`"),
-            (one_way && directed, &["direction"], one_way_is_directed, use_isolate),
-            (links && directed, &["direction"], links_are_directed, "remove `direction`"),
-            (links && self.scope != Scope::Peers, &["scope"], links_are_all, list_clients),
-            (ring && self.scope.has_clients(), &["scope"], ring_hits_all, "remove `scope`"),
-            (redrawn && self.flap.is_none(), &[self.form.key()], one_cut, add_flap),
-        ]);
-        for (key, phase) in self.flap.iter().flat_map(|f| [("cut", f.cut), ("healed", f.healed)]) {
+        let has_direction = self.direction.is_some();
+        let is_ring = matches!(self.form, PartitionForm::MajoritiesRing(_));
+        let is_one_way = matches!(self.form, PartitionForm::OneWay(_));
+        let is_list = matches!(self.form, PartitionForm::Links(_));
+
+        Problem::found(&[
+            (
+                is_ring && has_direction,
+                &["direction"],
+                "`majorities-ring` already cuts links in one direction",
+                "remove `direction`",
+            ),
+            (
+                is_one_way && has_direction,
+                &["direction"],
+                "`one-way` already has a direction",
+                "remove it, or use `isolate` with `direction`",
+            ),
+            (
+                is_list && has_direction,
+                &["direction"],
+                "`links` already names a direction for every link",
+                "remove `direction`",
+            ),
+            (
+                is_list && self.scope != Scope::Peers,
+                &["scope"],
+                "`links` names every link, also those of clients",
+                "remove `scope`, and list links such as `client->n1`",
+            ),
+            (
+                is_ring && self.scope.has_clients(),
+                &["scope"],
+                "`majorities-ring` has no victims whose clients could be cut off",
+                "remove `scope`",
+            ),
+            (
+                self.form.redrawn() && self.flap.is_none(),
+                &[self.form.key()],
+                "`redrawn` is random anew for each cut, but there is only one cut",
+                "add `flap: { cut: 300ms, healed: 200ms }`, or write `random`",
+            ),
+        ])
+    }
+
+    /// Validates the lengths of the phases of `flap`.
+    fn flap_problems(&self) -> Vec<Problem> {
+        let Some(flap) = self.flap else { return Vec::new() };
+
+        let mut problems = Vec::new();
+        for (key, phase) in [("cut", flap.cut), ("healed", flap.healed)] {
             let short = format!("a phase of {phase} is too short: expected {PHASE_MIN} or more");
             let help = "in a shorter cut, often no byte is sent";
             problems.extend(Problem::found(&[(phase < PHASE_MIN, &["flap", key], &short, help)]));
@@ -337,6 +355,26 @@ impl PartitionForm {
         }
     }
 
+    /// Describes which nodes are separated, for reports.
+    fn describe(&self) -> String {
+        match self {
+            PartitionForm::Isolate(node) => format!("{node} alone"),
+            PartitionForm::Halves(side @ ListOrRandom::Listed(_)) => {
+                format!("{side} from the rest")
+            }
+            PartitionForm::Halves(members) => format!("{members} halves"),
+            PartitionForm::Groups(groups @ ListOrRandom::Listed(_)) => format!("groups {groups}"),
+            PartitionForm::Groups(members) => format!("{members} groups"),
+            PartitionForm::Links(links @ ListOrRandom::Listed(_)) => format!("links {links}"),
+            PartitionForm::Links(members) => format!("{members} links"),
+            PartitionForm::LeaderSide(Side::Minority) => "leader in a minority".to_string(),
+            PartitionForm::LeaderSide(Side::Majority) => "leader in the majority".to_string(),
+            PartitionForm::MajoritiesRing(ring) => format!("majorities ring {ring}"),
+            PartitionForm::Bridge(node) => format!("{node} as a bridge"),
+            PartitionForm::OneWay(OneWay { node, direction }) => format!("{node} {direction}"),
+        }
+    }
+
     /// Returns whether the form is chosen again for each cut.
     fn redrawn(&self) -> bool {
         matches!(
@@ -348,6 +386,7 @@ impl PartitionForm {
         )
     }
 
+    /// Returns the size of the smallest cluster that this form can partition.
     fn nodes_needed(&self) -> u16 {
         let of_clients = |link: &Link| [link.from, link.to].contains(&Party::Clients);
         match self {
@@ -360,6 +399,7 @@ impl PartitionForm {
         }
     }
 
+    /// Validates the selector or the list of this form for a cluster of `nodes` nodes.
     fn problems(&self, nodes: u16) -> Vec<Problem> {
         match self {
             PartitionForm::Isolate(node) => node.problems(nodes, &["isolate"]),
@@ -373,9 +413,9 @@ impl PartitionForm {
             PartitionForm::Halves(ListOrRandom::Listed(side)) => side_problems(side, nodes),
             PartitionForm::Groups(ListOrRandom::Listed(groups)) => group_problems(groups, nodes),
             PartitionForm::Links(ListOrRandom::Listed(links)) => {
-                let empty = "no link is named, so nothing is cut";
+                let message = "no link is named, so nothing is cut";
                 let help = "name each link once, such as `[n1->n2]`, or write `random`";
-                let empty = Problem::found(&[(links.is_empty(), &["links"], empty, help)]);
+                let empty = Problem::found(&[(links.is_empty(), &["links"], message, help)]);
                 [empty, link_problems(links, nodes)].concat()
             }
             PartitionForm::MajoritiesRing(ListOrRandom::Listed(ring)) => ring_problems(ring, nodes),
@@ -386,20 +426,18 @@ impl PartitionForm {
     /// Returns the victims, and the layout of the cut around them.
     fn layout(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Layout), Skip> {
         let nodes = view.nodes.len();
-        let without = |one: NodeId| -> Vec<NodeId> {
-            view.nodes.iter().copied().filter(|node| *node != one).collect()
-        };
         Ok(match self {
             // The nodes of a region still reach each other.
-            PartitionForm::Isolate(node @ Selector::Region(_)) => {
-                (node.pick(view, rng)?, Layout::Split)
+            PartitionForm::Isolate(region @ Selector::Region(_)) => {
+                (region.pick(view, rng)?, Layout::Split)
             }
-            PartitionForm::Isolate(group @ Selector::GroupOf(_)) => match group.pick(view, rng)? {
-                all if all.len() == nodes => {
+            PartitionForm::Isolate(group @ Selector::GroupOf(_)) => {
+                let members = group.pick(view, rng)?;
+                if members.len() == nodes {
                     return Err(Skip::now(format!("the {group} has all nodes, so nothing is cut")));
                 }
-                members => (members, Layout::Split),
-            },
+                (members, Layout::Split)
+            }
             PartitionForm::Isolate(node) | PartitionForm::OneWay(OneWay { node, .. }) => {
                 (node.pick(view, rng)?, Layout::Isolate)
             }
@@ -417,21 +455,7 @@ impl PartitionForm {
                 let links = members.listed_or(|| random_links(&view.nodes, rng));
                 (view.all_free(ends_of(&links))?, Layout::Links(links))
             }
-            PartitionForm::LeaderSide(side) => {
-                let leader = view.free_leader()?;
-                let others = without(leader);
-                // The largest minority. It is empty for two nodes, which validation rejects.
-                let victims = match side {
-                    Side::Majority => some_free(&others, minority(nodes), view, rng)?,
-                    Side::Minority => {
-                        let followers = minority(nodes).saturating_sub(1);
-                        let mut side = some_free(&others, followers, view, rng)?;
-                        side.push(leader);
-                        side
-                    }
-                };
-                (victims, Layout::Split)
-            }
+            PartitionForm::LeaderSide(side) => (choose_minority(*side, view, rng)?, Layout::Split),
             PartitionForm::MajoritiesRing(members) => {
                 let all = Selector::All.pick(view, rng)?;
                 let ring = members.listed_or(|| shuffled(all.clone(), rng));
@@ -439,8 +463,34 @@ impl PartitionForm {
             }
             PartitionForm::Bridge(node) => {
                 let bridge = node.pick_one(view, rng)?;
-                (some_free(&without(bridge), minority(nodes), view, rng)?, Layout::Bridge(bridge))
+                let others = nodes_except(bridge, view);
+                (some_free(&others, minority(nodes), view, rng)?, Layout::Bridge(bridge))
             }
         })
     }
+}
+
+/// Chooses a random largest minority, so that the leader is on `leader_side`.
+fn choose_minority(
+    leader_side: Side,
+    view: &ClusterView,
+    rng: &mut Stream,
+) -> Result<Vec<NodeId>, Skip> {
+    let leader = view.free_leader()?;
+    let others = nodes_except(leader, view);
+
+    // The largest minority is empty for two nodes, which validation rejects.
+    let size = minority(view.nodes.len());
+    match leader_side {
+        Side::Majority => some_free(&others, size, view, rng),
+        Side::Minority => {
+            let mut members = some_free(&others, size.saturating_sub(1), view, rng)?;
+            members.push(leader);
+            Ok(members)
+        }
+    }
+}
+
+fn nodes_except(excluded: NodeId, view: &ClusterView) -> Vec<NodeId> {
+    view.nodes.iter().copied().filter(|node| *node != excluded).collect()
 }

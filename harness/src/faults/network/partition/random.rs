@@ -27,6 +27,7 @@ pub(super) fn random_groups(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<Vec<Nod
             None => groups.push(vec![node]),
         }
     }
+
     groups.iter_mut().for_each(|group| group.sort());
     groups.sort();
     groups
@@ -44,14 +45,27 @@ pub(super) fn all_but_the_largest(groups: &[Vec<NodeId>]) -> Vec<NodeId> {
 
 /// Chooses each directed link between the nodes with probability 1/2, and at least one.
 pub(super) fn random_links(nodes: &[NodeId], rng: &mut Stream) -> Vec<Link> {
-    let every: Vec<Link> = nodes
-        .iter()
-        .flat_map(|from| nodes.iter().map(|to| (*from, *to)))
-        .filter(|(from, to)| from != to)
-        .map(|(from, to)| Link::peers(from, to))
-        .collect();
-    let chosen: Vec<Link> = every.iter().copied().filter(|_| rng.random_bool(0.5)).collect();
-    if chosen.is_empty() { every.choose(rng).copied().into_iter().collect() } else { chosen }
+    let mut every = Vec::new();
+    for &from in nodes {
+        for &to in nodes {
+            if from != to {
+                every.push(Link::peers(from, to));
+            }
+        }
+    }
+
+    let mut chosen = Vec::new();
+    for &link in &every {
+        if rng.random_bool(0.5) {
+            chosen.push(link);
+        }
+    }
+    if chosen.is_empty()
+        && let Some(link) = every.choose(rng)
+    {
+        chosen.push(*link);
+    }
+    chosen
 }
 
 pub(super) fn shuffled(mut nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<NodeId> {

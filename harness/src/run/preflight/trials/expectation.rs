@@ -72,13 +72,6 @@ impl Expect {
 
 /// Returns the stored values that a reply shows.
 fn values_in(reply: &Reply) -> Vec<Value> {
-    let of_step = |result: &StepReply| match result {
-        StepReply::Read(value) => Vec::from_iter(*value),
-        StepReply::Listed(values) => values.clone(),
-        StepReply::Incremented(sum) => vec![*sum],
-        StepReply::Done => Vec::new(),
-    };
-
     match reply {
         Reply::Read(value) | Reply::Dequeued(value) | Reply::Compared { observed: value, .. } => {
             Vec::from_iter(*value)
@@ -86,8 +79,17 @@ fn values_in(reply: &Reply) -> Vec<Value> {
         Reply::Listed(values) => values.clone(),
         Reply::Siblings(siblings) => siblings.values.iter().copied().collect(),
         Reply::Polled(messages) => messages.iter().map(|message| message.value).collect(),
-        Reply::Transacted { results, .. } => results.iter().flat_map(of_step).collect(),
+        Reply::Transacted { results, .. } => results.iter().flat_map(values_in_step).collect(),
         _ => Vec::new(),
+    }
+}
+
+fn values_in_step(result: &StepReply) -> Vec<Value> {
+    match result {
+        StepReply::Read(value) => Vec::from_iter(*value),
+        StepReply::Listed(values) => values.clone(),
+        StepReply::Incremented(sum) => vec![*sum],
+        StepReply::Done => Vec::new(),
     }
 }
 

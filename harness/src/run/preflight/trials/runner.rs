@@ -101,6 +101,7 @@ impl<'a> Runner<'a> {
 
         loop {
             let Err(rejection) = self.attempt(trial, patience).await else { return Ok(()) };
+
             let remaining = deadline.saturating_duration_since(Instant::now());
             if rejection.op.is_read() {
                 patience *= 2;
@@ -115,6 +116,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Runs the script of a trial once with new keys, and its fallback if the store reports an error.
     async fn attempt(&mut self, trial: &Trial, patience: Duration) -> Result<(), Box<Rejection>> {
         let probes = (trial.script)(&self.scratch);
         self.scratch.attempt += 1;
@@ -182,6 +184,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Sends an operation once, to the node whose turn it is.
     async fn send(&mut self, op: &Op, expected: &Expect) -> Result<Outcome, Box<Rejection>> {
         let node = self.nodes_for(op)[0];
         let client = self.clients.entry(node).or_insert_with(|| (self.connect)(node));
@@ -193,20 +196,19 @@ impl<'a> Runner<'a> {
             self.clients.remove(&node);
         }
 
-        if expected.is_met_by(&outcome) {
-            if let Op::Write { key, value } = op {
-                self.last_write = Some((key.clone(), *value));
-            }
-            self.local_reads.extend(op.is_local().then(|| (node, op.clone())));
-            return Ok(outcome);
+        if !expected.is_met_by(&outcome) {
+            let rejection =
+                Rejection { node, op: op.clone(), expected: expected.clone(), outcome, answer };
+            return Err(Box::new(rejection));
         }
-        Err(Box::new(Rejection {
-            node,
-            op: op.clone(),
-            expected: expected.clone(),
-            outcome,
-            answer,
-        }))
+
+        if let Op::Write { key, value } = op {
+            self.last_write = Some((key.clone(), *value));
+        }
+        if op.is_local() {
+            self.local_reads.push((node, op.clone()));
+        }
+        Ok(outcome)
     }
 
     fn nodes_for(&mut self, op: &Op) -> &mut VecDeque<NodeId> {
@@ -230,7 +232,9 @@ fn fill_in(op: &mut Op, earlier: &Outcome) {
 
 /// Moves a watch to the oldest revision that the store still has.
 fn skip_compacted(op: &mut Op, outcome: &Outcome) {
-    if let (Op::Watch { from, .. }, Outcome::Ok(Reply::Watched(watched))) = (op, outcome) {
+    if let Op::Watch { from, .. } = op
+        && let Outcome::Ok(Reply::Watched(watched)) = outcome
+    {
         *from = watched.compacted.unwrap_or(*from);
     }
 }

@@ -174,19 +174,12 @@ fn list_transaction(scratch: &Scratch<'_>) -> Vec<Probe> {
 
 fn conditional_transaction(scratch: &Scratch<'_>) -> Vec<Probe> {
     let key = scratch.key('a', OpKind::Transaction);
-    let write_if = |expected, value| {
-        Op::Transaction(Box::new(Transaction {
-            conditions: vec![Condition(key.clone(), expected)],
-            then: vec![Step::Write(key.clone(), value)],
-            otherwise: vec![Step::Read(key.clone())],
-        }))
-    };
 
     let mut probes = vec![
-        (write_if(None, FIRST), Expect::Success),
+        (write_if(&key, None, FIRST), Expect::Success),
         (Op::transaction(vec![Step::Read(key.clone())]), Expect::Value(FIRST)),
-        (write_if(Some(Value(1)), SECOND), Expect::Unmet),
-        (write_if(Some(FIRST), SECOND), Expect::Success),
+        (write_if(&key, Some(Value(1)), SECOND), Expect::Unmet),
+        (write_if(&key, Some(FIRST), SECOND), Expect::Success),
     ];
     probes.extend(at_each_level(scratch, read, &key, Expect::Value(SECOND)));
     probes
@@ -262,6 +255,15 @@ fn fixed_logs(scratch: &Scratch<'_>) -> Vec<Probe> {
 
 fn write(key: &Key, value: Value) -> Probe {
     (Op::Write { key: key.clone(), value }, Expect::Success)
+}
+
+/// Returns a transaction that writes `value` if the key holds `expected`, and otherwise reads it.
+fn write_if(key: &Key, expected: Option<Value>, value: Value) -> Op {
+    Op::Transaction(Box::new(Transaction {
+        conditions: vec![Condition(key.clone(), expected)],
+        then: vec![Step::Write(key.clone(), value)],
+        otherwise: vec![Step::Read(key.clone())],
+    }))
 }
 
 fn holds(key: &Key, value: Value) -> Probe {

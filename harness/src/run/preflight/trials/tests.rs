@@ -19,7 +19,7 @@ fn workload(name: &str) -> WorkloadSpec {
 }
 
 fn tried(workload: &WorkloadSpec) -> Vec<Op> {
-    let usage = Usage::of(workload, Seed(1), true);
+    let usage = Usage::for_workload(workload, Seed(1), true);
     let needed = TRIALS.iter().filter(|trial| (trial.is_needed)(&usage));
     let probes = needed.flat_map(|trial| (trial.script)(&Scratch { usage: &usage, attempt: 1 }));
     probes.map(|(op, _)| op).collect()
@@ -101,7 +101,7 @@ impl Client for Logs {
 }
 
 async fn try_logs(quirk: Quirk, limit: Duration) -> Result<(), String> {
-    let usage = Usage::of(&workload("log"), Seed(1), false);
+    let usage = Usage::for_workload(&workload("log"), Seed(1), false);
     let trial = TRIALS.iter().find(|trial| (trial.is_needed)(&usage)).unwrap();
     let sent = Arc::new(Mutex::default());
     let connect = |node| Box::new(Logs { node, quirk, sent: sent.clone() }) as Box<dyn Client>;

@@ -28,7 +28,11 @@ pub(in crate::run) struct Usage {
 
 impl Usage {
     /// Returns what a run of `workload` sends, including its final reads.
-    pub(in crate::run) fn of(workload: &WorkloadSpec, seed: Seed, reads_locally: bool) -> Usage {
+    pub(in crate::run) fn for_workload(
+        workload: &WorkloadSpec,
+        seed: Seed,
+        reads_locally: bool,
+    ) -> Usage {
         let mut generator = workload.generator(seed);
         let examples: Vec<Op> =
             (0..EXAMPLES).filter_map(|client| generator.next(ClientId(client))).collect();
@@ -38,17 +42,7 @@ impl Usage {
             kinds.push(OpKind::List);
         }
 
-        let of_examples = examples.iter().filter_map(|op| match op {
-            Op::Read { consistency, .. } => Some(*consistency),
-            _ => None,
-        });
-        let mut levels = vec![Consistency::Linearizable];
-        for level in of_examples.chain(reads_locally.then_some(Consistency::Local)) {
-            if !levels.contains(&level) {
-                levels.push(level);
-            }
-        }
-
+        let levels = read_levels(&examples, reads_locally);
         Usage { kinds, capabilities: workload.needs(), levels, examples, is_shipped: false }
     }
 
@@ -90,6 +84,23 @@ impl Usage {
         });
         own.unwrap_or(0).max(TTL_MIN_MS)
     }
+}
+
+/// Returns the levels at which a run reads, each once and beginning with the ordinary one.
+fn read_levels(examples: &[Op], reads_locally: bool) -> Vec<Consistency> {
+    let mut levels = vec![Consistency::Linearizable];
+    for op in examples {
+        if let Op::Read { consistency, .. } = op
+            && !levels.contains(consistency)
+        {
+            levels.push(*consistency);
+        }
+    }
+
+    if reads_locally && !levels.contains(&Consistency::Local) {
+        levels.push(Consistency::Local);
+    }
+    levels
 }
 
 /// The names of one attempt at a trial. A late write of an earlier attempt cannot reach them.

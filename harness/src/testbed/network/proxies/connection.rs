@@ -8,8 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use splitbrain_reports::record::NetworkFinding;
-use splitbrain_reports::record::{Link, Party};
+use splitbrain_reports::record::{Link, NetworkFinding, Party};
 use splitbrain_workloads::operation::NodeId;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -115,15 +114,17 @@ pub(super) async fn forward(
     links: LinkPair,
     forwarded: &AtomicU64,
 ) -> io::Result<()> {
-    let mut outbound = links.outbound.disconnects();
-    let mut inbound = links.inbound.disconnects();
+    let mut outbound_fault = links.outbound.disconnects();
+    let mut inbound_fault = links.inbound.disconnects();
     let dialler = End::new(dialler, &links.outbound);
+    // It is kept here, so that it outlives the forwarding when a fault cancels that.
     let acceptor = OnceLock::new();
+
     let disconnect = tokio::select! {
         biased;
         ended = forward_until_closed(&dialler.stream, &acceptor, upstream, &links, forwarded) => return ended,
-        _ = outbound.changed() => outbound.borrow().clone(),
-        _ = inbound.changed() => inbound.borrow().clone(),
+        _ = outbound_fault.changed() => outbound_fault.borrow().clone(),
+        _ = inbound_fault.changed() => inbound_fault.borrow().clone(),
     };
 
     // From here on, dropping either end resets it.
@@ -134,19 +135,35 @@ pub(super) async fn forward(
 
     // The fault returns once the two receivers are dropped, so all else must be done before that.
     let Some(Disconnect::HalfOpen { by, mut healed }) = disconnect else {
-        links.both().iter().for_each(|link| link.counters().connections_reset += 1);
+        for link in links.both() {
+            link.counters().connections_reset += 1;
+        }
         return Ok(());
     };
-    let forgetting = if links.outbound.link().from == by { 0 } else { 1 };
-    ends[forgetting] = None;
-    ends.iter().flatten().for_each(|survivor| survivor.filtered.drop_always());
-    links.both().iter().for_each(|link| link.counters().connections_half_open += 1);
-    drop((outbound, inbound));
+    leave_half_open(&mut ends, by, &links);
+    drop((outbound_fault, inbound_fault));
 
     healed.changed().await.ok();
     Ok(())
 }
 
+/// Drops the end that leads to the party `by`, and makes the other one ignore all packets. `ends` are
+/// those of the dialler and of the acceptor.
+fn leave_half_open(ends: &mut [Option<End>; 2], by: Party, links: &LinkPair) {
+    let [dialler, acceptor] = ends;
+    let is_by_dialler = links.outbound.link().from == by;
+    let (reset, survivor) = if is_by_dialler { (dialler, acceptor) } else { (acceptor, dialler) };
+
+    *reset = None;
+    if let Some(survivor) = survivor {
+        survivor.filtered.drop_always();
+    }
+    for link in links.both() {
+        link.counters().connections_half_open += 1;
+    }
+}
+
+/// Dials the acceptor, stores its end in `acceptor`, and runs both pumps until they end.
 async fn forward_until_closed(
     dialler: &TcpStream,
     acceptor: &OnceLock<End>,
@@ -185,11 +202,13 @@ async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStr
     match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
         Ok(Ok(connected)) if !is_self_connected(&connected) => Ok(Some(connected)),
         Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
+        // A refusal, a timeout or a self-connection: the node does not accept.
         Ok(_) | Err(_) => {
             if let Some(Party::Node(_)) = upstream.dialler {
                 upstream.shared.findings.lock().insert(NetworkFinding::LateRefusal);
             }
-            upstream.shared.upstreams.refresh().map(|()| None)
+            upstream.shared.upstreams.refresh()?;
+            Ok(None)
         }
     }
 }

@@ -13,7 +13,7 @@ use super::link_state::{Disconnect, LinkState};
 use super::monitor::Monitor;
 use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
 use crate::testbed::local::process_table;
-use crate::testbed::network::diag::{LISTENING, SockDiag};
+use crate::testbed::network::diag::{InetSocket, LISTENING, SockDiag};
 use crate::testbed::network::{LinkChange, LinkEvidence, Links};
 
 #[async_trait]
@@ -41,10 +41,12 @@ impl Links for Proxies {
         }
         self.note_differences(&states, change);
 
+        // A fault that ends connections returns only when all of them have ended.
         for (link, connections) in disconnects {
             let ended = tokio::time::timeout(CHANGE_TIMEOUT, connections.closed()).await;
             ended.map_err(|_| NetworkError::ResetTimeout { link })?;
         }
+
         if let LinkChange::Cut(_) | LinkChange::Heal(_) = change {
             let ends: Vec<Party> = links.iter().flat_map(|link| [link.from, link.to]).collect();
             self.update_listeners(&ends).await?;
@@ -60,19 +62,23 @@ impl Links for Proxies {
         let mut ours = self.shared.upstreams.addresses();
         ours.extend(self.shared.routes().proxies().map(|proxy| proxy.address));
 
-        Ok(SockDiag::open()?
-            .backoff(|socket| ours.contains(&socket.local) || ours.contains(&socket.remote))?)
+        let is_ours =
+            |socket: &InetSocket| ours.contains(&socket.local) || ours.contains(&socket.remote);
+        Ok(SockDiag::open()?.backoff(is_ours)?)
     }
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
         let mut findings: Vec<_> = self.shared.findings.lock().iter().copied().collect();
-        findings.extend(
-            self.unreachable_port()?.map(|address| NetworkFinding::UnreachablePort { address }),
-        );
+        if let Some(address) = self.unreachable_port()? {
+            findings.push(NetworkFinding::UnreachablePort { address });
+        }
 
-        let routes = self.shared.routes();
-        let hit = routes.sinks.iter().filter(|(_, sink)| sink.peek(&mut [0]).is_ok());
-        findings.extend(hit.map(|(dropped, _)| *dropped));
+        for (dropped_udp, sink) in &self.shared.routes().sinks {
+            let has_datagram = sink.peek(&mut [0]).is_ok();
+            if has_datagram {
+                findings.push(*dropped_udp);
+            }
+        }
         Ok(findings)
     }
 
@@ -102,21 +108,26 @@ impl Proxies {
         listeners.retain(|socket| socket.inode.is_some_and(|inode| !own.contains(&inode)));
 
         let declared = self.shared.upstreams.addresses();
+        let run_ip = self.address().ip();
         let mut addresses = listeners.iter().map(|socket| socket.local);
-        Ok(addresses
-            .find(|address| address.ip() == self.address().ip() && !declared.contains(address)))
+        Ok(addresses.find(|address| address.ip() == run_ip && !declared.contains(address)))
+    }
+
+    /// Returns whether the traffic of a link passes these proxies, and not a switch or those of another
+    /// machine.
+    fn carries(&self, state: &LinkState, reverse: &LinkState) -> bool {
+        if state.link().is_between_nodes() {
+            self.shared.routes().namespaces.is_empty() && !self.shared.peers.nodes().is_empty()
+        } else {
+            state.evidence().passed + reverse.evidence().passed > 0
+        }
     }
 
     /// Records where a change falls short of a real network, on the links that pass these proxies.
     fn note_differences(&self, changed: &[Arc<LinkState>], change: LinkChange) {
         for state in changed {
             let Some(reverse) = self.shared.link_state(state.link().reverse()) else { continue };
-            let is_carried = if state.link().is_between_nodes() {
-                self.shared.routes().namespaces.is_empty() && !self.shared.peers.nodes().is_empty()
-            } else {
-                state.evidence().passed + reverse.evidence().passed > 0
-            };
-            if !is_carried {
+            if !self.carries(state, &reverse) {
                 continue;
             }
 

@@ -65,6 +65,10 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit on [`UnknownPeer`] reports in a run, so that a flood of connections cannot fill the disk.
 const UNKNOWN_PEERS_MAX: usize = 256;
 
+/// The errors that mean a lack of file descriptors, memory or ports.
+const OUT_OF_RESOURCES: [Errno; 5] =
+    [Errno::EMFILE, Errno::ENFILE, Errno::ENOBUFS, Errno::ENOMEM, Errno::EADDRNOTAVAIL];
+
 /// An error of the proxied network.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
@@ -182,6 +186,7 @@ impl SharedState {
         let Some((tunnels, host)) = self.tunnels.get().zip(self.host_of(address)) else {
             return self.dial_here(address).await;
         };
+
         match tunnels.dial(host, dialler, address).await {
             Ok(stream) => stream.ok_or_else(|| io::ErrorKind::ConnectionRefused.into()),
             Err(error) => {
@@ -207,11 +212,17 @@ impl SharedState {
             Ok(()) | Err(rustix::io::Errno::INPROGRESS) => {}
             Err(error) => return Err(error.into()),
         }
+
         let stream = TcpStream::from_std(socket.into())?;
         let ends = (stream.local_addr()?, address);
         self.dialled.lock().insert(ends);
+
+        // The socket becomes writable when the handshake has ended, even if it has failed.
         stream.writable().await?;
-        stream.take_error()?.map_or(Ok(stream), Err)
+        match stream.take_error()? {
+            Some(error) => Err(error),
+            None => Ok(stream),
+        }
     }
 
     /// Returns the nodes on this machine whose peer address differs from their client address, by peer
@@ -225,11 +236,18 @@ impl SharedState {
 
     /// Returns the proxies that listen at the address of a node, and exempt some callers from faults.
     fn exempting_listeners(&self) -> Vec<(SocketAddr, NodeId)> {
-        let hosts = self.tunnels.get().into_iter().flat_map(|tunnels| &tunnels.hosts);
-        let remote = hosts.flat_map(|host| &host.ports).map(|(node, port)| (*port, *node));
-        let routes = self.routes();
-        let local = routes.listeners.iter().filter(|(key, proxy)| **key == (None, proxy.address));
-        local.map(|(_, proxy)| (proxy.address, proxy.acceptor)).chain(remote).collect()
+        let mut listeners = Vec::new();
+        for (&(dialler, upstream), proxy) in &self.routes().listeners {
+            if dialler.is_none() && proxy.address == upstream {
+                listeners.push((proxy.address, proxy.acceptor));
+            }
+        }
+
+        if let Some(tunnels) = self.tunnels.get() {
+            let remote_ports = tunnels.hosts.iter().flat_map(|host| &host.ports);
+            listeners.extend(remote_ports.map(|&(node, address)| (address, node)));
+        }
+        listeners
     }
 
     fn unknown_callers(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
@@ -240,6 +258,7 @@ impl SharedState {
         if self.reported_peers.fetch_add(1, Ordering::Relaxed) >= UNKNOWN_PEERS_MAX {
             return;
         }
+
         tracing::warn!(
             link = peer.link,
             caller = peer.caller,
@@ -253,13 +272,13 @@ impl SharedState {
     /// Any other cause lies with one of its two ends.
     pub(crate) fn note_failure(&self, what: &str, error: &io::Error) {
         let errno = error.raw_os_error().map(Errno::from_raw);
-        let ours =
-            [Errno::EMFILE, Errno::ENFILE, Errno::ENOBUFS, Errno::ENOMEM, Errno::EADDRNOTAVAIL];
-        if errno.is_some_and(|errno| ours.contains(&errno)) {
-            let is_first = self.exhausted.set(format!("{what}: {error}")).is_ok();
-            if is_first {
-                tracing::warn!("the machine is out of resources for connections: {what}: {error}");
-            }
+        if !errno.is_some_and(|errno| OUT_OF_RESOURCES.contains(&errno)) {
+            return;
+        }
+
+        let is_first = self.exhausted.set(format!("{what}: {error}")).is_ok();
+        if is_first {
+            tracing::warn!("the machine is out of resources for connections: {what}: {error}");
         }
     }
 
@@ -299,11 +318,13 @@ impl Proxies {
         let mut routes = self.shared.routes();
         let others: Vec<NodeId> =
             routes.nodes.keys().copied().filter(|other| *other != node).collect();
+
         // Some stores connect to themselves at their advertised address.
         let mut links = vec![Link::to_node(node), Link::to_clients(node), Link::peers(node, node)];
         for other in others {
             links.extend([Link::peers(node, other), Link::peers(other, node)]);
         }
+
         for link in links {
             routes.states.entry(link).or_insert_with(|| Arc::new(LinkState::new(link)));
         }
@@ -452,6 +473,7 @@ impl Proxies {
         }
     }
 
+    /// Returns the address of the listener from `dialler` to `upstream`. The first call starts it.
     fn open_listener(
         &self,
         dialler: Option<NodeId>,
@@ -463,15 +485,16 @@ impl Proxies {
         if let Some(proxy) = self.shared.routes().listeners.get(&key) {
             return Ok(proxy.address);
         }
+
         let config = ListenerConfig { dialler: dialler.map(Party::Node), acceptor, upstream, kind };
         let proxy = self.listen(config, Arc::default())?;
+
         // Without the sink, datagrams are dropped all the same; only the explanation is missing.
         if let Some(sink) = kind.udp_sink(proxy.address) {
-            self.shared
-                .routes()
-                .sinks
-                .push((NetworkFinding::DroppedUdp { from: dialler, to: acceptor }, sink));
+            let finding = NetworkFinding::DroppedUdp { from: dialler, to: acceptor };
+            self.shared.routes().sinks.push((finding, sink));
         }
+
         // If two were opened concurrently, the first is kept and the other is dropped.
         Ok(self.shared.routes().listeners.entry(key).or_insert(proxy).address)
     }

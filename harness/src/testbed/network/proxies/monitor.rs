@@ -1,7 +1,7 @@
 //! Detects nodes that communicate without passing through the proxies.
 //!
 //! Without privileges the kernel reports no per-process socket events. A thread therefore samples
-//! the socket tables (`diag`), and finds the owners of sockets in `/proc/<pid>/fd`.
+//! the socket tables (`diag`), and finds the holders of sockets in `/proc/<pid>/fd`.
 //! A long-lived connection is always found. A short one is found if a sample catches it, or by the
 //! TIME_WAIT entry that it leaves at a node's peer address. Connections within one node, and those
 //! of the harness, its running commands and its driver, are ignored. Any other process that talks to a
@@ -37,7 +37,10 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(3);
 
 /// After a sample, the thread sleeps for this multiple of the CPU time that the sample took. That
 /// limits it to 10 % of a processor during [`EAGER`], and to 2 % afterwards.
-const SLEEP_FACTORS: [u32; 2] = [9, 49];
+const EAGER_SLEEP_FACTOR: u32 = 9;
+const LATER_SLEEP_FACTOR: u32 = 49;
+
+/// The time at the start in which samples and surveys are more frequent.
 const EAGER: Duration = Duration::from_secs(10);
 
 /// The number of connections from unknown processes that is reported. Fewer may be a port scan.
@@ -58,7 +61,8 @@ impl Monitor {
         shared.unknown_callers().clear();
         let commands = shared.peers.commands.get().map(Commands::started);
         let watch = move || Sampler::new(shared, commands)?.run(&ended);
-        Ok(Monitor { end, thread: thread::Builder::new().name("monitor".into()).spawn(watch)? })
+        let thread = thread::Builder::new().name("monitor".into()).spawn(watch)?;
+        Ok(Monitor { end, thread })
     }
 
     /// Stops the monitor, and returns at most one finding for each pair of parties.
@@ -74,16 +78,19 @@ impl Monitor {
     }
 }
 
+/// The state of the monitor thread. A *survey* finds the processes and listeners of the nodes, and a
+/// *sample*, which is cheaper, looks at their open connections.
 struct Sampler {
     shared: Arc<SharedState>,
     diag: SockDiag,
     /// The network namespaces of nodes. Only Unix sockets with a path can cross them.
     inside: Vec<SockDiag>,
     /// The addresses of other hosts, each with a node there.
-    elsewhere: BTreeSet<(IpAddr, NodeId)>,
-    owners: SocketOwners,
+    other_hosts: BTreeSet<(IpAddr, NodeId)>,
+    holders: SocketHolders,
     /// The listening addresses of nodes, as of the last survey.
     listeners: Listeners,
+    /// The names of the Unix sockets that nodes held at the last survey.
     unix_names: HashSet<String>,
     /// The byte counts of connections that were open at the first survey, by inode. A connection
     /// that is left over from the set-up and stays idle does not count as traffic.
@@ -95,18 +102,19 @@ struct Sampler {
     /// Nodes that connect to their own peer address, which explains short connections to it.
     self_callers: HashSet<NodeId>,
     /// The number of commands that had been started when monitoring began.
-    commands: Option<u64>,
+    commands_at_start: Option<u64>,
     /// The connections to nodes that no node held at the last survey, by inode.
-    unowned: HashSet<u32>,
+    unattributed: HashSet<u32>,
     /// The sockets of the harness, of its drivers and of nodes, by inode. Linux does not reuse these soon.
     identified: HashSet<u32>,
     /// The UDP listeners of nodes.
     udp: BTreeMap<NodeId, SocketAddr>,
+    /// The first connection that was seen from one node to another.
     found: BTreeMap<(NodeId, NodeId), Bypass>,
 }
 
 /// A TCP connection to a node, as the caller sees it.
-struct Call {
+struct NodeConnection {
     inode: u32,
     local: SocketAddrV4,
     remote: SocketAddrV4,
@@ -115,7 +123,7 @@ struct Call {
 
 /// Maps sockets to the nodes that hold them.
 #[derive(Default)]
-struct SocketOwners {
+struct SocketHolders {
     processes: Vec<(NodeId, u32)>,
     /// All processes under the reaper of the nodes, including the daemons of commands.
     supervised: Vec<u32>,
@@ -123,10 +131,12 @@ struct SocketOwners {
     sockets: HashMap<u32, Option<NodeId>>,
 }
 
-impl SocketOwners {
+impl SocketHolders {
     fn survey(&mut self, shared: &SharedState) {
-        let (processes, roots) = (ProcessTable::read(), shared.peers.known());
+        let processes = ProcessTable::read();
+        let roots = shared.peers.known();
         let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
+
         self.processes.clear();
         for (party, root) in &roots {
             if let Party::Node(node) = *party {
@@ -134,9 +144,11 @@ impl SocketOwners {
                 self.processes.extend(all.iter().map(|process| (node, process.pid)));
             }
         }
+
         let reaper = roots.iter().find_map(|(_, root)| root.reaper);
         let supervised = reaper.into_iter().flat_map(|reaper| processes.family(reaper));
         self.supervised = supervised.map(|process| process.pid).collect();
+
         self.sockets.clear();
         self.read_descriptors();
     }
@@ -147,10 +159,12 @@ impl SocketOwners {
         }
     }
 
-    /// Searches for the owners of any of `inodes` that are not yet known.
+    /// Searches for the holders of any of `inodes` that are not yet known.
     fn learn(&mut self, inodes: impl Iterator<Item = u32>) {
         let known = self.sockets.len();
-        inodes.for_each(|inode| _ = self.sockets.entry(inode).or_default());
+        for inode in inodes {
+            self.sockets.entry(inode).or_default();
+        }
         if self.sockets.len() > known {
             self.read_descriptors();
         }
@@ -160,7 +174,7 @@ impl SocketOwners {
         self.supervised.iter().any(|pid| process_table::holds(*pid, inode))
     }
 
-    fn of(&self, inode: Option<u32>) -> Option<NodeId> {
+    fn node_of(&self, inode: Option<u32>) -> Option<NodeId> {
         *self.sockets.get(&inode?)?
     }
 }
@@ -170,41 +184,49 @@ impl SocketOwners {
 struct Listeners(Vec<(SocketAddr, NodeId)>);
 
 impl Listeners {
-    fn of(sockets: &[InetSocket], owners: &SocketOwners) -> Listeners {
-        let owned = |socket: &InetSocket| Some((socket.local, owners.of(socket.inode)?));
-        Listeners(sockets.iter().filter_map(owned).collect())
+    fn from_sockets(sockets: &[InetSocket], holders: &SocketHolders) -> Listeners {
+        let with_node = |socket: &InetSocket| Some((socket.local, holders.node_of(socket.inode)?));
+        Listeners(sockets.iter().filter_map(with_node).collect())
     }
 
     /// Returns the node at the remote end of `socket`.
     fn reached_by(&self, socket: &InetSocket) -> Option<NodeId> {
         let to = socket.remote;
-        let is_local = || to.ip().is_loopback() || to.ip() == socket.local.ip();
-        let found = self.0.iter().find(|(at, _)| {
-            at.port() == to.port() && (at.ip() == to.ip() || at.ip().is_unspecified() && is_local())
-        });
-        found.map(|(_, node)| *node)
+        let is_on_this_machine = to.ip().is_loopback() || to.ip() == socket.local.ip();
+
+        for &(bound, node) in &self.0 {
+            let matches_wildcard = bound.ip().is_unspecified() && is_on_this_machine;
+            if bound.port() == to.port() && (bound.ip() == to.ip() || matches_wildcard) {
+                return Some(node);
+            }
+        }
+        None
     }
 }
 
 impl Sampler {
-    fn new(shared: Arc<SharedState>, commands: Option<u64>) -> io::Result<Sampler> {
+    fn new(shared: Arc<SharedState>, commands_at_start: Option<u64>) -> io::Result<Sampler> {
         let namespaces: Vec<_> = shared.routes().namespaces.values().cloned().collect();
         let inside = namespaces.iter().map(SockDiag::inside);
-        let elsewhere = shared.tunnels.get().map(|tunnels| tunnels.direct_ways()).transpose()?;
+        let other_hosts = match shared.tunnels.get() {
+            Some(tunnels) => tunnels.bypass_addresses()?,
+            None => BTreeSet::new(),
+        };
+
         Ok(Sampler {
-            elsewhere: elsewhere.unwrap_or_default(),
+            other_hosts,
             shared,
             diag: SockDiag::open()?,
             inside: inside.collect::<io::Result<_>>()?,
-            owners: SocketOwners::default(),
+            holders: SocketHolders::default(),
             listeners: Listeners::default(),
             unix_names: HashSet::new(),
             idle: HashMap::new(),
             accounted: HashSet::new(),
             unidentified: BTreeMap::new(),
             self_callers: HashSet::new(),
-            commands,
-            unowned: HashSet::new(),
+            commands_at_start,
+            unattributed: HashSet::new(),
             identified: HashSet::new(),
             udp: BTreeMap::new(),
             found: BTreeMap::new(),
@@ -212,17 +234,38 @@ impl Sampler {
     }
 
     fn run(mut self, ended: &mpsc::Receiver<()>) -> io::Result<Vec<Bypass>> {
-        let (began, datagrams) = (Instant::now(), datagrams_delivered());
+        let began = Instant::now();
+        let datagrams_at_start = datagrams_delivered();
         self.survey()?;
+        self.discount_earlier_traffic()?;
+
+        self.watch_until(ended, began)?;
+        self.survey()?;
+        self.sample()?;
+
+        let is_udp_idle =
+            datagrams_at_start.is_some() && datagrams_at_start == datagrams_delivered();
+        Ok(self.findings(is_udp_idle))
+    }
+
+    /// Keeps the connections of the set-up from counting as traffic.
+    fn discount_earlier_traffic(&mut self) -> io::Result<()> {
         self.unidentified.clear();
         let open = self.diag.tcp(CONNECTED)?;
         self.idle = open.iter().filter_map(|socket| socket.inode.zip(socket.bytes)).collect();
         self.accounted.extend(open.iter().map(|socket| (socket.local, socket.remote)));
-        let (mut surveyed, mut sleep) = (Instant::now(), Duration::ZERO);
+        Ok(())
+    }
+
+    /// Takes samples and surveys until the sender of `ended` is dropped.
+    fn watch_until(&mut self, ended: &mpsc::Receiver<()>, began: Instant) -> io::Result<()> {
+        let mut surveyed = Instant::now();
+        let mut sleep = Duration::ZERO;
         while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
-            let factor = SLEEP_FACTORS[usize::from(began.elapsed() > EAGER)];
-            let is_due = surveyed.elapsed() > SURVEY_INTERVAL * (factor / SLEEP_FACTORS[0]);
-            if is_due {
+            let factor =
+                if began.elapsed() > EAGER { LATER_SLEEP_FACTOR } else { EAGER_SLEEP_FACTOR };
+            let survey_interval = SURVEY_INTERVAL * (factor / EAGER_SLEEP_FACTOR);
+            if surveyed.elapsed() > survey_interval {
                 self.survey()?;
                 surveyed = Instant::now();
             }
@@ -236,61 +279,81 @@ impl Sampler {
 
             let before = cpu_time()?;
             self.sample()?;
-            sleep = ((cpu_time()? - before) * factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
+            let cost = cpu_time()? - before;
+            sleep = (cost * factor).clamp(SAMPLE_INTERVAL, SURVEY_INTERVAL);
         }
-        self.survey()?;
-        self.sample()?;
-        let is_udp_idle = datagrams.is_some() && datagrams == datagrams_delivered();
-        Ok(self.findings(is_udp_idle))
+        Ok(())
     }
 
     fn findings(self, is_udp_idle: bool) -> Vec<Bypass> {
-        let is_named = |to: &NodeId| self.found.keys().any(|(_, named)| named == to);
         let mut all: Vec<Bypass> = self.found.values().cloned().collect();
         let unknown = std::mem::take(&mut *self.shared.unknown_callers());
         all.extend(unknown.into_iter().map(|(to, process)| Bypass::Process { to, process }));
+
         // Commands may connect to any address, and cannot be told from an unidentified node.
-        let has_commands = self.shared.peers.commands.get().map(Commands::started) != self.commands;
-        for (address, to) in self.shared.peer_addresses().into_iter().filter(|_| !has_commands) {
-            let count = self.unidentified.get(&to).copied().unwrap_or(0);
-            if count >= UNIDENTIFIED_MIN && !is_named(&to) && !self.self_callers.contains(&to) {
-                all.push(Bypass::Unidentified { to, address });
+        let commands_now = self.shared.peers.commands.get().map(Commands::started);
+        if commands_now == self.commands_at_start {
+            for (address, to) in self.shared.peer_addresses() {
+                let count = self.unidentified.get(&to).copied().unwrap_or(0);
+                let is_explained = self.has_connection_to(to) || self.self_callers.contains(&to);
+                if count >= UNIDENTIFIED_MIN && !is_explained {
+                    all.push(Bypass::Unidentified { to, address });
+                }
             }
         }
-        let udp = self.udp.iter().filter(|(to, _)| !is_udp_idle && !is_named(to));
-        all.extend(udp.map(|(&to, &address)| Bypass::Datagrams { to, address }));
+
+        if !is_udp_idle {
+            let udp = self.udp.iter().filter(|(to, _)| !self.has_connection_to(**to));
+            all.extend(udp.map(|(&to, &address)| Bypass::Datagrams { to, address }));
+        }
         all
+    }
+
+    /// Returns whether a connection from another node to this one was found.
+    fn has_connection_to(&self, node: NodeId) -> bool {
+        self.found.keys().any(|(_, to)| *to == node)
     }
 
     /// Finds the processes and listeners of all nodes, and counts recently closed connections.
     fn survey(&mut self) -> io::Result<()> {
-        self.owners.survey(&self.shared);
-        let unix = self.unix_sockets()?.into_iter();
-        let owned = unix.filter(|socket| self.owners.of(Some(socket.inode)).is_some());
-        self.unix_names = owned.filter_map(|socket| socket.name).collect();
+        self.holders.survey(&self.shared);
+
+        let mut unix = self.unix_sockets()?;
+        unix.retain(|socket| self.holders.node_of(Some(socket.inode)).is_some());
+        self.unix_names = unix.into_iter().filter_map(|socket| socket.name).collect();
+
+        // The TCP and UDP traffic between namespaces always passes the switch.
         if !self.inside.is_empty() {
             return self.survey_unknown_callers();
         }
-        self.listeners = Listeners::of(&self.diag.tcp(LISTENING)?, &self.owners);
+
+        self.listeners = Listeners::from_sockets(&self.diag.tcp(LISTENING)?, &self.holders);
         self.note_undeclared_ports();
         self.survey_unknown_callers()?;
         self.survey_udp()?;
+        self.count_closed_connections()
+    }
+
+    /// Counts the unexplained connections to peer addresses that have left a TIME_WAIT entry.
+    fn count_closed_connections(&mut self) -> io::Result<()> {
         let peers = self.shared.peer_addresses();
-        let mut waiting = HashSet::new();
         for socket in self.diag.tcp(TIME_WAIT)? {
             // TIME_WAIT stays with the end that closed first, which may be either.
-            for ends in [(socket.local, socket.remote), (socket.remote, socket.local)] {
-                let Some(to) = peers.get(&ends.1) else { continue };
-                if waiting.insert(ends) && !self.accounted.contains(&ends) && !self.is_proxy(ends) {
+            for (source, destination) in
+                [(socket.local, socket.remote), (socket.remote, socket.local)]
+            {
+                let Some(to) = peers.get(&destination) else { continue };
+                let is_new = self.accounted.insert((source, destination));
+                if is_new && !self.is_proxy((source, destination)) {
                     *self.unidentified.entry(*to).or_default() += 1;
                 }
             }
         }
-        self.accounted.extend(waiting);
         Ok(())
     }
 
-    /// A health check to such a port is too short for the samples to find.
+    /// Records the ports at which nodes listen without a proxy. A health check to such a port is too
+    /// short for the samples to find.
     fn note_undeclared_ports(&self) {
         let declared: Vec<u16> =
             self.shared.upstreams.addresses().iter().map(SocketAddr::port).collect();
@@ -305,19 +368,19 @@ impl Sampler {
     /// Finds the processes outside the run that stay connected to a node for two surveys. The proxies
     /// miss those that connect directly, and a daemon that connected before its command exited.
     fn survey_unknown_callers(&mut self) -> io::Result<()> {
-        let earlier = std::mem::take(&mut self.unowned);
-        let mut calls = self.unowned_calls()?;
-        self.unowned = calls.iter().map(|call| call.inode).collect();
+        let earlier = std::mem::take(&mut self.unattributed);
+        let mut connections = self.unattributed_connections()?;
+        self.unattributed = connections.iter().map(|connection| connection.inode).collect();
 
-        calls.retain(|call| earlier.contains(&call.inode));
-        if calls.is_empty() {
+        connections.retain(|connection| earlier.contains(&connection.inode));
+        if connections.is_empty() {
             return Ok(());
         }
 
         // The harness holds the sockets of all its clusters, so they are listed only when needed.
         self.identified.extend(process_table::sockets(std::process::id()));
 
-        for Call { inode, local, remote, to } in calls {
+        for NodeConnection { inode, local, remote, to } in connections {
             if self.identified.contains(&inode) || self.shared.unknown_callers().contains_key(&to) {
                 continue;
             }
@@ -334,37 +397,43 @@ impl Sampler {
     }
 
     /// Returns the connections to nodes that are in use, and whose process is not known yet.
-    fn unowned_calls(&mut self) -> io::Result<Vec<Call>> {
+    fn unattributed_connections(&mut self) -> io::Result<Vec<NodeConnection>> {
         let proxies = Listeners(self.shared.exempting_listeners());
 
-        let mut calls = Vec::new();
+        let mut connections = Vec::new();
         for socket in self.diag.tcp(CONNECTED)? {
-            let Some(inode) = socket.inode.filter(|inode| !self.identified.contains(inode)) else {
-                continue;
-            };
-            if self.owners.of(socket.inode).is_some() || self.is_idle(&socket) {
+            let Some(inode) = socket.inode else { continue };
+            let is_known =
+                self.identified.contains(&inode) || self.holders.node_of(Some(inode)).is_some();
+            if is_known || self.is_idle(&socket) {
                 continue;
             }
 
-            // Hosts have other reasons to talk to each other, so only what the run has started counts.
-            let on_host = self.elsewhere.iter().find(|(ip, _)| *ip == socket.remote.ip());
-            let on_host = on_host.filter(|_| self.owners.is_supervised(inode)).map(|(_, to)| *to);
-            let to = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket)).or(on_host);
-            if let (Some(to), SocketAddr::V4(local), SocketAddr::V4(remote)) =
-                (to, socket.local, socket.remote)
-            {
-                calls.push(Call { inode, local, remote, to });
+            let SocketAddr::V4(local) = socket.local else { continue };
+            let SocketAddr::V4(remote) = socket.remote else { continue };
+            let reached_here = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket));
+            if let Some(to) = reached_here.or(self.reached_on_other_host(&socket, inode)) {
+                connections.push(NodeConnection { inode, local, remote, to });
             }
         }
-        Ok(calls)
+        Ok(connections)
     }
 
+    /// Returns a node of the other host to which a socket leads. Hosts have other reasons to talk to each
+    /// other, so only what the run has started counts.
+    fn reached_on_other_host(&self, socket: &InetSocket, inode: u32) -> Option<NodeId> {
+        let (_, node) = self.other_hosts.iter().find(|(ip, _)| *ip == socket.remote.ip())?;
+        if self.holders.is_supervised(inode) { Some(*node) } else { None }
+    }
+
+    /// Finds the UDP sockets of nodes that are connected to another node, and those that listen.
     fn survey_udp(&mut self) -> io::Result<()> {
         let all = self.diag.udp()?;
         let ephemeral = ephemeral_range().map_err(io::Error::other)?;
-        let bound = Listeners::of(&all, &self.owners);
+        let bound = Listeners::from_sockets(&all, &self.holders);
+
         for socket in &all {
-            let Some(node) = self.owners.of(socket.inode) else { continue };
+            let Some(node) = self.holders.node_of(socket.inode) else { continue };
             let local = socket.local;
             // A socket that only sends, such as one for metrics, is bound automatically.
             let is_autobound = local.ip().is_unspecified() && ephemeral.contains(&local.port());
@@ -389,20 +458,11 @@ impl Sampler {
     }
 
     fn sample_tcp(&mut self) -> io::Result<()> {
-        let mut calls = Vec::new();
-        for socket in self.diag.tcp(CONNECTED)? {
-            // Only that host knows which of its nodes is at the other end, so all of them count.
-            let hosts = self.elsewhere.iter().filter(|(ip, _)| *ip == socket.remote.ip());
-            calls.extend(hosts.map(|(_, to)| (socket, *to)));
-            if let Some(to) = self.listeners.reached_by(&socket)
-                && !self.is_proxy((socket.local, socket.remote))
-            {
-                calls.push((socket, to));
-            }
-        }
-        self.owners.learn(calls.iter().filter_map(|(socket, _)| socket.inode));
-        for (socket, to) in calls {
-            let Some(from) = self.owners.of(socket.inode) else { continue };
+        let connections = self.tcp_sockets_to_nodes()?;
+        self.holders.learn(connections.iter().filter_map(|(socket, _)| socket.inode));
+
+        for (socket, to) in connections {
+            let Some(from) = self.holders.node_of(socket.inode) else { continue };
             if from == to && self.shared.peer_addresses().contains_key(&socket.remote) {
                 self.self_callers.insert(to);
             }
@@ -413,18 +473,46 @@ impl Sampler {
         Ok(())
     }
 
-    fn sample_unix(&mut self) -> io::Result<()> {
-        let all = self.unix_sockets()?;
-        let named = all.iter().filter_map(|socket| Some((socket.inode, socket.name.as_ref()?)));
-        let named: HashMap<_, _> =
-            named.filter(|(_, name)| self.unix_names.contains(*name)).collect();
-        let calls = all.iter().filter_map(|socket| Some((socket.inode, socket.peer?)));
-        let calls: Vec<(u32, u32)> = calls.filter(|(_, peer)| named.contains_key(peer)).collect();
-        self.owners.learn(calls.iter().flat_map(|&(caller, peer)| [caller, peer]));
-        for (caller, peer) in calls {
-            if let Some((from, to)) = self.owners.of(Some(caller)).zip(self.owners.of(Some(peer))) {
-                self.note(from, to, || format!("Unix socket {}", named[&peer]));
+    /// Returns the connected sockets that lead to a node, apart from those of the proxies, each with that
+    /// node.
+    fn tcp_sockets_to_nodes(&mut self) -> io::Result<Vec<(InetSocket, NodeId)>> {
+        let mut connections = Vec::new();
+        for socket in self.diag.tcp(CONNECTED)? {
+            // Only that host knows which of its nodes is at the other end, so all of them count.
+            let hosts = self.other_hosts.iter().filter(|(ip, _)| *ip == socket.remote.ip());
+            connections.extend(hosts.map(|(_, to)| (socket, *to)));
+
+            if let Some(to) = self.listeners.reached_by(&socket)
+                && !self.is_proxy((socket.local, socket.remote))
+            {
+                connections.push((socket, to));
             }
+        }
+        Ok(connections)
+    }
+
+    fn sample_unix(&mut self) -> io::Result<()> {
+        let sockets = self.unix_sockets()?;
+
+        // An accepted socket has the name of its listener.
+        let mut names_by_inode = HashMap::new();
+        for socket in &sockets {
+            if let Some(name) = &socket.name
+                && self.unix_names.contains(name)
+            {
+                names_by_inode.insert(socket.inode, name);
+            }
+        }
+
+        let mut connections: Vec<(u32, u32)> =
+            sockets.iter().filter_map(|socket| Some((socket.inode, socket.peer?))).collect();
+        connections.retain(|(_, peer)| names_by_inode.contains_key(peer));
+        self.holders.learn(connections.iter().flat_map(|&(caller, peer)| [caller, peer]));
+
+        for (caller, peer) in connections {
+            let Some(from) = self.holders.node_of(Some(caller)) else { continue };
+            let Some(to) = self.holders.node_of(Some(peer)) else { continue };
+            self.note(from, to, || format!("Unix socket {}", names_by_inode[&peer]));
         }
         Ok(())
     }
@@ -433,9 +521,15 @@ impl Sampler {
         if self.inside.is_empty() {
             return self.diag.unix();
         }
-        Ok(self.inside.iter_mut().map(SockDiag::unix).collect::<io::Result<Vec<_>>>()?.concat())
+
+        let mut sockets = Vec::new();
+        for namespace in &mut self.inside {
+            sockets.extend(namespace.unix()?);
+        }
+        Ok(sockets)
     }
 
+    /// Returns whether a connection was open at the first survey, and has carried no byte since.
     fn is_idle(&self, socket: &InetSocket) -> bool {
         let earlier = socket.inode.and_then(|inode| self.idle.get(&inode));
         earlier.is_some_and(|earlier| Some(*earlier) == socket.bytes)
@@ -445,6 +539,7 @@ impl Sampler {
         self.shared.dialled.lock().contains(&ends)
     }
 
+    /// Records a connection between two different nodes, unless the pair has one already.
     fn note(&mut self, from: NodeId, to: NodeId, way: impl FnOnce() -> String) {
         if from != to {
             let entry = self.found.entry((from, to));
@@ -465,11 +560,13 @@ fn cpu_time() -> io::Result<Duration> {
 /// Returns how many datagrams the kernel has delivered to all processes, over IPv4 and IPv6 (RFC
 /// 4113). There is no such counter per socket.
 fn datagrams_delivered() -> Option<u64> {
-    let counter = |file: &str, name: &str| {
-        let text = std::fs::read_to_string(file).ok()?;
-        let rows = text.lines().filter_map(|line| line.strip_prefix(name));
-        rows.filter_map(|row| row.split_whitespace().next()?.parse::<u64>().ok()).next()
-    };
-    let v6 = counter("/proc/net/snmp6", "Udp6InDatagrams").unwrap_or(0);
-    Some(counter("/proc/net/snmp", "Udp:")? + v6)
+    let v6 = snmp_counter("/proc/net/snmp6", "Udp6InDatagrams").unwrap_or(0);
+    Some(snmp_counter("/proc/net/snmp", "Udp:")? + v6)
+}
+
+/// Returns the number that follows `name` at the start of a line. Lines of column headings are skipped.
+fn snmp_counter(file: &str, name: &str) -> Option<u64> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let mut rows = text.lines().filter_map(|line| line.strip_prefix(name));
+    rows.find_map(|row| row.split_whitespace().next()?.parse().ok())
 }

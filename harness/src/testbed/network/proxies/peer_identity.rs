@@ -11,12 +11,14 @@ use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::os::fd::RawFd;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::socket::{SockaddrIn, getpeername, getsockname};
+use parking_lot::Mutex;
+use splitbrain_reports::Diagnostic;
 use splitbrain_reports::record::Party;
 
 use crate::testbed::local::command::Commands;
@@ -44,6 +46,14 @@ pub(crate) struct UnknownProcess {
     pub(super) uid: u32,
 }
 
+impl UnknownProcess {
+    /// Searches for the process that holds a socket.
+    fn find(socket: HeldSocket) -> UnknownProcess {
+        let found = holder(socket).map(|pid| (pid, process_name(pid)));
+        UnknownProcess { found, uid: socket.uid }
+    }
+}
+
 impl fmt::Display for UnknownProcess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.found {
@@ -65,8 +75,7 @@ pub(crate) struct PeerIdentifier {
 impl PeerIdentifier {
     /// Registers the root processes of a party. Their descendants are looked up when needed.
     pub(crate) fn set(&self, party: Party, roots: &[Root]) {
-        let mut roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
-        roots_by_party.insert(party, roots.to_vec());
+        self.roots.lock().insert(party, roots.to_vec());
     }
 
     /// Treats unknown processes as clients from now on.
@@ -74,7 +83,7 @@ impl PeerIdentifier {
         self.open.store(true, Ordering::Relaxed);
     }
 
-    /// Finds the owner of the socket from `local` to `remote`, as the source sees them. `likely` is
+    /// Finds who holds the socket from `local` to `remote`, as the source sees them. `likely` is
     /// checked first. Blocks for some hundred microseconds, or milliseconds for an unknown process.
     pub(crate) fn identify(
         &self,
@@ -83,74 +92,74 @@ impl PeerIdentifier {
         likely: Option<Party>,
     ) -> io::Result<PeerIdentity> {
         let Some(socket) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
-        let mut known = self.known();
-        known.sort_by_key(|(party, _)| Some(*party) != likely);
-        for (party, root) in &known {
-            if holds(root.pid, socket.inode) {
-                return Ok(PeerIdentity::Known(*party));
-            }
+
+        let mut roots = self.known();
+        roots.sort_by_key(|(party, _)| Some(*party) != likely);
+        if let Some((party, _)) = roots.iter().find(|(_, root)| holds(root.pid, socket.inode)) {
+            return Ok(PeerIdentity::Known(*party));
         }
+
         // It is not a root process, so check their descendants.
         let processes = ProcessTable::read();
-        let started: Vec<u32> = known.iter().map(|(_, root)| root.pid).collect();
-        for (party, root) in known.iter().filter(|(_, root)| root.pid != std::process::id()) {
-            for member in processes.node(root, &started) {
-                if member.pid != root.pid && holds(member.pid, socket.inode) {
-                    return Ok(PeerIdentity::Known(*party));
-                }
-            }
+        if let Some(party) = search_descendants(socket, &roots, &processes) {
+            return Ok(PeerIdentity::Known(party));
         }
-        let is_open = self.open.load(Ordering::Relaxed);
-        let commands = self.commands.get().into_iter().flat_map(|all| all.processes().commands());
-        let mut of_commands = commands.flat_map(|command| processes.family(command));
-        if !is_open && of_commands.any(|member| holds(member.pid, socket.inode)) {
+        let unknown_is_client = self.open.load(Ordering::Relaxed);
+        if !unknown_is_client && self.is_held_by_command(socket, &processes) {
             return Ok(PeerIdentity::Command);
         }
+
         // The process may have exited during the search.
         if look_up(local, remote)? != Some(socket) {
             return Ok(PeerIdentity::Gone);
         }
-        if is_open {
+        if unknown_is_client {
             return Ok(PeerIdentity::Known(Party::Clients));
         }
-        let name = |pid| fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-        let found = holder(socket).map(|pid| (pid, name(pid).trim_end().to_string()));
+
+        // A killed process of the run looks unknown until it has closed its sockets.
+        let process = UnknownProcess::find(socket);
         std::thread::sleep(EXIT_GRACE);
         if look_up(local, remote)? != Some(socket) {
             return Ok(PeerIdentity::Gone);
         }
-        Ok(PeerIdentity::Unknown(UnknownProcess { found, uid: socket.uid }))
+        Ok(PeerIdentity::Unknown(process))
+    }
+
+    /// Returns whether a running command, or a process that it has started, holds a socket.
+    fn is_held_by_command(&self, socket: HeldSocket, processes: &ProcessTable) -> bool {
+        let Some(commands) = self.commands.get() else { return false };
+        let running = commands.processes().commands();
+        let mut members = running.into_iter().flat_map(|command| processes.family(command));
+        members.any(|member| holds(member.pid, socket.inode))
     }
 
     /// Returns true if a running command or a descendant holds the socket from `local` to `remote`. This
     /// fast path does not read the process table. It misses the children of threads, and all children if
     /// the kernel lacks `CONFIG_PROC_CHILDREN`.
     pub(super) fn is_command(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
-        let (Some(commands), Ok(Some(socket))) = (self.commands.get(), look_up(local, remote))
-        else {
-            return false;
-        };
+        let Some(commands) = self.commands.get() else { return false };
+        let Ok(Some(socket)) = look_up(local, remote) else { return false };
+
         let mut pids = commands.processes().commands();
         while let Some(pid) = pids.pop() {
             if holds(pid, socket.inode) {
                 return true;
             }
-            let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
-            let children = children.unwrap_or_default();
-            pids.extend(children.split_whitespace().filter_map(|child| child.parse::<u32>().ok()));
+            pids.extend(children(pid));
         }
         false
     }
 
     /// Returns the nodes that have been started on this machine.
     pub(super) fn nodes(&self) -> Vec<Party> {
-        let roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        let roots_by_party = self.roots.lock();
         roots_by_party.keys().copied().filter(|party| *party != Party::Clients).collect()
     }
 
     /// Returns all root processes. The harness itself counts as a client.
     pub(super) fn known(&self) -> Vec<(Party, Root)> {
-        let roots_by_party = self.roots.lock().unwrap_or_else(PoisonError::into_inner);
+        let roots_by_party = self.roots.lock();
         let mut known = Vec::new();
         for (party, roots) in roots_by_party.iter() {
             known.extend(roots.iter().map(|root| (*party, root.clone())));
@@ -159,6 +168,34 @@ impl PeerIdentifier {
         known.push((Party::Clients, Root::alone(std::process::id())));
         known
     }
+}
+
+/// Returns the party in which a process other than a root holds a socket.
+fn search_descendants(
+    socket: HeldSocket,
+    roots: &[(Party, Root)],
+    processes: &ProcessTable,
+) -> Option<Party> {
+    let started: Vec<u32> = roots.iter().map(|(_, root)| root.pid).collect();
+    for (party, root) in roots.iter().filter(|(_, root)| root.pid != std::process::id()) {
+        for member in processes.node(root, &started) {
+            if member.pid != root.pid && holds(member.pid, socket.inode) {
+                return Some(*party);
+            }
+        }
+    }
+    None
+}
+
+/// Returns the children of the first thread of a process.
+fn children(pid: u32) -> Vec<u32> {
+    let list = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
+    list.split_whitespace().filter_map(|child| child.parse().ok()).collect()
+}
+
+fn process_name(pid: u32) -> String {
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+    name.trim_end().to_string()
 }
 
 /// Verifies that the kernel can look up TCP sockets. Without the module `tcp_diag` every lookup
@@ -170,12 +207,14 @@ pub(crate) fn check() -> io::Result<()> {
         (SocketAddr::V4(local), SocketAddr::V4(remote)) => look_up(local, remote)?,
         _ => None,
     };
-    socket.map(drop).ok_or_else(|| {
-        io::Error::other(
-            "the kernel does not say which process holds a TCP connection\n  = help: load its module: \
-             modprobe tcp_diag",
-        )
-    })
+
+    if socket.is_none() {
+        return Err(io::Error::other(Diagnostic::new(
+            "the kernel does not say which process holds a TCP connection",
+            "load its module: modprobe tcp_diag",
+        )));
+    }
+    Ok(())
 }
 
 /// How long a killed process may take to close its sockets. Meanwhile it may outlive its command, or hide
@@ -189,26 +228,24 @@ const MAX_GAP: RawFd = 128;
 /// Returns true if this process holds the socket from `local` to `remote`, which makes it a
 /// client's. This fast path takes tens of microseconds, but may miss a descriptor behind a gap.
 pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4) -> bool {
-    let mut closed = 0;
+    let mut gap = 0;
     for descriptor in 0.. {
-        match getsockname::<SockaddrIn>(descriptor) {
-            Err(Errno::EBADF) => {
-                closed += 1;
-                if closed == MAX_GAP {
-                    break;
-                }
-            }
-            Ok(end) if SocketAddrV4::from(end) == local => {
-                let other = getpeername::<SockaddrIn>(descriptor);
-                if other.is_ok_and(|end| SocketAddrV4::from(end) == remote) {
-                    return true;
-                }
-                closed = 0;
-            }
-            Ok(_) | Err(_) => closed = 0,
+        let own_end = getsockname::<SockaddrIn>(descriptor);
+        let is_unused = matches!(own_end, Err(Errno::EBADF));
+        gap = if is_unused { gap + 1 } else { 0 };
+        if gap == MAX_GAP {
+            break;
+        }
+
+        if is_address(own_end, local) && is_address(getpeername(descriptor), remote) {
+            return true;
         }
     }
     false
+}
+
+fn is_address(end: nix::Result<SockaddrIn>, address: SocketAddrV4) -> bool {
+    end.is_ok_and(|end| SocketAddrV4::from(end) == address)
 }
 
 /// Returns whether the socket from `local` to `remote` belongs to our user, to root, or to a
@@ -220,21 +257,26 @@ pub(crate) async fn is_own_user(local: SocketAddrV4, remote: SocketAddrV4) -> io
     if is_own || !user.is_root() {
         return Ok(is_own);
     }
-    let parent = |pid: &u32| Some(ProcessStat::read(*pid)?.parent).filter(|parent| *parent != 0);
-    let is_descendant =
-        move || std::iter::successors(holder(socket), parent).any(|pid| pid == std::process::id());
-    Ok(tokio::task::spawn_blocking(is_descendant).await?)
+
+    Ok(tokio::task::spawn_blocking(move || is_held_by_descendant(socket)).await?)
 }
 
-/// The inode and the owner of a socket.
+/// Returns whether this process or one of its descendants holds a socket.
+fn is_held_by_descendant(socket: HeldSocket) -> bool {
+    let parent = |pid: &u32| Some(ProcessStat::read(*pid)?.parent).filter(|parent| *parent != 0);
+    let mut ancestors = std::iter::successors(holder(socket), parent);
+    ancestors.any(|pid| pid == std::process::id())
+}
+
+/// A socket that some process holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct SocketOwner {
+struct HeldSocket {
     inode: u32,
     uid: u32,
 }
 
 /// Searches all visible processes for the one that holds `socket`.
-fn holder(socket: SocketOwner) -> Option<u32> {
+fn holder(socket: HeldSocket) -> Option<u32> {
     fs::read_dir("/proc")
         .into_iter()
         .flatten()
@@ -244,9 +286,9 @@ fn holder(socket: SocketOwner) -> Option<u32> {
 }
 
 /// Looks up the socket from `local` to `remote`. Returns `None` if no process holds one.
-fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<SocketOwner>> {
+fn look_up(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<Option<HeldSocket>> {
     let socket = SockDiag::open()?.look_up(local, remote)?;
-    Ok(socket.and_then(|socket| Some(SocketOwner { inode: socket.inode?, uid: socket.uid })))
+    Ok(socket.and_then(|socket| Some(HeldSocket { inode: socket.inode?, uid: socket.uid })))
 }
 
 #[cfg(test)]

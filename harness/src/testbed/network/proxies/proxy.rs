@@ -99,18 +99,18 @@ impl Proxy {
         let (commands, inbox) = mpsc::channel(4);
         let proxy = Proxy { address, acceptor: config.acceptor, commands };
 
+        let socket = ListenSocket::bind(address)?;
+        let node_listens = shared.upstreams.watch(config.upstream);
+        let is_used_by_acceptor = AtomicBool::new(false);
+        let handler = Arc::new(Handler { shared, config, forwarded, is_used_by_acceptor });
         let mut listener = Listener {
-            socket: ListenSocket::bind(address)?,
-            node_listens: shared.upstreams.watch(config.upstream),
+            socket,
+            node_listens,
             connections: JoinSet::new(),
             was_used: false,
-            handler: Arc::new(Handler {
-                shared,
-                config,
-                forwarded,
-                is_used_by_acceptor: AtomicBool::new(false),
-            }),
+            handler,
         };
+
         listener.update()?;
         tokio::spawn(listener.serve(inbox));
         Ok(proxy)
@@ -181,33 +181,36 @@ impl Listener {
         self.connections.shutdown().await;
     }
 
+    /// Makes the socket accept, refuse or ignore connections.
+    ///
     /// A listener treats all its callers alike, so a cut applies to it only if it applies to all of them.
     fn update(&mut self) -> io::Result<()> {
         let callers = self.handler.callers();
         let may_cut = self.handler.config.kind == ListenerKind::Host && !callers.is_empty();
 
         if may_cut && callers.iter().all(LinkPair::rejects) {
-            if self.socket.refuse()? && self.was_used {
+            let was_listening = self.socket.refuse()?;
+            if was_listening && self.was_used {
                 callers[0].outbound.counters().ports_closed += 1;
             }
             return Ok(());
         }
 
+        // This is `None` unless every caller has a link that drops packets.
         let dropping: Option<Vec<_>> = callers.iter().map(LinkPair::dropping).collect();
-        match dropping {
-            Some(links) if may_cut => self.socket.drop_packets(&links[0].filter),
-            _ if *self.node_listens.borrow() => self.socket.open(),
-            _ => self.socket.refuse().map(drop),
+        if may_cut && let Some(links) = dropping {
+            return self.socket.drop_packets(&links[0].filter);
         }
+
+        let node_listens = *self.node_listens.borrow();
+        if node_listens { self.socket.open() } else { self.socket.refuse().map(drop) }
     }
 
     fn follow_node(&mut self) {
         if let Err(error) = self.update() {
             let name = self.handler.config.name();
-            self.handler
-                .shared
-                .exhausted
-                .get_or_init(|| format!("the proxy of {name} cannot listen: {error}"));
+            let why = format!("the proxy of {name} cannot listen: {error}");
+            self.handler.shared.exhausted.get_or_init(|| why);
         }
     }
 
@@ -263,8 +266,8 @@ impl Handler {
 
     /// Records it if a shared listener has accepted a connection that one of these links should have lost.
     fn note_handshake(&self, suspects: &[LinkPair]) {
-        if self.config.dialler.is_none() && suspects.iter().any(|links| links.dropping().is_some())
-        {
+        let is_shared = self.config.dialler.is_none();
+        if is_shared && suspects.iter().any(|links| links.dropping().is_some()) {
             self.shared.findings.lock().insert(NetworkFinding::SharedListener);
         }
     }
@@ -288,8 +291,9 @@ impl Handler {
         };
         self.note_handshake(links.as_slice());
         let Some(links) = links else { return self.report("a node that has no such link".into()) };
-        self.is_used_by_acceptor
-            .fetch_or(dialler == Some(Party::Node(acceptor)), Ordering::Relaxed);
+        if dialler == Some(Party::Node(acceptor)) {
+            self.is_used_by_acceptor.store(true, Ordering::Relaxed);
+        }
 
         stream.set_nodelay(true).ok();
         let upstream = Upstream {
@@ -305,12 +309,9 @@ impl Handler {
 
     /// Returns the source of a connection if it may use this listener, and reports it otherwise.
     async fn admit(&self, stream: &TcpStream) -> Option<Source> {
-        let ListenerConfig { dialler, acceptor, kind, .. } = self.config;
-        let (Ok(SocketAddr::V4(caller)), Ok(SocketAddr::V4(here))) =
-            (stream.peer_addr(), stream.local_addr())
-        else {
-            return None;
-        };
+        let Ok(SocketAddr::V4(caller)) = stream.peer_addr() else { return None };
+        let Ok(SocketAddr::V4(here)) = stream.local_addr() else { return None };
+
         let identity = match self.identify(caller, here).await {
             Ok(identity) => identity?,
             Err(error) => {
@@ -319,32 +320,52 @@ impl Handler {
                 return None;
             }
         };
-        let refused = match (identity, kind) {
-            (PeerIdentity::Gone, _) => return None,
-            (PeerIdentity::Known(party), ListenerKind::Host) => match dialler {
+
+        match self.config.kind {
+            ListenerKind::Host => self.admit_on_host(identity),
+            ListenerKind::Admin | ListenerKind::Remote => self.admit_at_node(identity),
+        }
+    }
+
+    /// Admits only the expected dialler, or any node if the listener has none.
+    fn admit_on_host(&self, identity: PeerIdentity) -> Option<Source> {
+        let refused = match identity {
+            PeerIdentity::Gone => return None,
+            PeerIdentity::Known(party) => match self.config.dialler {
                 Some(expected) if expected != party => {
                     format!("{party}, which has an address of its own to dial")
                 }
                 None if party == Party::Clients => "the harness itself".into(),
                 _ => return Some(Source::Party(party)),
             },
-            (PeerIdentity::Command, ListenerKind::Host) => "a command of the run".into(),
-            (PeerIdentity::Unknown(process), ListenerKind::Host) => process.to_string(),
-            (PeerIdentity::Known(Party::Clients) | PeerIdentity::Command, _) => {
-                return Some(Source::Exempt);
-            }
-            (PeerIdentity::Known(node), _) => return Some(Source::Party(node)),
-            // Refusing it could break the store, which would then be blamed.
-            (PeerIdentity::Unknown(process), _) if process.found.is_some() => {
-                self.shared.unknown_callers().insert(acceptor, process.to_string());
-                return Some(Source::Exempt);
-            }
-            // This may be a command under `sudo`. The monitor reports it if it stays connected.
-            (PeerIdentity::Unknown(_), ListenerKind::Admin) => return Some(Source::Exempt),
-            (PeerIdentity::Unknown(process), _) => process.to_string(),
+            PeerIdentity::Command => "a command of the run".into(),
+            PeerIdentity::Unknown(process) => process.to_string(),
         };
+
         self.report(refused);
         None
+    }
+
+    /// Admits a caller at the real address of a node. Faults affect it only if it is a node.
+    fn admit_at_node(&self, identity: PeerIdentity) -> Option<Source> {
+        match identity {
+            PeerIdentity::Gone => None,
+            PeerIdentity::Known(Party::Clients) | PeerIdentity::Command => Some(Source::Exempt),
+            PeerIdentity::Known(node) => Some(Source::Party(node)),
+            // Refusing it could break the store, which would then be blamed.
+            PeerIdentity::Unknown(process) if process.found.is_some() => {
+                self.shared.unknown_callers().insert(self.config.acceptor, process.to_string());
+                Some(Source::Exempt)
+            }
+            // This may be a command under `sudo`. The monitor reports it if it stays connected.
+            PeerIdentity::Unknown(_) if self.config.kind == ListenerKind::Admin => {
+                Some(Source::Exempt)
+            }
+            PeerIdentity::Unknown(process) => {
+                self.report(process.to_string());
+                None
+            }
+        }
     }
 
     /// Identifies the process of a connection. Returns `None` for other users at the address of a node.
@@ -353,24 +374,26 @@ impl Handler {
         caller: SocketAddrV4,
         here: SocketAddrV4,
     ) -> io::Result<Option<PeerIdentity>> {
-        let (likely, is_at_node) =
-            (self.config.dialler, !matches!(self.config.kind, ListenerKind::Host));
+        let ListenerConfig { dialler: likely, kind, .. } = self.config;
+        let is_at_node = kind != ListenerKind::Host;
         if is_at_node && !is_own_user(caller, here).await? {
             return Ok(None);
         }
-        if (is_at_node || likely == Some(Party::Clients)) && is_own_socket(caller, here) {
+
+        let may_be_harness = is_at_node || likely == Some(Party::Clients);
+        if may_be_harness && is_own_socket(caller, here) {
             return Ok(Some(PeerIdentity::Known(Party::Clients)));
         }
+
         let shared = Arc::clone(&self.shared);
-        // No node can connect there, so its daemons cannot be taken for the command that starts them.
-        let is_admin = matches!(self.config.kind, ListenerKind::Admin);
-        let identify = move || {
-            if is_admin && shared.peers.is_command(caller, here) {
+        let search = tokio::task::spawn_blocking(move || {
+            // No node can connect there, so its daemons cannot be taken for the command that starts them.
+            if kind == ListenerKind::Admin && shared.peers.is_command(caller, here) {
                 return Ok(PeerIdentity::Command);
             }
             shared.peers.identify(caller, here, likely)
-        };
-        tokio::task::spawn_blocking(identify).await.map_err(io::Error::other)?.map(Some)
+        });
+        search.await.map_err(io::Error::other)?.map(Some)
     }
 
     fn report(&self, caller: String) {

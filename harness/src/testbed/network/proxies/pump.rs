@@ -56,6 +56,7 @@ impl HoldBuffer<'_> {
         if self.bytes.len() >= HOLD_LIMIT {
             return std::future::pending().await;
         }
+
         self.source.readable().await.map_err(|_| FailedEnd::Source)?;
         match read_into(&mut self.bytes, |chunk| self.source.try_read(chunk)) {
             Ok(0) => Err(FailedEnd::Source),
@@ -65,7 +66,7 @@ impl HoldBuffer<'_> {
                 }
                 Ok(())
             }
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+            Err(error) if would_block(&error) => Ok(()),
             Err(_) => Err(FailedEnd::Source),
         }
     }
@@ -81,7 +82,7 @@ impl HoldBuffer<'_> {
             match read {
                 Ok(0) => return Err(FailedEnd::Source),
                 Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if would_block(&error) => return Ok(()),
                 Err(error) if error.raw_os_error() == Some(Errno::EINTR as i32) => {}
                 Err(_) => return Err(FailedEnd::Source),
             }
@@ -117,25 +118,26 @@ impl<'a> Pump<'a> {
                 Ok(()) => self.source.try_read(&mut chunk),
                 Err(error) => Err(error),
             };
-            let first = match read {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-                read if self.state.shaper().is_slow() => match read {
-                    Ok(0) => QueueItem::End,
-                    Ok(bytes) => QueueItem::Bytes(chunk[..bytes].to_vec()),
-                    Err(_) => QueueItem::Failure,
-                },
-                Ok(0) => break,
-                Ok(bytes) => {
-                    self.pass(&chunk[..bytes]).await?;
-                    continue;
+            if matches!(&read, Err(error) if would_block(error)) {
+                continue;
+            }
+
+            let is_slow = self.state.shaper().is_slow();
+            if is_slow {
+                let first = QueueItem::from_read(read.map(|length| chunk[..length].to_vec()));
+                match self.run_slow(first).await? {
+                    SlowPathExit::QueueEmpty => continue,
+                    SlowPathExit::End => break,
                 }
+            }
+
+            match read {
+                Ok(0) => break,
+                Ok(length) => self.pass(&chunk[..length]).await?,
                 Err(_) => return self.report_source_failure().await,
-            };
-            match self.run_slow(first).await? {
-                SlowPathExit::QueueEmpty => {}
-                SlowPathExit::End => break,
             }
         }
+
         // Half-close: the other direction may continue.
         await_open(&mut self.cut).await;
         shutdown(self.sink.as_raw_fd(), Shutdown::Write).map_err(|_| FailedEnd::Sink)
@@ -145,52 +147,55 @@ impl<'a> Pump<'a> {
     async fn run_slow(&mut self, first: QueueItem) -> Result<SlowPathExit, FailedEnd> {
         let mut queue = DelayQueue::default();
         queue.push(self.state, first);
-        let mut blocked = false;
+
+        let mut is_sink_full = false;
         loop {
-            let can_read = !queue.ends && queue.bytes < HOLD_LIMIT;
+            // Wait until the first item is due and the sink has room, and keep reading meanwhile.
+            let can_read = !queue.has_source_ended && queue.bytes < HOLD_LIMIT;
             let Some(alarm) = queue.alarm() else { return Ok(SlowPathExit::QueueEmpty) };
             tokio::select! {
                 biased;
-                _ = alarm, if !blocked => {}
-                ready = self.sink.writable(), if blocked => {
+                _ = alarm, if !is_sink_full => {}
+                ready = self.sink.writable(), if is_sink_full => {
                     ready.map_err(|_| FailedEnd::Sink)?;
-                    blocked = false;
+                    is_sink_full = false;
                 }
                 ready = self.source.readable(), if can_read => {
                     match ready.and_then(|()| self.read_slow()) {
-                        Ok(bytes) if bytes.is_empty() => queue.push(self.state, QueueItem::End),
-                        Ok(bytes) => queue.push(self.state, QueueItem::Bytes(bytes)),
-                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                        Err(_) => queue.push(self.state, QueueItem::Failure),
+                        Err(error) if would_block(&error) => {}
+                        read => queue.push(self.state, QueueItem::from_read(read)),
                     }
                     continue;
                 }
             }
-            match queue.front() {
-                Some(QueueItem::End) => {
-                    return Ok(SlowPathExit::End);
-                }
-                Some(QueueItem::Failure) => {
-                    return self.report_source_failure().await.map(|()| SlowPathExit::End);
-                }
-                Some(QueueItem::Bytes(bytes)) => match self.try_pass(&bytes[queue.from..]) {
-                    Some(Ok(written)) => queue.passed(self.state, written),
-                    Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => blocked = true,
-                    Some(Err(_)) => return Err(FailedEnd::Sink),
-                    None => {
-                        let (offered, ends) = queue.into_bytes();
-                        if ends {
-                            // The source closed with bytes still queued, so they are discarded.
-                            self.state.counters().held += offered.len() as u64;
-                            return self.report_source_failure().await.map(|()| SlowPathExit::End);
-                        }
-                        self.hold(offered).await?;
-                        return Ok(SlowPathExit::QueueEmpty);
-                    }
-                },
-                None => {}
+
+            let unwritten = match queue.front() {
+                Some(QueueItem::Bytes(bytes)) => &bytes[queue.written..],
+                Some(QueueItem::End) => return Ok(SlowPathExit::End),
+                Some(QueueItem::Failure) => return self.report_source_failure().await,
+                None => continue,
+            };
+            match self.try_pass(unwritten) {
+                Some(Ok(written)) => queue.advance(self.state, written),
+                Some(Err(error)) if would_block(&error) => is_sink_full = true,
+                Some(Err(_)) => return Err(FailedEnd::Sink),
+                None => return self.hold_queue(queue).await,
             }
         }
+    }
+
+    /// Holds the queued bytes of a slow link that was cut, until they have been delivered.
+    async fn hold_queue(&mut self, queue: DelayQueue) -> Result<SlowPathExit, FailedEnd> {
+        let has_source_ended = queue.has_source_ended;
+        let offered = queue.into_bytes();
+        if has_source_ended {
+            // The source closed with bytes still queued, so they are discarded.
+            self.state.counters().held += offered.len() as u64;
+            return self.report_source_failure().await;
+        }
+
+        self.hold(offered).await?;
+        Ok(SlowPathExit::QueueEmpty)
     }
 
     fn read_slow(&self) -> io::Result<Vec<u8>> {
@@ -203,10 +208,10 @@ impl<'a> Pump<'a> {
     /// Forwards `bytes`, now or after the heal. Returns once the sink's kernel has all of them.
     async fn pass(&mut self, bytes: &[u8]) -> Result<(), FailedEnd> {
         let passed = self.pass_until_cut(bytes).await?;
-        match bytes.len() - passed {
-            0 => Ok(()),
-            _ => self.hold(bytes[passed..].to_vec()).await,
+        if passed < bytes.len() {
+            self.hold(bytes[passed..].to_vec()).await?;
         }
+        Ok(())
     }
 
     /// Forwards `bytes` while the link is open. Returns how many were written.
@@ -215,7 +220,7 @@ impl<'a> Pump<'a> {
         while passed < bytes.len() {
             match self.try_pass(&bytes[passed..]) {
                 Some(Ok(written)) => passed += written,
-                Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+                Some(Err(error)) if would_block(&error) => {
                     self.await_sink_or_link().await?;
                 }
                 Some(Err(_)) => return Err(FailedEnd::Sink),
@@ -236,43 +241,48 @@ impl<'a> Pump<'a> {
     /// Holds `offered` and all further bytes of the source until they have been delivered.
     async fn hold(&mut self, offered: Vec<u8>) -> Result<(), FailedEnd> {
         self.state.counters().held += offered.len() as u64;
-        let mut hold = HoldBuffer { source: self.source, state: self.state, bytes: offered };
+        let mut held = HoldBuffer { source: self.source, state: self.state, bytes: offered };
+
         loop {
-            // While the link is cut, keep reading.
-            while self.cut.borrow_and_update().is_some() {
-                let read = tokio::select! {
-                    _ = self.cut.changed() => Ok(()),
-                    read = hold.read() => read,
-                };
-                if read.is_err() {
-                    drop(hold);
-                    return self.report_source_failure().await;
-                }
+            if self.read_until_heal(&mut held).await.is_err() {
+                drop(held);
+                return self.report_source_failure().await;
             }
-            hold.check_source()?;
+            held.check_source()?;
+
             // Forward until the buffer is empty or the link is cut again.
-            let passed = self.pass_until_cut(&hold.bytes).await?;
-            hold.bytes.drain(..passed);
-            if hold.bytes.is_empty() {
+            let passed = self.pass_until_cut(&held.bytes).await?;
+            held.bytes.drain(..passed);
+            if held.bytes.is_empty() {
                 return Ok(());
             }
         }
     }
 
-    fn try_pass(&self, bytes: &[u8]) -> Option<io::Result<usize>> {
-        self.count(self.state.pass(|| self.sink.try_write(bytes)))
+    /// Keeps reading into `held` while the link is cut.
+    async fn read_until_heal(&mut self, held: &mut HoldBuffer<'_>) -> Result<(), FailedEnd> {
+        while self.cut.borrow_and_update().is_some() {
+            tokio::select! {
+                _ = self.cut.changed() => {}
+                read = held.read() => read?,
+            }
+        }
+        Ok(())
     }
 
-    /// Adds the written bytes to the counter of the client proxy.
-    fn count(&self, passed: Option<io::Result<usize>>) -> Option<io::Result<usize>> {
-        if let (Some(Ok(written)), Some(forwarded)) = (&passed, self.forwarded) {
+    /// Writes to the sink once, and counts the bytes for a client proxy. Returns `None` if the link is cut.
+    fn try_pass(&self, bytes: &[u8]) -> Option<io::Result<usize>> {
+        let passed = self.state.pass(|| self.sink.try_write(bytes));
+        if let Some(Ok(written)) = &passed
+            && let Some(forwarded) = self.forwarded
+        {
             forwarded.fetch_add(*written as u64, Ordering::SeqCst);
         }
         passed
     }
 
     /// Reports the failure of the source as soon as the link is open.
-    async fn report_source_failure(&mut self) -> Result<(), FailedEnd> {
+    async fn report_source_failure<T>(&mut self) -> Result<T, FailedEnd> {
         await_open(&mut self.cut).await;
         Err(FailedEnd::Source)
     }
@@ -295,15 +305,34 @@ enum QueueItem {
     Failure,
 }
 
-/// The chunks of one direction of a connection, each with its read time and its due time.
+impl QueueItem {
+    /// Converts the result of a read that did not block.
+    fn from_read(read: io::Result<Vec<u8>>) -> QueueItem {
+        match read {
+            Ok(bytes) if bytes.is_empty() => QueueItem::End,
+            Ok(bytes) => QueueItem::Bytes(bytes),
+            Err(_) => QueueItem::Failure,
+        }
+    }
+}
+
+/// An item with the times at which it was read and is to be forwarded.
+struct Delayed {
+    read: Instant,
+    due: DueTime,
+    item: QueueItem,
+}
+
+/// The delayed chunks of one direction of a connection.
 #[derive(Default)]
 struct DelayQueue {
-    items: VecDeque<(Instant, DueTime, QueueItem)>,
-    /// The total bytes of all items, and the bytes of the first item that were already written.
+    items: VecDeque<Delayed>,
+    /// The total bytes of all items.
     bytes: usize,
-    from: usize,
+    /// The bytes of the first item that were already written.
+    written: usize,
     /// Whether the source has closed or failed.
-    ends: bool,
+    has_source_ended: bool,
     /// Fires when the first item is due.
     alarm: Option<oneshot::Receiver<()>>,
 }
@@ -316,21 +345,24 @@ impl DelayQueue {
             QueueItem::Bytes(bytes) => bytes.len(),
             QueueItem::End | QueueItem::Failure => 0,
         };
+
         let mut due = state.shaper().due(bytes, now);
-        self.ends |= bytes == 0;
-        if let Some((_, before, _)) = self.items.back() {
-            due.at = due.at.max(before.at);
+        if let Some(previous) = self.items.back() {
+            due.at = due.at.max(previous.due.at);
         }
+
+        self.has_source_ended |= bytes == 0;
         self.bytes += bytes;
-        self.items.push_back((now, due, item));
+        self.items.push_back(Delayed { read: now, due, item });
     }
 
     /// Returns a future that completes when the first item is due, or `None` if the queue is empty.
     fn alarm(&mut self) -> Option<impl Future<Output = ()>> {
-        let (_, due, _) = self.items.front()?;
+        let due = self.items.front()?.due;
         if self.alarm.is_none() && due.at > Instant::now() {
             self.alarm = Some(timer::at(due.at));
         }
+
         let alarm = &mut self.alarm;
         Some(async move {
             if let Some(timer) = alarm {
@@ -341,31 +373,38 @@ impl DelayQueue {
     }
 
     fn front(&self) -> Option<&QueueItem> {
-        self.items.front().map(|(_, _, item)| item)
+        self.items.front().map(|first| &first.item)
     }
 
-    fn passed(&mut self, state: &LinkState, written: usize) {
-        self.from += written;
-        let Some((read, due, QueueItem::Bytes(bytes))) = self.items.front() else { return };
-        if self.from == bytes.len() {
-            state.counters().count_slowed(bytes.len(), *read, *due);
-            self.bytes -= self.from;
-            self.from = 0;
+    /// Notes that more bytes of the first item were written, and removes it once all are.
+    fn advance(&mut self, state: &LinkState, written: usize) {
+        self.written += written;
+        let Some(first) = self.items.front() else { return };
+        let QueueItem::Bytes(bytes) = &first.item else { return };
+
+        if self.written == bytes.len() {
+            state.counters().count_slowed(bytes.len(), first.read, first.due);
+            self.bytes -= self.written;
+            self.written = 0;
             self.items.pop_front();
         }
     }
 
-    /// Returns all unwritten bytes, and whether the source has closed or failed.
-    fn into_bytes(self) -> (Vec<u8>, bool) {
+    /// Returns all unwritten bytes.
+    fn into_bytes(self) -> Vec<u8> {
         let mut all = Vec::with_capacity(self.bytes);
-        for (_, _, item) in self.items {
-            if let QueueItem::Bytes(bytes) = item {
+        for delayed in self.items {
+            if let QueueItem::Bytes(bytes) = delayed.item {
                 all.extend(bytes);
             }
         }
-        all.drain(..self.from.min(all.len()));
-        (all, self.ends)
+        all.drain(..self.written.min(all.len()));
+        all
     }
+}
+
+fn would_block(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::WouldBlock
 }
 
 async fn await_open(link: &mut watch::Receiver<Option<CutAction>>) {

@@ -43,10 +43,10 @@ sockopt_impl!(
 
 /// The sockets at which the packets of one link arrive.
 #[derive(Clone, Default)]
-pub(super) struct SocketFilter(Arc<Mutex<State>>);
+pub(super) struct SocketFilter(Arc<Mutex<FilterState>>);
 
 #[derive(Default)]
-struct State {
+struct FilterState {
     is_dropping: bool,
     sockets: BTreeMap<u64, Socket>,
     last_number: u64,
@@ -87,7 +87,7 @@ impl SocketFilter {
             return;
         }
 
-        state.collect();
+        state.collect_drops();
         state.is_dropping = is_dropping;
         for socket in state.sockets.values_mut().filter(|socket| !socket.always_drops) {
             socket.set_dropping(is_dropping);
@@ -98,20 +98,24 @@ impl SocketFilter {
     /// Returns the number of packets that were dropped so far.
     pub(super) fn dropped(&self) -> u64 {
         let mut state = self.0.lock();
-        state.collect();
+        state.collect_drops();
         state.dropped
     }
 }
 
-impl State {
-    fn collect(&mut self) {
+impl FilterState {
+    fn collect_drops(&mut self) {
         self.dropped += self.sockets.values_mut().map(Socket::new_drops).sum::<u64>();
     }
 }
 
 impl Socket {
     fn set_dropping(&mut self, is_dropping: bool) {
-        self.counted = is_dropping.then(|| self.counted.unwrap_or_else(|| self.drops()));
+        if !is_dropping {
+            self.counted = None;
+        } else if self.counted.is_none() {
+            self.counted = Some(self.drops());
+        }
 
         // Only one of the options fits the socket's family. If neither works, the cut has no evidence.
         let minimum = if is_dropping { 255 } else { 0 };

@@ -5,10 +5,11 @@
 //! deadline (a futex with a timeout in nanoseconds; see `PR_SET_TIMERSLACK` in prctl(2)).
 
 use std::collections::BTreeMap;
-use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::Once;
 use std::thread;
 use std::time::Instant;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
 /// Returns a receiver that completes at `instant`. It may be dropped earlier.
@@ -18,13 +19,9 @@ pub(crate) fn at(instant: Instant) -> oneshot::Receiver<()> {
         let thread = thread::Builder::new().name("delays".to_string()).spawn(serve);
         thread.expect("a process that runs a cluster can start one more thread");
     });
+
     let (wake, woken) = oneshot::channel();
-    let mut alarms = alarms();
-    alarms.count += 1;
-    let key = (instant, alarms.count);
-    alarms.waiting.insert(key, wake);
-    let is_next = alarms.waiting.keys().next() == Some(&key);
-    drop(alarms);
+    let is_next = ALARMS.lock().add(instant, wake);
     if is_next {
         CHANGED.notify_one();
     }
@@ -38,34 +35,45 @@ struct Alarms {
     count: u64,
 }
 
-static ALARMS: Mutex<Alarms> = Mutex::new(Alarms { waiting: BTreeMap::new(), count: 0 });
+impl Alarms {
+    /// Adds an alarm, and returns whether it is the earliest.
+    fn add(&mut self, deadline: Instant, wake: oneshot::Sender<()>) -> bool {
+        self.count += 1;
+        let key = (deadline, self.count);
+        self.waiting.insert(key, wake);
+        self.waiting.keys().next() == Some(&key)
+    }
 
-/// Notified when the earliest deadline changes.
-static CHANGED: Condvar = Condvar::new();
+    fn next_deadline(&self) -> Option<Instant> {
+        self.waiting.keys().next().map(|(deadline, _)| *deadline)
+    }
 
-fn alarms() -> MutexGuard<'static, Alarms> {
-    ALARMS.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn serve() {
-    // The default slack is 50 microseconds, which is acceptable if this fails.
-    let _ = nix::sys::prctl::set_timerslack(1);
-    let mut alarms = alarms();
-    loop {
-        let now = Instant::now();
-        while let Some(next) = alarms.waiting.first_entry()
+    fn fire_due(&mut self, now: Instant) {
+        while let Some(next) = self.waiting.first_entry()
             && next.key().0 <= now
         {
             // The receiver may have been dropped.
             let _ = next.remove().send(());
         }
-        alarms = match alarms.waiting.keys().next().map(|(instant, _)| *instant - now) {
-            Some(time) => {
-                let waited = CHANGED.wait_timeout(alarms, time);
-                waited.unwrap_or_else(PoisonError::into_inner).0
-            }
-            None => CHANGED.wait(alarms).unwrap_or_else(PoisonError::into_inner),
-        };
+    }
+}
+
+static ALARMS: Mutex<Alarms> = Mutex::new(Alarms { waiting: BTreeMap::new(), count: 0 });
+
+/// Notified when the earliest deadline changes.
+static CHANGED: Condvar = Condvar::new();
+
+fn serve() {
+    // The default slack is 50 microseconds, which is acceptable if this fails.
+    let _ = nix::sys::prctl::set_timerslack(1);
+
+    let mut alarms = ALARMS.lock();
+    loop {
+        alarms.fire_due(Instant::now());
+        match alarms.next_deadline() {
+            Some(deadline) => _ = CHANGED.wait_until(&mut alarms, deadline),
+            None => CHANGED.wait(&mut alarms),
+        }
     }
 }
 

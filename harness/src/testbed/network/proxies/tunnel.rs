@@ -15,7 +15,7 @@ use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, bail};
 use nix::sys::socket::{setsockopt, sockopt};
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::record::{NetworkFinding, Party};
@@ -46,6 +46,7 @@ const ATTEMPTS: usize = 8;
 
 /// The answer if the node has accepted. Any other byte is a refusal.
 const ACCEPTED: u8 = 1;
+const REFUSED: u8 = 0;
 
 /// A machine with nodes of the run, as another machine sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,7 +72,7 @@ pub struct ProxyRoute {
 
 /// What follows the secret: one byte of length, and this as JSON.
 #[derive(Serialize, Deserialize)]
-enum Request {
+enum TunnelRequest {
     /// Connect to a port. `dialler` is `None` if no fault affects the connection.
     Connect { dialler: Option<Party>, to: SocketAddr },
     /// Send one byte now and after each change: whether a node listens at this port.
@@ -92,21 +93,26 @@ impl Tunnels {
         dialler: Option<Party>,
         to: SocketAddr,
     ) -> io::Result<Option<TcpStream>> {
-        let (stream, answer) = self.request(host, Request::Connect { dialler, to }).await?;
+        let (stream, answer) = self.request(host, TunnelRequest::Connect { dialler, to }).await?;
         Ok((answer == ACCEPTED).then_some(stream))
     }
 
     /// Returns the connection, and the first byte of the answer.
-    async fn request(&self, host: &OtherHost, request: Request) -> io::Result<(TcpStream, u8)> {
-        let request = serde_json::to_vec(&request)?;
-        let length = u8::try_from(request.len()).expect("a request has a name and an address");
-        let header = [self.secret.as_bytes(), &[length], &request].concat();
+    async fn request(
+        &self,
+        host: &OtherHost,
+        request: TunnelRequest,
+    ) -> io::Result<(TcpStream, u8)> {
+        let json = serde_json::to_vec(&request)?;
+        let length = u8::try_from(json.len()).expect("a request has a name and an address");
+        let header = [self.secret.as_bytes(), &[length], &json].concat();
 
         let mut attempts = 1;
         loop {
             let mut stream = TcpStream::connect(host.tunnel).await?;
-            let answer = async { stream.write_all(&header).await.and(stream.read_u8().await) };
-            match answer.await {
+            let written = stream.write_all(&header).await;
+            let answer = stream.read_u8().await;
+            match written.and(answer) {
                 Ok(answer) => return Ok((stream, answer)),
                 Err(error) if attempts == ATTEMPTS => return Err(error),
                 Err(_) => attempts += 1,
@@ -115,24 +121,28 @@ impl Tunnels {
     }
 
     /// Returns the addresses of the other hosts that this one does not have too, each with a node there.
-    pub(super) fn direct_ways(&self) -> io::Result<BTreeSet<(IpAddr, NodeId)>> {
-        let (own, mut ways) = (own_addresses()?, BTreeSet::new());
+    pub(super) fn bypass_addresses(&self) -> io::Result<BTreeSet<(IpAddr, NodeId)>> {
+        let own = own_addresses()?;
+        let mut addresses = BTreeSet::new();
         for host in &self.hosts {
             for address in host.addresses.iter().filter(|address| !own.contains(address)) {
-                ways.extend(host.ports.iter().map(|(node, _)| (*address, *node)));
+                addresses.extend(host.ports.iter().map(|(node, _)| (*address, *node)));
             }
         }
-        Ok(ways)
+        Ok(addresses)
     }
 
     /// Checks that all hosts answer, by asking each for an address that it refuses.
     async fn check(&self) -> anyhow::Result<()> {
+        let refused = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         for host in &self.hosts {
-            let answer =
-                timeout(TIMEOUT, self.dial(host, None, (Ipv4Addr::UNSPECIFIED, 0).into())).await;
-            answer.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(|error| {
-                anyhow!("cannot reach host {} at {}: {error}", host.name, host.tunnel)
-            })?;
+            let answer = match timeout(TIMEOUT, self.dial(host, None, refused)).await {
+                Ok(answer) => answer,
+                Err(_) => Err(io::ErrorKind::TimedOut.into()),
+            };
+            if let Err(error) = answer {
+                bail!("cannot reach host {} at {}: {error}", host.name, host.tunnel);
+            }
         }
         Ok(())
     }
@@ -141,16 +151,19 @@ impl Tunnels {
 impl Proxies {
     /// Returns the proxies between nodes.
     pub fn proxy_routes(&self) -> Vec<ProxyRoute> {
-        let route = |(&(dialler, upstream), proxy): (&(Option<NodeId>, SocketAddr), &Proxy)| {
-            ProxyRoute { address: proxy.address, dialler, acceptor: proxy.acceptor, upstream }
-        };
-        self.shared.routes().listeners.iter().map(route).collect()
+        let mut routes = Vec::new();
+        for (&(dialler, upstream), proxy) in &self.shared.routes().listeners {
+            let Proxy { address, acceptor, .. } = *proxy;
+            routes.push(ProxyRoute { address, dialler, acceptor, upstream });
+        }
+        routes
     }
 
     /// Opens the proxies that the network of another machine has.
     pub fn open_proxies(&self, routes: Vec<ProxyRoute>) -> Result<(), NetworkError> {
         for ProxyRoute { address, dialler, acceptor, upstream } in routes {
-            let (dialler, kind) = (dialler.map(Party::Node), ListenerKind::Host);
+            let dialler = dialler.map(Party::Node);
+            let kind = ListenerKind::Host;
             self.open_at(address, ListenerConfig { dialler, acceptor, upstream, kind })?;
         }
         Ok(())
@@ -164,13 +177,14 @@ impl Proxies {
     pub async fn join_hosts(&self, secret: String, hosts: Vec<OtherHost>) -> anyhow::Result<()> {
         let tunnels = self.shared.tunnels.get_or_init(|| Tunnels { secret, hosts });
         tunnels.check().await?;
+
         let ports: BTreeSet<_> = tunnels.hosts.iter().flat_map(|host| host.ports.clone()).collect();
         for (acceptor, upstream) in ports {
             let kind = ListenerKind::Remote;
             self.open_at(upstream, ListenerConfig { dialler: None, acceptor, upstream, kind })?;
 
             let host = self.shared.host_of(upstream).expect("the port is one of a host");
-            let (stream, first) = tunnels.request(host, Request::Follow(upstream)).await?;
+            let (stream, first) = tunnels.request(host, TunnelRequest::Follow(upstream)).await?;
             self.shared.upstreams.set_open(upstream, first == ACCEPTED);
             self.shared.routes().followers.spawn(follow(self.shared.clone(), upstream, stream));
         }
@@ -196,56 +210,42 @@ impl Proxies {
         secret: &str,
         ports: &[(NodeId, SocketAddr)],
     ) -> anyhow::Result<SocketAddr> {
-        let listener = TcpListener::bind(address).await;
-        let listener = listener.with_context(|| format!("cannot listen at {address}"))?;
+        let listener = TcpListener::bind(address)
+            .await
+            .with_context(|| format!("cannot listen at {address}"))?;
         let address = listener.local_addr()?;
-        let (shared, secret, ports) = (self.shared.clone(), secret.to_string(), ports.to_vec());
-        let entrance = Arc::new(Entrance { shared, address, secret, ports });
-        tokio::spawn(async move {
-            // Dropping one of these closes its connection.
-            let mut unauthenticated: VecDeque<oneshot::Sender<()>> = VecDeque::new();
-            loop {
-                match listener.accept().await {
-                    Ok((stream, caller)) => {
-                        unauthenticated.retain(|waiting| !waiting.is_closed());
-                        if unauthenticated.len() == UNAUTHENTICATED_MAX {
-                            unauthenticated.pop_front();
-                            // Its task must close it before more are accepted.
-                            tokio::task::yield_now().await;
-                        }
-                        let (waiting, displaced) = oneshot::channel();
-                        unauthenticated.push_back(waiting);
-                        tokio::spawn(entrance.clone().serve(stream, caller, displaced));
-                    }
-                    Err(error) => {
-                        entrance.shared.note_failure("a tunnel", &error);
-                        tokio::time::sleep(Duration::from_millis(10)).await;
-                    }
-                }
-            }
+
+        let server = Arc::new(TunnelServer {
+            shared: self.shared.clone(),
+            address,
+            secret: secret.to_string(),
+            ports: ports.to_vec(),
         });
+        tokio::spawn(server.accept_callers(listener));
         Ok(address)
     }
 
+    /// Opens a proxy at an address that was chosen elsewhere.
     fn open_at(&self, address: SocketAddr, config: ListenerConfig) -> Result<(), NetworkError> {
         let what = config.name();
-        let kind = config.kind;
-        let to = config.acceptor;
-        let from = config.dialler.and_then(|dialler| match dialler {
-            Party::Node(node) => Some(node),
-            Party::Clients => None,
-        });
-        let proxy = Proxy::open(self.shared.clone(), config, Arc::default(), address);
-        let proxy = proxy.map_err(|source| NetworkError::Listen { address, what, source })?;
+        let ListenerConfig { dialler, acceptor, kind, .. } = config;
+        let proxy = Proxy::open(self.shared.clone(), config, Arc::default(), address)
+            .map_err(|source| NetworkError::Listen { address, what, source })?;
+
         let mut routes = self.shared.routes();
-        let dropped = NetworkFinding::DroppedUdp { from, to };
-        routes.sinks.extend(kind.udp_sink(address).map(|sink| (dropped, sink)));
+        if let Some(sink) = kind.udp_sink(address) {
+            let from = match dialler {
+                Some(Party::Node(node)) => Some(node),
+                Some(Party::Clients) | None => None,
+            };
+            routes.sinks.push((NetworkFinding::DroppedUdp { from, to: acceptor }, sink));
+        }
         routes.for_hosts.push(proxy);
         Ok(())
     }
 }
 
-/// Reads the answers to [`Request::Follow`] until the host is gone.
+/// Reads the answers to [`TunnelRequest::Follow`] until the host is gone.
 async fn follow(shared: Arc<SharedState>, port: SocketAddr, mut stream: TcpStream) {
     while let Ok(answer) = stream.read_u8().await {
         shared.upstreams.set_open(port, answer == ACCEPTED);
@@ -253,14 +253,43 @@ async fn follow(shared: Arc<SharedState>, port: SocketAddr, mut stream: TcpStrea
 }
 
 /// A listener for tunnels.
-struct Entrance {
+struct TunnelServer {
     shared: Arc<SharedState>,
     address: SocketAddr,
     secret: String,
     ports: Vec<(NodeId, SocketAddr)>,
 }
 
-impl Entrance {
+impl TunnelServer {
+    /// Serves each caller in a task of its own. Never returns.
+    async fn accept_callers(self: Arc<Self>, listener: TcpListener) {
+        // The callers that have not sent the secret yet, oldest first. Dropping one of these closes its
+        // connection.
+        let mut unauthenticated: VecDeque<oneshot::Sender<()>> = VecDeque::new();
+        loop {
+            let (stream, caller) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    self.shared.note_failure("a tunnel", &error);
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                    continue;
+                }
+            };
+
+            unauthenticated.retain(|waiting| !waiting.is_closed());
+            if unauthenticated.len() == UNAUTHENTICATED_MAX {
+                unauthenticated.pop_front();
+                // Its task must close it before more are accepted.
+                tokio::task::yield_now().await;
+            }
+
+            let (waiting, displaced) = oneshot::channel();
+            unauthenticated.push_back(waiting);
+            tokio::spawn(self.clone().serve(stream, caller, displaced));
+        }
+    }
+
+    /// Checks the secret of a caller, and executes its request.
     async fn serve(
         self: Arc<Self>,
         mut stream: TcpStream,
@@ -274,32 +303,41 @@ impl Entrance {
             read = timeout(TIMEOUT, stream.read_exact(&mut secret)) => read??,
             _ = displaced => return Ok(()),
         };
-        // The time of the comparison must not tell how many bytes match.
-        if secret.iter().zip(self.secret.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b)) != 0 {
+        if !self.is_secret(&secret) {
             let link = format!("the tunnel at {}", self.address);
-            self.shared
-                .report(UnknownPeer { link, caller: format!("{caller}, without the secret") });
+            let caller = format!("{caller}, without the secret");
+            self.shared.report(UnknownPeer { link, caller });
             return Ok(());
         }
 
         let mut request = vec![0; stream.read_u8().await?.into()];
         stream.read_exact(&mut request).await?;
         match serde_json::from_slice(&request)? {
-            Request::Connect { dialler, to } => self.relay(stream, dialler, to).await,
-            Request::Follow(port) => self.report_listening(stream, port).await,
+            TunnelRequest::Connect { dialler, to } => self.relay(stream, dialler, to).await,
+            TunnelRequest::Follow(port) => self.report_listening(stream, port).await,
         }
     }
 
+    /// Compares bytes of the secret's length with it. The time of the comparison must not tell how many
+    /// bytes match.
+    fn is_secret(&self, received: &[u8]) -> bool {
+        let pairs = received.iter().zip(self.secret.bytes());
+        let differing_bits = pairs.fold(0, |bits, (a, b)| bits | (a ^ b));
+        differing_bits == 0
+    }
+
+    /// Answers [`TunnelRequest::Follow`].
     async fn report_listening(&self, mut stream: TcpStream, port: SocketAddr) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let mut listens = self.shared.upstreams.watch(port);
         loop {
-            let answer = if *listens.borrow_and_update() { ACCEPTED } else { 0 };
+            let answer = if *listens.borrow_and_update() { ACCEPTED } else { REFUSED };
             stream.write_u8(answer).await?;
             listens.changed().await.map_err(io::Error::other)?;
         }
     }
 
+    /// Answers [`TunnelRequest::Connect`], and then copies bytes between the caller and the node.
     async fn relay(
         &self,
         mut stream: TcpStream,
@@ -307,13 +345,13 @@ impl Entrance {
         to: SocketAddr,
     ) -> io::Result<()> {
         let Some(&(acceptor, _)) = self.ports.iter().find(|(_, port)| *port == to) else {
-            return stream.write_u8(0).await;
+            return stream.write_u8(REFUSED).await;
         };
         let mut node = match timeout(DIAL_TIMEOUT, self.shared.dial_here(to)).await? {
             Ok(node) => node,
             Err(error) => {
                 self.shared.note_failure("a tunnel", &error);
-                return stream.write_u8(0).await;
+                return stream.write_u8(REFUSED).await;
             }
         };
 
@@ -327,8 +365,11 @@ impl Entrance {
             // Unless both directions close in order, the failure of one end must reset the other.
             end.set_zero_linger()?;
         }
+
         stream.write_u8(ACCEPTED).await?;
         copy_bidirectional(&mut stream, &mut node).await?;
+
+        // Both directions have closed in order, so no reset is needed.
         for end in [&stream, &node] {
             setsockopt(end, sockopt::Linger, &nix::libc::linger { l_onoff: 0, l_linger: 0 })?;
         }
@@ -385,7 +426,8 @@ mod tests {
         }
         assert_eq!(silent[0].read(&mut [0]).await.unwrap(), 0);
         // Had the first one merely timed out, the second would be closed too.
-        let request = serde_json::to_vec(&Request::Connect { dialler: None, to: any }).unwrap();
+        let request =
+            serde_json::to_vec(&TunnelRequest::Connect { dialler: None, to: any }).unwrap();
         silent[1]
             .write_all(&[&b"secret"[..], &[request.len() as u8], &request].concat())
             .await

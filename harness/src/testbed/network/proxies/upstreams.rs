@@ -69,9 +69,10 @@ impl Upstreams {
 
     fn look_up(&self, includes_open: bool) -> io::Result<()> {
         for (address, port) in self.0.lock().iter_mut() {
-            if let (SocketAddr::V4(address), Some(table)) = (address, &mut port.table)
-                && (includes_open || !*port.is_open.borrow())
-            {
+            let SocketAddr::V4(address) = address else { continue };
+            let Some(table) = &mut port.table else { continue };
+
+            if includes_open || !*port.is_open.borrow() {
                 let is_open = table.listens(*address)?;
                 port.set_open(is_open);
             }
@@ -85,10 +86,11 @@ pub(super) async fn poll(shared: Weak<SharedState>) {
     for round in 1_u64.. {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(shared) = shared.upgrade() else { return };
-        if let Err(error) = shared.upstreams.look_up(round.is_multiple_of(OPEN_PORT_ROUNDS)) {
-            shared
-                .exhausted
-                .get_or_init(|| format!("cannot see whether the nodes listen: {error}"));
+
+        let includes_open = round.is_multiple_of(OPEN_PORT_ROUNDS);
+        if let Err(error) = shared.upstreams.look_up(includes_open) {
+            let why = format!("cannot see whether the nodes listen: {error}");
+            shared.exhausted.get_or_init(|| why);
             return;
         }
     }

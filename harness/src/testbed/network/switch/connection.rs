@@ -39,7 +39,7 @@ struct End {
     address: SocketAddr,
     /// The route of what it sends.
     route: Route,
-    state: State,
+    state: EndState,
     /// The sequence number that follows all that it has sent and the switch has forwarded without a gap.
     next: u32,
     /// Its highest acknowledgement; `None` until it has got the other end's SYN.
@@ -52,7 +52,7 @@ struct End {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum EndState {
     Open,
     /// It sends no more bytes.
     Closed,
@@ -91,16 +91,16 @@ impl Connection {
     pub(super) fn is_established(&self) -> bool {
         self.ends
             .iter()
-            .all(|end| end.ack.is_some() && matches!(end.state, State::Open | State::Closed))
+            .all(|end| end.ack.is_some() && matches!(end.state, EndState::Open | EndState::Closed))
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.ends.iter().all(|end| end.state == State::Closed && end.held.is_none())
+        self.ends.iter().all(|end| end.state == EndState::Closed && end.held.is_none())
     }
 
     /// Returns whether a heal has work to do on this connection.
     pub(super) fn awaits_heal(&self) -> bool {
-        self.ends.iter().any(|end| end.held.is_some() || end.state == State::HalfOpen)
+        self.ends.iter().any(|end| end.held.is_some() || end.state == EndState::HalfOpen)
     }
 }
 
@@ -109,7 +109,7 @@ impl End {
         End {
             address,
             route,
-            state: State::Open,
+            state: EndState::Open,
             next: 0,
             ack: None,
             window: 0,
@@ -146,7 +146,7 @@ impl End {
     }
 
     fn reset(&mut self, by: &End, outbox: &mut Outbox) {
-        self.state = State::Reset;
+        self.state = EndState::Reset;
         self.held = None;
         let segment = Segment { control: Some(Control::Rst), ..by.acknowledgement(self) };
         outbox.push((by.route, segment.frame()));
@@ -162,14 +162,14 @@ impl Direction<'_> {
         outbox: &mut Outbox,
     ) -> Outcome {
         match self.sender.state {
-            State::HalfOpen => return Outcome::Dropped,
-            State::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
+            EndState::HalfOpen => return Outcome::Dropped,
+            EndState::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
             // A reset with an inexact sequence number only provokes an acknowledgement (RFC 5961).
-            State::Reset => {
+            EndState::Reset => {
                 outbox.push((self.receiver.route, segment.reset().frame()));
                 return Outcome::Reset;
             }
-            State::Open | State::Closed => {}
+            EndState::Open | EndState::Closed => {}
         }
 
         let is_refusal = self.sender.ack.is_none() && segment.control == Some(Control::Rst);
@@ -187,9 +187,11 @@ impl Direction<'_> {
         Outcome::Forward
     }
 
+    /// Records what a segment acknowledges, and the window of its sender.
     fn note_acknowledgement(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) {
         let previous = self.sender.ack;
         if let Some(Control::Syn { window_scale }) = segment.control {
+            // The window in a SYN is never scaled.
             if previous.is_none() {
                 self.sender.next = segment.end();
                 self.sender.ack = segment.ack;
@@ -203,12 +205,14 @@ impl Direction<'_> {
         if previous.is_some_and(|previous| is_before(ack, previous)) {
             return;
         }
+
         self.sender.ack = Some(ack);
         self.sender.window = u32::from(segment.window) << self.sender.window_scale;
         if is_before(self.receiver.next, ack) {
             self.receiver.next = ack;
         }
 
+        // The held bytes of the other direction are needed only until they are acknowledged.
         if previous != Some(ack) {
             self.receiver.held.take_if(|held| !held.acknowledge(ack));
             self.receiver.acknowledge_held(self.sender, outbox);
@@ -217,15 +221,16 @@ impl Direction<'_> {
 
     fn note_forwarded(&mut self, segment: &Segment<'_>) {
         let next = self.sender.next;
-        if !is_before(next, segment.sequence) && is_before(next, segment.end()) {
+        let follows_gap = is_before(next, segment.sequence);
+        if !follows_gap && is_before(next, segment.end()) {
             self.sender.next = segment.end();
         }
 
         match segment.control {
-            Some(Control::Fin) => self.sender.state = State::Closed,
+            Some(Control::Fin) => self.sender.state = EndState::Closed,
             Some(Control::Rst) => {
                 for end in [&mut *self.sender, &mut *self.receiver] {
-                    end.state = State::Closed;
+                    end.state = EndState::Closed;
                     end.held = None;
                 }
             }
@@ -233,6 +238,7 @@ impl Direction<'_> {
         }
     }
 
+    /// Keeps the bytes of a segment for the heal, and acknowledges them in the name of the receiver.
     fn hold(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) -> Outcome {
         let added = self.sender.held.get_or_insert(Held::new(self.sender.next)).append(segment);
 
@@ -263,7 +269,7 @@ impl Direction<'_> {
 
         if held.close.is_some() {
             outbox.push((self.sender.route, Segment { control: held.close, ..next }.frame()));
-            self.sender.state = State::Closed;
+            self.sender.state = EndState::Closed;
         }
         Some(held.bytes.len())
     }
@@ -277,13 +283,13 @@ impl Direction<'_> {
     /// Resets only the sender.
     pub(super) fn leave_half_open(&mut self, outbox: &mut Outbox) {
         self.sender.reset(self.receiver, outbox);
-        self.receiver.state = State::HalfOpen;
+        self.receiver.state = EndState::HalfOpen;
         self.receiver.held = None;
     }
 
     /// Resets the receiver if it has survived [`Direction::leave_half_open`].
     pub(super) fn end_half_open(&mut self, outbox: &mut Outbox) {
-        if self.receiver.state == State::HalfOpen {
+        if self.receiver.state == EndState::HalfOpen {
             self.receiver.reset(self.sender, outbox);
         }
     }

@@ -63,7 +63,7 @@ impl Forwarder {
                 link.counters.passed += packet.payload() as u64;
             } else if let Kind::Discovery = packet.kind {
                 self.ports.send(route, frame);
-            } else if link.is_direct() || link.cuts.drops_packets() {
+            } else if link.can_skip_queue() || link.cuts.drops_packets() {
                 self.deliver(route, &packet);
             } else {
                 link.enqueue(route, &packet);
@@ -133,6 +133,7 @@ impl Forwarder {
         self.flush();
     }
 
+    /// Answers a packet as a closed port would.
     fn reject(&mut self, route: Route, packet: &Packet<'_>) -> Outcome {
         let Some(refusal) = packet.refusal() else { return Outcome::Dropped };
         self.outbox.push((route.reverse(), refusal));
@@ -142,29 +143,25 @@ impl Forwarder {
         Outcome::Reset
     }
 
+    /// Lets the connection of a segment decide about it. A SYN begins a new connection.
     fn track(&mut self, route: Route, segment: &Segment<'_>, is_stalled: bool) -> Outcome {
-        let key =
-            (segment.source.min(segment.destination), segment.source.max(segment.destination));
-        if segment.opens()
-            && self
-                .connections
-                .get(&key)
-                .is_none_or(|known| known.initial_sequence != segment.sequence)
-        {
+        let Segment { source, destination, sequence, .. } = *segment;
+        let key = (source.min(destination), source.max(destination));
+
+        let is_repeated = |known: &Connection| known.initial_sequence == sequence;
+        if segment.opens() && !self.connections.get(&key).is_some_and(is_repeated) {
             self.make_room();
             self.connections.insert(key, Connection::new(route, segment));
         }
 
         let Some(connection) = self.connections.get_mut(&key) else {
-            return if is_stalled && segment.has_content() {
-                Outcome::Dropped
-            } else {
-                Outcome::Forward
-            };
+            // Without the state of the connection, its bytes cannot be held.
+            let must_wait = is_stalled && segment.has_content();
+            return if must_wait { Outcome::Dropped } else { Outcome::Forward };
         };
+
         connection.last_used = Instant::now();
         let outcome = connection.along(route).receive(segment, is_stalled, &mut self.outbox);
-
         if connection.is_closed() {
             self.connections.remove(&key);
         }
@@ -187,19 +184,19 @@ impl Forwarder {
     /// Sends the held bytes of all links that are open.
     fn release_held(&mut self) {
         self.next_retransmission = None;
-        for connection in
-            self.connections.values_mut().filter(|connection| connection.awaits_heal())
-        {
+
+        let waiting = self.connections.values_mut().filter(|connection| connection.awaits_heal());
+        for connection in waiting {
             for route in connection.routes() {
                 let link = self.links.entry(self.ports.link(route)).or_default();
-                if link.cuts.action().is_none()
-                    && let Some(bytes) = connection.along(route).release(&mut self.outbox)
-                {
+                let is_open = link.cuts.action().is_none();
+                if is_open && let Some(bytes) = connection.along(route).release(&mut self.outbox) {
                     link.counters.passed += bytes as u64;
                     self.next_retransmission = Some(Instant::now() + RETRANSMISSION_TIMEOUT);
                 }
             }
         }
+
         self.flush();
     }
 
@@ -211,6 +208,7 @@ impl Forwarder {
             let Some(route) = routes.find(|route| self.ports.link(*route) == link) else {
                 continue;
             };
+
             match change {
                 LinkChange::Reset if connection.is_established() => {
                     connection.along(route).reset(&mut self.outbox);

@@ -46,8 +46,7 @@ impl Queued {
 }
 
 impl SwitchLink {
-    /// Returns whether frames can skip the queue.
-    pub(super) fn is_direct(&self) -> bool {
+    pub(super) fn can_skip_queue(&self) -> bool {
         self.queue.is_empty() && !self.shaper.is_slow() && !self.packet_faults.is_active()
     }
 
@@ -158,6 +157,6 @@ mod tests {
         let delivered = std::iter::from_fn(|| link.dequeue(Instant::now())).count();
         assert_eq!(delivered, QUEUE_MAX / frame.len());
         assert_eq!(link.lost, 300 - delivered as u64);
-        assert!(link.is_direct());
+        assert!(link.can_skip_queue());
     }
 }

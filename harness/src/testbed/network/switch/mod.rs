@@ -83,7 +83,7 @@ impl Links for Switch {
         Some(self.shared.forwarder.lock().traffic(link))
     }
 
-    /// The timers are in the kernels of the nodes, which the owner of the switch must ask.
+    /// The timers are in the kernels of the nodes, which the creator of the switch must ask.
     fn backoff(&self) -> anyhow::Result<Duration> {
         Ok(Duration::ZERO)
     }
@@ -94,7 +94,10 @@ impl Links for Switch {
         }
 
         let frames = self.shared.forwarder.lock().lost()?;
-        Ok(Vec::from_iter((frames > 0).then_some(NetworkFinding::Overflow { frames })))
+        if frames == 0 {
+            return Ok(Vec::new());
+        }
+        Ok(vec![NetworkFinding::Overflow { frames }])
     }
 }
 
@@ -112,9 +115,11 @@ fn forward(forwarder: &Mutex<Forwarder>, ports: &[OwnedFd], woken: &UnixStream) 
             result => result?,
         };
 
-        if polled[ports.len()].any() == Some(true) && read(woken, &mut buffer)? == 0 {
+        let is_woken = polled[ports.len()].any() == Some(true);
+        if is_woken && read(woken, &mut buffer)? == 0 {
             return Ok(());
         }
+
         for (port, socket) in ports.iter().enumerate() {
             if polled[port].any() == Some(true) {
                 receive_batch(&mut forwarder.lock(), port, socket, &mut buffer)?;
@@ -123,6 +128,7 @@ fn forward(forwarder: &Mutex<Forwarder>, ports: &[OwnedFd], woken: &UnixStream) 
     }
 }
 
+/// Passes the waiting frames of a port to the forwarder, at most [`BATCH`].
 fn receive_batch(
     forwarder: &mut Forwarder,
     port: usize,

@@ -69,12 +69,9 @@ pub(super) enum Control {
     Rst,
 }
 
-impl<'a> Packet<'a> {
-    /// Returns `None` if the frame is malformed.
-    pub(super) fn parse(frame: &'a [u8]) -> Option<Packet<'a>> {
-        let ethernet = frame.get(OFFLOAD_HEADER..)?;
-        let sliced = SlicedPacket::from_ethernet(ethernet).ok()?;
-        let ips = match &sliced.net {
+impl Ips {
+    fn parse(sliced: &SlicedPacket<'_>) -> Option<Ips> {
+        match &sliced.net {
             Some(NetSlice::Ipv4(ip)) => Some(Ips {
                 source: ip.header().source_addr().into(),
                 destination: ip.header().destination_addr().into(),
@@ -84,9 +81,14 @@ impl<'a> Packet<'a> {
                 destination: ip.header().destination_addr().into(),
             }),
             _ => None,
-        };
+        }
+    }
+}
 
-        let kind = match (&sliced.transport, sliced.ip_payload()) {
+impl<'a> Kind<'a> {
+    /// Returns the kind of an Ethernet frame of `length` bytes; `None` for TCP without IP.
+    fn classify(sliced: &SlicedPacket<'a>, ips: Option<Ips>, length: usize) -> Option<Kind<'a>> {
+        Some(match (&sliced.transport, sliced.ip_payload()) {
             (Some(TransportSlice::Tcp(tcp)), _) => Kind::Tcp(Segment::parse(ips?, tcp)),
             (Some(TransportSlice::Udp(udp)), _) => Kind::Udp(udp.payload().len()),
             // RFC 4861 and RFC 3810.
@@ -99,8 +101,18 @@ impl<'a> Packet<'a> {
             (_, Some(ip)) if ip.ip_number == IpNumber::UDP => Kind::Udp(ip.payload.len()),
             (_, Some(ip)) => Kind::Other(ip.payload.len()),
             (_, None) if matches!(sliced.net, Some(NetSlice::Arp(_))) => Kind::Discovery,
-            (_, None) => Kind::Other(ethernet.len()),
-        };
+            (_, None) => Kind::Other(length),
+        })
+    }
+}
+
+impl<'a> Packet<'a> {
+    /// Returns `None` if the frame is malformed.
+    pub(super) fn parse(frame: &'a [u8]) -> Option<Packet<'a>> {
+        let ethernet = frame.get(OFFLOAD_HEADER..)?;
+        let sliced = SlicedPacket::from_ethernet(ethernet).ok()?;
+        let ips = Ips::parse(&sliced);
+        let kind = Kind::classify(&sliced, ips, ethernet.len())?;
 
         let (destination_mac, rest) = ethernet.split_first_chunk()?;
         Some(Packet {
@@ -158,8 +170,10 @@ impl<'a> Segment<'a> {
             Some(Control::Rst)
         } else if tcp.syn() {
             Some(Control::Syn { window_scale: window_scale(tcp) })
+        } else if tcp.fin() {
+            Some(Control::Fin)
         } else {
-            tcp.fin().then_some(Control::Fin)
+            None
         };
 
         Segment {
@@ -220,8 +234,8 @@ impl<'a> Segment<'a> {
 }
 
 /// Compares two sequence numbers, which wrap around (RFC 9293, section 3.4).
-pub(super) fn is_before(one: u32, other: u32) -> bool {
-    one.wrapping_sub(other).cast_signed() < 0
+pub(super) fn is_before(sequence: u32, other: u32) -> bool {
+    sequence.wrapping_sub(other).cast_signed() < 0
 }
 
 fn window_scale(tcp: &TcpSlice<'_>) -> u8 {

@@ -113,21 +113,20 @@ impl Refusals {
     }
 
     pub(super) fn findings(&self) -> Vec<NetworkFinding> {
-        let findings =
-            self.attempts.iter().filter_map(|(&Attempt { from, address, .. }, listener)| {
-                match *listener {
-                    Listener::Other(to) => {
-                        Some(NetworkFinding::UnreachableNode { from, to, address })
-                    }
-                    Listener::Machine => Some(NetworkFinding::UnreachableService { from, address }),
-                    Listener::Unknown | Listener::Own => None,
-                }
+        let mut findings = Vec::new();
+        for (&Attempt { from, address, .. }, &listener) in &self.attempts {
+            findings.push(match listener {
+                Listener::Other(to) => NetworkFinding::UnreachableNode { from, to, address },
+                Listener::Machine => NetworkFinding::UnreachableService { from, address },
+                Listener::Unknown | Listener::Own => continue,
             });
-        findings.collect()
+        }
+        findings
     }
 }
 
 impl Attempt {
+    /// Returns who listens on the refused port now.
     fn listener(&self, socket_tables: &mut BTreeMap<NodeId, SockDiag>) -> io::Result<Listener> {
         let mut found = Listener::Unknown;
         for (&node, table) in socket_tables {
@@ -136,11 +135,9 @@ impl Attempt {
                 Protocol::Udp => table.udp()?,
             };
             if sockets.iter().any(|socket| socket.local.port() == self.address.port()) {
-                found = found.max(if node == self.from {
-                    Listener::Own
-                } else {
-                    Listener::Other(node)
-                });
+                let listener =
+                    if node == self.from { Listener::Own } else { Listener::Other(node) };
+                found = found.max(listener);
             }
         }
 
@@ -159,11 +156,13 @@ impl Attempt {
             return Ok(false);
         }
 
-        let mut listeners =
-            SockDiag::open()?.tcp(LISTENING)?.into_iter().map(|socket| socket.local);
-        Ok(listeners.any(|at| {
-            at == self.address || at.ip().is_unspecified() && at.port() == self.address.port()
-        }))
+        let listeners = SockDiag::open()?.tcp(LISTENING)?;
+        Ok(listeners.iter().any(|socket| self.would_reach(socket.local)))
+    }
+
+    /// Returns whether a listener that is bound to this address would have got the attempt.
+    fn would_reach(&self, bound: SocketAddr) -> bool {
+        bound == self.address || bound.ip().is_unspecified() && bound.port() == self.address.port()
     }
 }
 
@@ -171,10 +170,13 @@ impl Attempt {
 fn refused(from: NodeId, frame: &[u8]) -> Option<Attempt> {
     let packet = Packet::parse(frame)?;
     if let Kind::Tcp(segment) = packet.kind {
-        let attempt = Attempt { from, protocol: Protocol::Tcp, address: segment.source };
-        return (segment.control == Some(Control::Rst)).then_some(attempt);
+        if segment.control != Some(Control::Rst) {
+            return None;
+        }
+        return Some(Attempt { from, protocol: Protocol::Tcp, address: segment.source });
     }
 
+    // An ICMP error quotes the beginning of the datagram that was refused.
     let quoted = match SlicedPacket::from_ethernet(&frame[OFFLOAD_HEADER..]).ok()?.transport? {
         TransportSlice::Icmpv4(icmp) => icmp.payload(),
         TransportSlice::Icmpv6(icmp) => icmp.payload(),

@@ -39,28 +39,37 @@ fn read(elf: &Elf<'_>) -> anyhow::Result<Vec<Function>> {
     // From Go 1.26 on, the header has no address.
     let of_module = || u64_at(section(elf, ".go.module")?, MODULE_TEXT);
     let text = u64_at(table, TEXT_START).filter(|start| *start != 0).or_else(of_module);
-    let functions = text.and_then(|text| entries(table, text));
 
     // A breakpoint inside an instruction would crash the node, and look like a bug of the store.
-    let is_right = |functions: &Vec<Function>| {
-        let padded = functions.iter().filter(|function| follows_padding(elf, function.address));
-        2 * padded.count() > functions.len()
-    };
-    functions.filter(is_right).context("its function table does not match its code")
+    text.and_then(|text| entries(table, text))
+        .filter(|functions| matches_code(elf, functions))
+        .context("its function table does not match its code")
 }
 
+/// Returns all functions of the table. `text` is the address at which the code begins.
 fn entries(table: &[u8], text: u64) -> Option<Vec<Function>> {
     let names = table.get(u64_at(table, NAMES)? as usize..)?;
-    let functions = table.get(u64_at(table, FUNCTIONS)? as usize..)?;
+    let functab = table.get(u64_at(table, FUNCTIONS)? as usize..)?;
+    let count = u64_at(table, COUNT)? as usize;
 
-    let entry = |index: usize| {
-        let address = text + u64::from(u32_at(functions, 8 * index)?);
-        let details = u32_at(functions, 8 * index + 4)? as usize;
-        let name = names.get(u32_at(functions, details + 4)? as usize..)?;
-        let name = CStr::from_bytes_until_nul(name).ok()?.to_string_lossy().into_owned();
-        Some(Function { is_of_runtime: runtimes::is_of_go(&name), name, address })
-    };
-    (0..u64_at(table, COUNT)? as usize).map(entry).collect()
+    let mut functions = Vec::new();
+    for index in 0..count {
+        // An entry has two offsets: that of the code, and that of the details, whose second word is the
+        // offset of the name.
+        let address = text + u64::from(u32_at(functab, 8 * index)?);
+        let details = u32_at(functab, 8 * index + 4)? as usize;
+        let name_offset = u32_at(functab, details + 4)? as usize;
+
+        let name = string_at(names, name_offset)?;
+        functions.push(Function { is_of_runtime: runtimes::is_of_go(&name), name, address });
+    }
+    Some(functions)
+}
+
+/// Returns whether most functions begin after padding, as they do if their addresses are right.
+fn matches_code(elf: &Elf<'_>, functions: &[Function]) -> bool {
+    let padded = functions.iter().filter(|function| follows_padding(elf, function.address));
+    2 * padded.count() > functions.len()
 }
 
 fn follows_padding(elf: &Elf<'_>, address: u64) -> bool {
@@ -70,6 +79,11 @@ fn follows_padding(elf: &Elf<'_>, address: u64) -> bool {
 
 fn section<'a>(elf: &Elf<'a>, name: &str) -> Option<&'a [u8]> {
     elf.section_by_name(name)?.data().ok()
+}
+
+fn string_at(bytes: &[u8], offset: usize) -> Option<String> {
+    let string = CStr::from_bytes_until_nul(bytes.get(offset..)?).ok()?;
+    Some(string.to_string_lossy().into_owned())
 }
 
 fn u32_at(bytes: &[u8], offset: usize) -> Option<u32> {

@@ -17,6 +17,7 @@ use object::read::elf::ElfFile64;
 use object::{Object as _, ObjectSegment as _};
 use parking_lot::Mutex;
 use procfs::process::{MMPermissions, MMapPath, MemoryMap, Process};
+use splitbrain_reports::Diagnostic;
 
 pub use pattern::FunctionPattern;
 
@@ -36,6 +37,21 @@ struct Function {
 /// The functions of a file, each with the offset of its first instruction in that file.
 type Table = Arc<Vec<(u64, Function)>>;
 
+/// A part of a file that a process has mapped as code.
+struct CodeMapping {
+    path: PathBuf,
+    map: MemoryMap,
+}
+
+/// Tells a file from all others, and from its own earlier versions.
+#[derive(PartialEq, Eq, Hash)]
+struct FileVersion {
+    device: u64,
+    inode: u64,
+    ctime: i64,
+    ctime_nsec: i64,
+}
+
 /// Some functions of a process.
 pub(super) struct Located {
     pub pid: u32,
@@ -52,15 +68,20 @@ pub(super) struct Located {
 pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Result<Located> {
     let gone = Located { pid, functions: Vec::new() };
     let Some((program, code)) = code_of(pid) else { return Ok(gone) };
-    if let Some(machine) = code.iter().find_map(|(path, _)| runtimes::virtual_machine(path)) {
-        bail!(
+    if let Some(machine) = code.iter().find_map(|mapping| runtimes::virtual_machine(&mapping.path))
+    {
+        let message = format!(
             "the store runs on {machine}, so its functions have no machine code at which a thread \
-             could be stalled\n  = help: `pause` and `slow` stop all of its threads"
+             could be stalled"
         );
+        bail!(Diagnostic::new(message, "`pause` and `slow` stop all of its threads"));
     }
 
     let mut tables = Vec::new();
-    for (path, map) in code.iter().filter(|(path, _)| !runtimes::is_system_library(path)) {
+    for CodeMapping { path, map } in &code {
+        if runtimes::is_system_library(path) {
+            continue;
+        }
         let Ok(file) = open(pid, path, &program) else { continue };
         let table = table_of(file).with_context(|| format!("cannot read {}", path.display()))?;
         tables.push((map, table));
@@ -71,34 +92,46 @@ pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Res
 
     let all: Vec<_> = tables.iter().flat_map(|(map, table)| mapped(map, table)).collect();
     let functions = select(&all, pattern);
+    if functions.is_empty() {
+        bail!(explain_no_match(&program, &all, pattern));
+    }
+    Ok(Located { pid, functions })
+}
+
+/// Returns why none of the functions of a program was selected.
+fn explain_no_match(
+    program: &Path,
+    all: &[(u64, &Function)],
+    pattern: Option<&FunctionPattern>,
+) -> Diagnostic {
+    let has_own_functions = all.iter().any(|(_, function)| !function.is_of_runtime);
     match pattern {
-        _ if !functions.is_empty() => Ok(Located { pid, functions }),
-        Some(pattern) if !select(&all, None).is_empty() => bail!(
-            "{} has no function `{pattern}`\n  = help: it may have been inlined; \
+        Some(pattern) if has_own_functions => Diagnostic::new(
+            format!("{} has no function `{pattern}`", program.display()),
+            "it may have been inlined; \
              `splitbrain explore --stall-points` lists the functions that run",
-            program.display()
         ),
-        _ => bail!(
-            "{} has no names of its functions\n  = help: use a build that is not stripped",
-            program.display()
+        _ => Diagnostic::new(
+            format!("{} has no names of its functions", program.display()),
+            "use a build that is not stripped",
         ),
     }
 }
 
 /// Returns the program of a process, and the executable mappings of files.
-fn code_of(pid: u32) -> Option<(PathBuf, Vec<(PathBuf, MemoryMap)>)> {
+fn code_of(pid: u32) -> Option<(PathBuf, Vec<CodeMapping>)> {
     let process = Process::new(pid as i32).ok()?;
-    let with_path = |map: MemoryMap| match &map.pathname {
-        MMapPath::Path(path)
-            if map.perms.contains(MMPermissions::EXECUTE | MMPermissions::PRIVATE) =>
-        {
-            Some((path.clone(), map))
-        }
-        _ => None,
-    };
 
-    let code = process.maps().ok()?.into_iter().filter_map(with_path).collect();
-    Some((fs::read_link(format!("/proc/{pid}/exe")).ok()?, code))
+    let mut code = Vec::new();
+    for map in process.maps().ok()? {
+        let is_code = map.perms.contains(MMPermissions::EXECUTE | MMPermissions::PRIVATE);
+        if is_code && let MMapPath::Path(path) = &map.pathname {
+            code.push(CodeMapping { path: path.clone(), map });
+        }
+    }
+
+    let program = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+    Some((program, code))
 }
 
 /// Opens a file that a process has mapped. Its program can be opened even after it was replaced.
@@ -126,36 +159,46 @@ fn mapped<'a>(
 
 /// Selects the functions with exactly the name `pattern`, or else all that match it outside of runtimes.
 fn select(all: &[(u64, &Function)], pattern: Option<&FunctionPattern>) -> Vec<(u64, String)> {
-    let those = |is_selected: &dyn Fn(&Function) -> bool| -> Vec<(u64, String)> {
-        let selected = all.iter().filter(|(_, function)| is_selected(function));
-        selected.map(|(address, function)| (*address, function.name.clone())).collect()
+    let Some(pattern) = pattern else {
+        return select_by(all, |function| !function.is_of_runtime);
     };
 
-    let exact = those(&|function| pattern.is_some_and(|pattern| pattern.as_str() == function.name));
+    let exact = select_by(all, |function| pattern.as_str() == function.name);
     if !exact.is_empty() {
         return exact;
     }
-    those(&|function| {
-        !function.is_of_runtime && pattern.is_none_or(|pattern| pattern.matches(&function.name))
-    })
+    select_by(all, |function| !function.is_of_runtime && pattern.matches(&function.name))
+}
+
+/// Returns the address and the name of each selected function.
+fn select_by(
+    all: &[(u64, &Function)],
+    is_selected: impl Fn(&Function) -> bool,
+) -> Vec<(u64, String)> {
+    let selected = all.iter().filter(|(_, function)| is_selected(function));
+    selected.map(|(address, function)| (*address, function.name.clone())).collect()
 }
 
 /// Returns the functions of a file. Each file is read once, because all nodes and runs share their programs.
 fn table_of(mut file: File) -> anyhow::Result<Table> {
-    type Identity = (u64, u64, i64, i64);
-    static TABLES: LazyLock<Mutex<HashMap<Identity, Table>>> = LazyLock::new(Mutex::default);
+    static TABLES: LazyLock<Mutex<HashMap<FileVersion, Table>>> = LazyLock::new(Mutex::default);
 
     let metadata = file.metadata()?;
-    let identity = (metadata.dev(), metadata.ino(), metadata.ctime(), metadata.ctime_nsec());
+    let version = FileVersion {
+        device: metadata.dev(),
+        inode: metadata.ino(),
+        ctime: metadata.ctime(),
+        ctime_nsec: metadata.ctime_nsec(),
+    };
     let mut tables = TABLES.lock();
-    if let Some(table) = tables.get(&identity) {
+    if let Some(table) = tables.get(&version) {
         return Ok(table.clone());
     }
 
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
     let table = Arc::new(parse(&bytes)?);
-    tables.insert(identity, table.clone());
+    tables.insert(version, table.clone());
     Ok(table)
 }
 
@@ -166,14 +209,21 @@ fn parse(bytes: &[u8]) -> anyhow::Result<Vec<(u64, Function)>> {
         None => symbols::functions(&elf),
     };
 
-    let segments: Vec<_> = elf.segments().map(|one| (one.address(), one.file_range())).collect();
-    let offset_of = |address: u64| {
-        segments.iter().find_map(|(start, (offset, size))| {
-            let within = address.checked_sub(*start).filter(|within| within < size)?;
-            Some(offset + within)
-        })
-    };
-    Ok(functions.into_iter().filter_map(|one| Some((offset_of(one.address)?, one))).collect())
+    let with_offset = |function: Function| Some((file_offset(&elf, function.address)?, function));
+    Ok(functions.into_iter().filter_map(with_offset).collect())
+}
+
+/// Returns the offset in the file from which a virtual address is loaded.
+fn file_offset(elf: &Elf<'_>, address: u64) -> Option<u64> {
+    for segment in elf.segments() {
+        let (offset, size) = segment.file_range();
+        if let Some(within) = address.checked_sub(segment.address())
+            && within < size
+        {
+            return Some(offset + within);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -27,24 +27,27 @@ pub(super) fn functions(elf: &Elf<'_>) -> Vec<Function> {
 }
 
 fn demangled(symbol: &str, address: u64) -> Function {
-    let (name, is_of_runtime): (String, fn(&str) -> bool) = if let Some(name) = of_rust(symbol) {
-        (name, runtimes::is_of_rust)
-    } else if let Some(name) = of_cpp(symbol) {
-        (name, runtimes::is_of_cpp)
+    if let Some(name) = demangle_rust(symbol) {
+        Function { is_of_runtime: runtimes::is_of_rust(&name), name, address }
+    } else if let Some(name) = demangle_cpp(symbol) {
+        Function { is_of_runtime: runtimes::is_of_cpp(&name), name, address }
     } else {
-        (symbol.to_string(), runtimes::is_of_c)
-    };
-    Function { is_of_runtime: is_of_runtime(&name), name, address }
+        Function { is_of_runtime: runtimes::is_of_c(symbol), name: symbol.to_string(), address }
+    }
 }
 
 /// Leaves out the hash, which differs between builds. A C++ name is refused, because it ends with parameters.
-fn of_rust(symbol: &str) -> Option<String> {
+fn demangle_rust(symbol: &str) -> Option<String> {
     rustc_demangle::try_demangle(symbol).ok().map(|demangled| format!("{demangled:#}"))
 }
 
-fn of_cpp(symbol: &str) -> Option<String> {
+fn demangle_cpp(symbol: &str) -> Option<String> {
     // The library would also take a C name such as `i` for the name of a type.
-    let parsed = cpp_demangle::Symbol::new(symbol).ok().filter(|_| symbol.starts_with("_Z"))?;
+    if !symbol.starts_with("_Z") {
+        return None;
+    }
+
+    let parsed = cpp_demangle::Symbol::new(symbol).ok()?;
     parsed.demangle_with_options(&DemangleOptions::new().no_params().no_return_type()).ok()
 }
 

@@ -34,8 +34,13 @@ pub(super) const STEADY_IDS: [clockid_t; 5] = [
 /// Returns the false clock that the argument of a system call names, if it names one.
 pub(super) fn kind_of(id: u64) -> Option<ClockKind> {
     let id = id as clockid_t;
-    let wall = WALL_IDS.contains(&id).then_some(ClockKind::Wall);
-    wall.or(STEADY_IDS.contains(&id).then_some(ClockKind::Steady))
+    if WALL_IDS.contains(&id) {
+        Some(ClockKind::Wall)
+    } else if STEADY_IDS.contains(&id) {
+        Some(ClockKind::Steady)
+    } else {
+        None
+    }
 }
 
 /// Returns the real clock on which a false one is based.
@@ -63,8 +68,16 @@ pub(super) struct FalseClock {
     /// What it showed then, without the strobe.
     start: Nanos,
     rate: Nanos,
-    /// How far it is ahead in every second period, and the length of a period.
-    strobe: Option<(Nanos, Nanos)>,
+    strobe: Option<Strobe>,
+}
+
+/// Puts a clock ahead in every second period, beginning with the first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Strobe {
+    /// How far the clock is ahead.
+    by: Nanos,
+    /// The real length of a period.
+    period: Nanos,
 }
 
 impl FalseClock {
@@ -75,8 +88,10 @@ impl FalseClock {
     /// Returns what it shows at a real time.
     pub(super) fn at(&self, real: Nanos) -> Nanos {
         let elapsed = real - self.since;
-        let ahead =
-            self.strobe.filter(|(_, period)| elapsed / period % 2 == 0).map_or(0, |(by, _)| by);
+        let ahead = match self.strobe {
+            Some(Strobe { by, period }) if elapsed / period % 2 == 0 => by,
+            _ => 0,
+        };
         self.start + elapsed * self.rate / RIGHT_RATE + ahead
     }
 
@@ -84,8 +99,10 @@ impl FalseClock {
     pub(super) fn reaches(&self, time: Nanos, now: Nanos) -> Nanos {
         let without_strobe =
             |time: Nanos| (self.since + self.real_span(time - self.start)).max(now);
-        let Some((by, period)) = self.strobe else { return without_strobe(time) };
+        let Some(Strobe { by, period }) = self.strobe else { return without_strobe(time) };
 
+        // While it is ahead, it shows `time` earlier. If that moment is in a period in which it is not
+        // ahead, the start of the next period counts.
         let if_ahead = without_strobe(time - by);
         let periods = (if_ahead - self.since) / period;
         let when_ahead =
@@ -108,7 +125,7 @@ impl FalseClock {
 
     /// Returns its fields in the order in which `vdso.s` expects them. A period of 0 means no strobe.
     pub(super) fn to_words(self) -> [i64; 5] {
-        let (by, period) = self.strobe.unwrap_or((0, 0));
+        let Strobe { by, period } = self.strobe.unwrap_or(Strobe { by: 0, period: 0 });
         [self.since, self.start, self.rate, by, period].map(|word| word as i64)
     }
 }
@@ -156,8 +173,13 @@ impl Clocks {
             Skew::WallOffset(millis) => wall.start += Nanos::from(millis) * SECOND / 1000,
             Skew::SteadyJump(by) => steady.start += nanos(by),
             Skew::WallRate(percent) => wall.rate = rate(percent),
-            Skew::Rate(percent) => (wall.rate, steady.rate) = (rate(percent), rate(percent)),
-            Skew::Strobe { by, period } => wall.strobe = Some((nanos(by), nanos(period))),
+            Skew::Rate(percent) => {
+                wall.rate = rate(percent);
+                steady.rate = rate(percent);
+            }
+            Skew::Strobe { by, period } => {
+                wall.strobe = Some(Strobe { by: nanos(by), period: nanos(period) });
+            }
         }
         *self = Clocks { skew, sequence: self.sequence + 2, wall, steady };
     }
@@ -181,7 +203,8 @@ mod tests {
 
     #[test]
     fn a_strobing_clock_reaches_a_time_when_it_first_shows_it() {
-        let clock = FalseClock { strobe: Some((25, 10)), ..FalseClock::right(0) };
+        let clock =
+            FalseClock { strobe: Some(Strobe { by: 25, period: 10 }), ..FalseClock::right(0) };
 
         for (now, time) in (0..40).flat_map(|now| (0..90).map(move |time| (now, time))) {
             let first = (now..).find(|real| clock.at(*real) >= time).unwrap();

@@ -12,6 +12,7 @@ use nix::sys::signal::SigSet;
 use nix::sys::signal::Signal::SIGCHLD;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use serde_json::{Value as Json, to_value};
+use splitbrain_reports::Diagnostic;
 
 use super::kernel::{self, Tid};
 use super::processes;
@@ -19,7 +20,7 @@ use super::tracees::Tracees;
 use super::wrapper::READY;
 use crate::testbed::channel::{Message, Request, frame};
 use crate::testbed::tracer::PRIVILEGE_HELP;
-use crate::testbed::tracer::message::{Call, Failed};
+use crate::testbed::tracer::message::{Failed, TracerCommand};
 
 /// The most stops that are handled before the harness gets its turn. Busy threads stop again at once.
 const STOPS_AT_ONCE: usize = 64;
@@ -33,11 +34,18 @@ pub(in crate::testbed::tracer) fn serve() -> anyhow::Result<()> {
     let mut tracer = EventLoop { harness, tracees: Tracees::new()?, expected: None };
 
     let Err(error) = tracer.run() else { return Ok(()) };
-    let is_denied = error.downcast_ref::<io::Error>().map(io::Error::kind)
-        == Some(io::ErrorKind::PermissionDenied);
-    let help = if is_denied { PRIVILEGE_HELP } else { "" };
-    tracer.send(Message::Report(Failed(format!("{error:#}{help}"))))?;
+    tracer.send(Message::Report(Failed(explain(&error))))?;
     Err(error)
+}
+
+/// Returns the text of an error for the harness, with advice if a permission was missing.
+fn explain(error: &anyhow::Error) -> String {
+    let message = format!("{error:#}");
+    let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
+    if kind == Some(io::ErrorKind::PermissionDenied) {
+        return Diagnostic::new(message, PRIVILEGE_HELP).to_string();
+    }
+    message
 }
 
 struct EventLoop {
@@ -49,14 +57,14 @@ struct EventLoop {
 
 impl EventLoop {
     fn run(&mut self) -> anyhow::Result<()> {
-        let signals = SigSet::from_iter([SIGCHLD, READY]);
-        signals.thread_block()?;
-        let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK)?;
+        let mask = SigSet::from_iter([SIGCHLD, READY]);
+        mask.thread_block()?;
+        let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_NONBLOCK)?;
 
         let mut has_more_stops = false;
         loop {
             let mut ready = [self.harness.as_fd(), signals.as_fd()]
-                .map(|one| PollFd::new(one, PollFlags::POLLIN));
+                .map(|source| PollFd::new(source, PollFlags::POLLIN));
             let timeout = if has_more_stops { PollTimeout::ZERO } else { PollTimeout::NONE };
             match poll(&mut ready, timeout) {
                 Err(Errno::EINTR) => continue,
@@ -64,12 +72,7 @@ impl EventLoop {
             };
             let has_call = ready[0].any() != Some(false);
 
-            if let Some(signal) = signals.read_signal()?
-                && signal.ssi_signo == READY as u32
-                && let Some(pid) = self.expected.take_if(|expected| *expected == signal.ssi_pid)
-            {
-                attach(pid)?;
-            }
+            self.handle_signal(&signals)?;
             has_more_stops = self.handle_stops()?;
 
             if has_call {
@@ -80,6 +83,17 @@ impl EventLoop {
                 self.send(Message::Answer(number, answer))?;
             }
         }
+    }
+
+    /// Takes one pending signal, and attaches to the expected process if its wrapper has sent that.
+    fn handle_signal(&mut self, signals: &SignalFd) -> anyhow::Result<()> {
+        if let Some(signal) = signals.read_signal()?
+            && signal.ssi_signo == READY as u32
+            && let Some(pid) = self.expected.take_if(|expected| *expected == signal.ssi_pid)
+        {
+            attach(pid)?;
+        }
+        Ok(())
     }
 
     /// Keeps the node alive after the harness is gone, until the reaper has healed the faults and killed it.
@@ -101,21 +115,21 @@ impl EventLoop {
         Ok(true)
     }
 
-    fn answer(&mut self, call: Call) -> anyhow::Result<Json> {
+    fn answer(&mut self, call: TracerCommand) -> anyhow::Result<Json> {
         let tracees = &mut self.tracees;
         match call {
-            Call::IsStopped(pid) => return Ok(to_value(tracees.is_stopped(pid))?),
-            Call::ClocksRead(pid) => return Ok(to_value(tracees.clocks_read(pid))?),
-            Call::ClearBreakpoints => return Ok(to_value(tracees.clear_breakpoints())?),
-            Call::StalledThread => return Ok(to_value(tracees.stalled_thread())?),
+            TracerCommand::IsStopped(pid) => return Ok(to_value(tracees.is_stopped(pid))?),
+            TracerCommand::ClocksRead(pid) => return Ok(to_value(tracees.clocks_read(pid))?),
+            TracerCommand::ClearBreakpoints => return Ok(to_value(tracees.clear_breakpoints())?),
+            TracerCommand::StalledThread => return Ok(to_value(tracees.stalled_thread())?),
 
-            Call::Expect(pid) => self.expected = Some(pid),
-            Call::Skew(skew) => tracees.set_skew(skew),
-            Call::SetBreakpoints { pid, addresses, on_hit } => {
+            TracerCommand::Expect(pid) => self.expected = Some(pid),
+            TracerCommand::Skew(skew) => tracees.set_skew(skew),
+            TracerCommand::SetBreakpoints { pid, addresses, on_hit } => {
                 tracees.set_breakpoints(pid, &addresses, on_hit)?
             }
-            Call::ResumeOthers => tracees.resume_others(),
-            Call::ResumeStalled => tracees.resume_stalled(),
+            TracerCommand::ResumeOthers => tracees.resume_others(),
+            TracerCommand::ResumeStalled => tracees.resume_stalled(),
         }
         Ok(Json::Null)
     }

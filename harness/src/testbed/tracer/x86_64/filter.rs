@@ -57,6 +57,7 @@ pub(super) fn program() -> Vec<sock_filter> {
 
     for (call, condition) in &CALLS {
         let tests = allow_unless(condition);
+        // Any other call skips these tests and the answer that follows them.
         program.push(skip_if(libc::BPF_JEQ, *call as u32, 0, tests.len() as u8 + 1));
         program.extend(tests);
         program.push(answer(libc::SECCOMP_RET_TRACE));
@@ -74,6 +75,7 @@ fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
     match *condition {
         Condition::Always => Vec::new(),
         Condition::NotNull(argument) => {
+            // BPF words have 32 bits, so the pointer is null if the OR of its halves is 0.
             let both_halves = vec![
                 load(low_half(argument)),
                 instruction(libc::BPF_MISC | libc::BPF_TAX, 0),

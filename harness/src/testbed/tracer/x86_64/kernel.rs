@@ -139,7 +139,7 @@ fn decode(status: c_int) -> Status {
 }
 
 /// An `itimerspec`: the seconds and nanoseconds of the interval, and those until the next expiration.
-type TimerSetting = [[i64; 2]; 2];
+pub(super) type TimerSetting = [[i64; 2]; 2];
 
 pub(super) fn timer(timer: BorrowedFd<'_>) -> nix::Result<TimerSetting> {
     let mut setting = TimerSetting::default();

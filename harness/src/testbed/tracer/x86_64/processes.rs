@@ -15,7 +15,7 @@ use super::memory::Memory;
 pub(super) struct Memories(HashMap<Tid, Memory>);
 
 impl Memories {
-    pub(super) fn of(&mut self, process: Tid) -> io::Result<&Memory> {
+    pub(super) fn get_or_open(&mut self, process: Tid) -> io::Result<&Memory> {
         Ok(match self.0.entry(process) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Memory::open(process)?),

@@ -27,6 +27,7 @@ pub(super) fn answer(
     let [first, second, ..] = call.arguments();
     let [seconds, nanos] = TimeFormat::Timespec.to_words(clocks.now(clock));
 
+    // A null pointer asks for nothing, but clock_gettime(2) refuses it.
     let write = |address, words: &[i64]| address == 0 || memory.write_words(address, words).is_ok();
     let (is_written, result) = match call.call() {
         libc::SYS_clock_gettime => (second != 0 && write(second, &[seconds, nanos]), 0),

@@ -19,8 +19,9 @@ pub(super) struct Readings {
 impl Readings {
     /// Notes that a process has read a clock, or has waited by it.
     pub(super) fn note(&mut self, process: Tid, clock: ClockKind) {
-        if self.by_process.insert((process, clock)) {
-            self.by_program.extend(program(process).map(|program| (program, clock)));
+        let is_new = self.by_process.insert((process, clock));
+        if is_new && let Some(program) = program(process) {
+            self.by_program.insert((program, clock));
         }
     }
 

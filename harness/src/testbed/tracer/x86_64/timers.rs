@@ -11,7 +11,7 @@ use nix::libc;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use super::clocks::{Clocks, FalseClock, Nanos, SECOND, real_now};
-use super::kernel::{self, Tid};
+use super::kernel::{self, Tid, TimerSetting};
 use super::memory::Memory;
 use super::registers::Registers;
 use super::time_format::TimeFormat::Timespec;
@@ -38,64 +38,78 @@ impl Timers {
         memory: &Memory,
         clocks: &Clocks,
     ) -> io::Result<Option<Registers>> {
-        let mut arguments = call.arguments();
-        let [timer, flags, setting, ..] = arguments;
-        let steady = clocks.get(ClockKind::Steady);
-        let real_span = |span| {
-            if call.call() == libc::SYS_timerfd_settime { steady.real_span(span) } else { span }
-        };
-        match call.call() {
-            libc::SYS_timerfd_settime => _ = self.0.insert((process, timer as RawFd)),
-            libc::SYS_timer_settime => {}
-            _ => return Ok(None),
+        let [timer, flags, setting, ..] = call.arguments();
+        let is_timerfd = call.call() == libc::SYS_timerfd_settime;
+        if is_timerfd {
+            self.0.insert((process, timer as RawFd));
+        } else if call.call() != libc::SYS_timer_settime {
+            return Ok(None);
         }
 
         // A value of 0 disarms the timer.
-        let interval = Timespec.read(memory, setting);
-        let value = Timespec.read(memory, setting.saturating_add(VALUE_OFFSET));
-        let (Some(interval), Some(value @ 1..)) = (interval, value) else { return Ok(None) };
+        let value_address = setting.saturating_add(VALUE_OFFSET);
+        let Some(interval) = Timespec.read(memory, setting) else { return Ok(None) };
+        let Some(value @ 1..) = Timespec.read(memory, value_address) else { return Ok(None) };
+
+        // Only a timerfd follows the speed of the false clock.
+        let steady = clocks.get(ClockKind::Steady);
+        let real_span = |span: Nanos| if is_timerfd { steady.real_span(span) } else { span };
         let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
         if !is_absolute && real_span(value) == value {
             return Ok(None);
         }
 
         let clock = if value >= WALL_TIME_MIN { ClockKind::Wall } else { ClockKind::Steady };
-        let span = if is_absolute { value - clocks.now(clock) } else { value };
-        let real =
-            [real_span(interval), real_span(span).max(1)].map(|time| Timespec.to_words(time));
+        let left = if is_absolute { value - clocks.now(clock) } else { value };
+        let real_setting = armed_setting(real_span(interval), real_span(left));
 
+        // The new setting is relative, so the call gets no flags.
+        let mut arguments = call.arguments();
         arguments[1] = 0;
         arguments[2] = vdso::timeout_address(call);
-        vdso::change_call(call, arguments, real.as_flattened(), memory).map(Some)
+        vdso::change_call(call, arguments, real_setting.as_flattened(), memory).map(Some)
     }
 
     /// Sets all timerfds again, after the steady clock has changed from `old` to `new`.
     pub(super) fn follow(&mut self, old: &FalseClock, new: &FalseClock) {
         let now = real_now(ClockKind::Steady);
-        if old.at(now + SECOND).abs_diff(new.at(now + SECOND)) > (SECOND / 1000) as u128 {
+        let difference = old.at(now + SECOND).abs_diff(new.at(now + SECOND));
+        if difference > (SECOND / 1000) as u128 {
             self.0.retain(|(process, timer)| set_again(*process, *timer, old, new).is_some());
         }
     }
 }
 
+/// Returns the setting of a timer that expires after `left`, even if that time has passed: 0 would disarm it.
+fn armed_setting(interval: Nanos, left: Nanos) -> TimerSetting {
+    [Timespec.to_words(interval), Timespec.to_words(left.max(1))]
+}
+
+/// Makes a timerfd expire at the same false times by the `new` clock as it would have by the `old` one.
 /// Returns `None` if the process or the timer is gone.
 fn set_again(process: Tid, timer: RawFd, old: &FalseClock, new: &FalseClock) -> Option<()> {
     let timer = duplicate(process, timer)?;
     let [interval, left] = kernel::timer(timer.as_fd()).ok()?.map(|time| Timespec.to_nanos(time));
     let now = real_now(ClockKind::Steady);
 
-    let (Some(interval), Some(left @ 1..)) = (interval, left) else { return Some(()) };
-    let interval = new.real_span(old.at(now + interval) - old.at(now));
-    let left = new.reaches(old.at(now + left), now) - now;
-    kernel::set_timer(timer.as_fd(), [interval, left.max(1)].map(|time| Timespec.to_words(time)))
-        .ok()
+    // A timer that is disarmed stays so.
+    let Some(interval) = interval else { return Some(()) };
+    let Some(left @ 1..) = left else { return Some(()) };
+
+    let false_interval = old.at(now + interval) - old.at(now);
+    let false_expiry = old.at(now + left);
+    let setting =
+        armed_setting(new.real_span(false_interval), new.reaches(false_expiry, now) - now);
+    kernel::set_timer(timer.as_fd(), setting).ok()
 }
 
 /// Returns a descriptor of this process for the timerfd of another, unless that number means something else by now.
 fn duplicate(process: Tid, timer: RawFd) -> Option<OwnedFd> {
     let target = std::fs::read_link(format!("/proc/{process}/fd/{timer}")).ok()?;
-    let process = pidfd_open(Pid::from_raw(process as i32)?, PidfdFlags::empty()).ok()?;
+    if target.as_os_str() != "anon_inode:[timerfd]" {
+        return None;
+    }
 
-    let is_timer = target.as_os_str() == "anon_inode:[timerfd]";
-    is_timer.then(|| pidfd_getfd(process, timer, PidfdGetfdFlags::empty()).ok())?
+    let pidfd = pidfd_open(Pid::from_raw(process as i32)?, PidfdFlags::empty()).ok()?;
+    pidfd_getfd(pidfd, timer, PidfdGetfdFlags::empty()).ok()
 }

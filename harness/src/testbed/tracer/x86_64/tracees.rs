@@ -21,12 +21,12 @@ use crate::testbed::tracer::{ClockKind, Skew};
 
 struct Thread {
     process: Tid,
-    state: State,
+    state: ThreadState,
     false_time: FalseTime,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ThreadState {
     Running,
     /// A signal has stopped its process.
     InGroupStop,
@@ -101,6 +101,7 @@ impl Tracees {
         }
         let process = self.register(id)?;
 
+        // The thread gets every signal except the SIGTRAP of one of our breakpoints.
         let signal = match status {
             Status::SignalDelivery(libc::SIGTRAP) if self.take_breakpoint(id, process)? => None,
             Status::SignalDelivery(signal) => Some(signal),
@@ -108,22 +109,24 @@ impl Tracees {
         };
 
         let thread = self.threads.get_mut(&id).expect("it is registered");
-        thread.false_time = std::mem::take(&mut thread.false_time).step(&mut Stopped {
+        let mut stopped = Stopped {
             thread: id,
             process,
             status,
-            memory: self.memories.of(process)?,
+            memory: self.memories.get_or_open(process)?,
             clocks: &self.clocks,
             kernel_vdso: &self.kernel_vdso,
             timers: &mut self.timers,
             readings: &mut self.readings,
-        })?;
+        };
+        thread.false_time = std::mem::take(&mut thread.false_time).step(&mut stopped)?;
 
-        thread.state = State::Held(match status {
+        let resume = match status {
             Status::GroupStop => Resume::Listen,
             _ if thread.false_time.needs_syscall_stop() => Resume::UntilSyscall(signal),
             _ => Resume::Continue(signal),
-        });
+        };
+        thread.state = ThreadState::Held(resume);
         Ok(resume_unless_stalled(id, thread, self.stall)?)
     }
 
@@ -135,11 +138,15 @@ impl Tracees {
         };
 
         let process = processes::of_thread(id)?;
-        entry.insert(Thread { process, state: State::Running, false_time: FalseTime::Nothing });
+        entry.insert(Thread {
+            process,
+            state: ThreadState::Running,
+            false_time: FalseTime::Nothing,
+        });
 
         // The clocks may have changed since a fork copied them. A new program gets them later.
         if process == id {
-            vdso::publish(self.memories.of(process)?, &self.clocks).ok();
+            vdso::publish(self.memories.get_or_open(process)?, &self.clocks).ok();
         }
         Ok(process)
     }
@@ -154,6 +161,7 @@ impl Tracees {
     /// Handles SIGTRAP if one of our breakpoints has caused it, and returns whether one has.
     fn take_breakpoint(&mut self, thread: Tid, process: Tid) -> anyhow::Result<bool> {
         let mut registers = kernel::registers(thread)?;
+        // The thread has already executed `int3`, which is one byte long.
         let address = registers.0.rip.wrapping_sub(1);
         if !self.breakpoints.is_at(address) || !kernel::is_signal_from_kernel(thread)? {
             return Ok(false);
@@ -161,7 +169,7 @@ impl Tracees {
 
         registers.0.rip = address;
         kernel::set_registers(thread, &registers)?;
-        let on_hit = self.breakpoints.hit(self.memories.of(process)?, address)?;
+        let on_hit = self.breakpoints.hit(self.memories.get_or_open(process)?, address)?;
 
         if on_hit == OnHit::Stall && self.stall.is_none() {
             self.stall = Some(Stall { process, thread, address, holds_others: true });
@@ -181,7 +189,7 @@ impl Tracees {
         let is_stalled =
             self.stall.is_some_and(|stall| stall.process == process && stall.holds_others);
         let is_paused =
-            |thread: &Thread| thread.process == process && thread.state == State::InGroupStop;
+            |thread: &Thread| thread.process == process && thread.state == ThreadState::InGroupStop;
         is_stalled || self.threads.values().any(is_paused)
     }
 
@@ -218,9 +226,11 @@ impl Tracees {
             return Ok(());
         }
 
-        let set = self.memories.of(process).and_then(|memory| {
+        let set = self.memories.get_or_open(process).and_then(|memory| {
             addresses.iter().try_for_each(|address| self.breakpoints.set(memory, *address, on_hit))
         });
+
+        // A process that is exiting has no program any more, and its failure does not matter.
         let has_program = || processes::program(process).is_some();
         match set {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied || has_program() => {
@@ -238,12 +248,15 @@ impl Tracees {
         let Stall { process, thread, address, .. } = self.stall?;
         let others =
             self.threads.iter().filter(|(id, other)| other.process == process && **id != thread);
-        let stopped = others.clone().filter(|(_, other)| other.state != State::Running).count();
+        let stopped =
+            others.clone().filter(|(_, other)| other.state != ThreadState::Running).count();
         Some(StalledThread { thread, address, others: others.count(), stopped })
     }
 
     pub(super) fn resume_others(&mut self) {
-        self.stall.iter_mut().for_each(|stall| stall.holds_others = false);
+        if let Some(stall) = &mut self.stall {
+            stall.holds_others = false;
+        }
         self.resume_held();
     }
 
@@ -261,13 +274,14 @@ impl Tracees {
 }
 
 fn resume_unless_stalled(id: Tid, thread: &mut Thread, stall: Option<Stall>) -> nix::Result<()> {
-    let State::Held(resume) = thread.state else { return Ok(()) };
+    let ThreadState::Held(resume) = thread.state else { return Ok(()) };
     let holds =
         |stall: Stall| stall.thread == id || stall.holds_others && stall.process == thread.process;
     if stall.is_some_and(holds) {
         return Ok(());
     }
 
-    thread.state = if resume == Resume::Listen { State::InGroupStop } else { State::Running };
+    thread.state =
+        if resume == Resume::Listen { ThreadState::InGroupStop } else { ThreadState::Running };
     kernel::resume(id, resume)
 }

@@ -176,6 +176,7 @@ fn find_vdso(stack: u64, memory: &Memory) -> anyhow::Result<(u64, u64)> {
         words.find(|(_, word)| *word == 0);
     }
 
+    // The auxiliary vector follows: pairs of a key and a value, up to the key 0.
     while let (Some((_, key @ 1..)), Some(value)) = (words.next(), words.next()) {
         if key == libc::AT_SYSINFO_EHDR {
             return Ok(value);

@@ -41,46 +41,57 @@ enum Remainder {
 
 impl Timeout {
     /// Returns `None` for a call that is no wait, or whose clock is not false.
-    fn of(call: &Registers) -> Option<Timeout> {
+    fn from_call(call: &Registers) -> Option<Timeout> {
         let arguments = call.arguments();
-        let timespec = |argument| Timeout {
-            argument,
-            format: Some(TimeFormat::Timespec),
-            absolute: None,
-            remainder: Remainder::Never,
-        };
-        let sleep = |argument: usize| match arguments[argument + 1] {
-            0 => timespec(argument),
-            address => {
-                Timeout { remainder: Remainder::IfInterrupted(address), ..timespec(argument) }
-            }
-        };
-        let updated = |argument| Timeout { remainder: Remainder::Always, ..timespec(argument) };
-
         Some(match call.call() {
             libc::SYS_futex => {
-                Timeout { absolute: clock_of_futex(arguments[1] as u32), ..timespec(3) }
+                Timeout { absolute: clock_of_futex(arguments[1] as u32), ..Timeout::timespec(3) }
             }
-            libc::SYS_epoll_wait | libc::SYS_epoll_pwait => Timeout { format: None, ..timespec(3) },
-            libc::SYS_poll => Timeout { format: None, ..timespec(2) },
-            libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => timespec(3),
-            libc::SYS_rt_sigtimedwait => timespec(2),
-            libc::SYS_io_getevents => timespec(4),
-            libc::SYS_ppoll => updated(2),
-            libc::SYS_pselect6 => updated(4),
-            libc::SYS_select => Timeout { format: Some(TimeFormat::Timeval), ..updated(4) },
-            libc::SYS_nanosleep => sleep(0),
+            libc::SYS_epoll_wait | libc::SYS_epoll_pwait => Timeout::milliseconds(3),
+            libc::SYS_poll => Timeout::milliseconds(2),
+            libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => Timeout::timespec(3),
+            libc::SYS_rt_sigtimedwait => Timeout::timespec(2),
+            libc::SYS_io_getevents => Timeout::timespec(4),
+            libc::SYS_ppoll => Timeout::updated(2, TimeFormat::Timespec),
+            libc::SYS_pselect6 => Timeout::updated(4, TimeFormat::Timespec),
+            libc::SYS_select => Timeout::updated(4, TimeFormat::Timeval),
+            libc::SYS_nanosleep => Timeout::for_sleep(0, call),
             libc::SYS_clock_nanosleep => {
                 let clock = clocks::kind_of(arguments[0])?;
                 let is_absolute = arguments[1] as i32 & libc::TIMER_ABSTIME != 0;
                 if is_absolute {
-                    Timeout { absolute: Some(clock), ..timespec(2) }
+                    Timeout { absolute: Some(clock), ..Timeout::timespec(2) }
                 } else {
-                    sleep(2)
+                    Timeout::for_sleep(2, call)
                 }
             }
             _ => return None,
         })
+    }
+
+    /// A duration in a `timespec`, to which the argument at this position points.
+    fn timespec(argument: usize) -> Timeout {
+        let format = Some(TimeFormat::Timespec);
+        Timeout { argument, format, absolute: None, remainder: Remainder::Never }
+    }
+
+    /// A duration in milliseconds, in the argument itself.
+    fn milliseconds(argument: usize) -> Timeout {
+        Timeout { format: None, ..Timeout::timespec(argument) }
+    }
+
+    /// A duration that the call overwrites with the time that was left.
+    fn updated(argument: usize, format: TimeFormat) -> Timeout {
+        Timeout { argument, format: Some(format), absolute: None, remainder: Remainder::Always }
+    }
+
+    /// The duration of a sleep. The next argument is null, or the address for the time that was left.
+    fn for_sleep(argument: usize, call: &Registers) -> Timeout {
+        let remainder = match call.arguments()[argument + 1] {
+            0 => Remainder::Never,
+            address => Remainder::IfInterrupted(address),
+        };
+        Timeout { remainder, ..Timeout::timespec(argument) }
     }
 
     fn clock(&self) -> ClockKind {
@@ -96,10 +107,15 @@ impl Timeout {
     }
 }
 
+/// Returns the clock of a futex operation whose timeout is an absolute time.
 fn clock_of_futex(operation: u32) -> Option<ClockKind> {
     let is_absolute = operation & FUTEX_COMMAND == libc::FUTEX_WAIT_BITSET as u32;
+    if !is_absolute {
+        return None;
+    }
+
     let is_of_wall = operation & libc::FUTEX_CLOCK_REALTIME as u32 != 0;
-    is_absolute.then_some(if is_of_wall { ClockKind::Wall } else { ClockKind::Steady })
+    Some(if is_of_wall { ClockKind::Wall } else { ClockKind::Steady })
 }
 
 /// The latest call with a timeout that a thread has begun. The tracer does not see it end.
@@ -133,10 +149,11 @@ impl Wait {
         memory: &Memory,
         clocks: &Clocks,
     ) -> Option<Wait> {
-        let timeout = Timeout::of(call)?;
+        let timeout = Timeout::from_call(call)?;
         let clock = clocks.get(timeout.clock());
         let now = real_now(timeout.clock());
 
+        // A repeated call keeps its first deadline, and so gets only the rest of the time.
         let restarted =
             previous.filter(|wait| wait.stage == Stage::Restarting && wait.call.is_at(call));
         let deadline = match (restarted, timeout.absolute) {
@@ -145,18 +162,13 @@ impl Wait {
             (None, None) => clock.at(now) + timeout.read(call, memory).filter(|time| *time > 0)?,
         };
 
-        let is_right = match timeout.absolute {
+        let has_right_timeout = match timeout.absolute {
             Some(kind) => clock.is_right() && on_real_clock(call, kind) == call.arguments(),
             None => clock.has_right_rate() && restarted.is_none(),
         };
-        let stage = if is_right { Stage::Unchanged } else { Stage::Changed };
-        Some(Wait {
-            call: *call,
-            timeout,
-            deadline,
-            real_deadline: clock.reaches(deadline, now),
-            stage,
-        })
+        let stage = if has_right_timeout { Stage::Unchanged } else { Stage::Changed };
+        let real_deadline = clock.reaches(deadline, now);
+        Some(Wait { call: *call, timeout, deadline, real_deadline, stage })
     }
 
     /// Returns the registers that give the kernel the real timeout, unless the program's own do.
@@ -169,12 +181,19 @@ impl Wait {
             Some(clock) => (self.real_deadline, on_real_clock(&self.call, clock)),
             None => (self.real_deadline - real_now(ClockKind::Steady), self.call.arguments()),
         };
-        let words = self.timeout.format.map(|format| format.to_words(time));
-        arguments[self.timeout.argument] = match words {
-            Some(_) => vdso::timeout_address(&self.call),
-            None => ((time + MILLISECOND - 1) / MILLISECOND).clamp(0, i32::MAX.into()) as u64,
+
+        let changed = match self.timeout.format {
+            Some(format) => {
+                arguments[self.timeout.argument] = vdso::timeout_address(&self.call);
+                vdso::change_call(&self.call, arguments, &format.to_words(time), memory)?
+            }
+            None => {
+                let rounded_up = (time + MILLISECOND - 1) / MILLISECOND;
+                arguments[self.timeout.argument] = rounded_up.clamp(0, i32::MAX.into()) as u64;
+                vdso::change_call(&self.call, arguments, &[], memory)?
+            }
         };
-        vdso::change_call(&self.call, arguments, words.as_slice().as_flattened(), memory).map(Some)
+        Ok(Some(changed))
     }
 
     /// Returns its clock, if that has changed the timeout.
@@ -208,7 +227,7 @@ impl Wait {
         let is_in_call = registers.is_at(&self.call) && registers.call() >= 0;
         if !is_in_call {
             // The kernel may have set the thread back to the instruction that begins the call.
-            return (self.stage == Stage::Restarting).then_some(self);
+            return if self.stage == Stage::Restarting { Some(self) } else { None };
         }
 
         self.return_remainder(registers.is_interrupted(), memory, clocks);
@@ -221,6 +240,7 @@ impl Wait {
         Some(self)
     }
 
+    /// Writes the time that is left by the false clock, if the program expects it.
     fn return_remainder(&self, is_interrupted: bool, memory: &Memory, clocks: &Clocks) {
         let address = match self.timeout.remainder {
             Remainder::IfInterrupted(address) if is_interrupted => address,

@@ -1,0 +1,231 @@
+//! Asks nodes for their status, and reads roles, leaders and positions from the answers with the
+//! pointers of the description.
+
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use splitbrain_reports::record::Role;
+use splitbrain_workloads::history::Micros;
+use splitbrain_workloads::operation::{Key, NodeId};
+
+use super::description::Status;
+use super::description::request::Response;
+use super::{GroupId, NodeStatus, Position, Replica, Target, Topology, role, template};
+
+/// The alias under which the topology remembers the last node that reported itself as the leader.
+const LAST_LEADER: &str = "the last leader";
+
+impl Target {
+    /// Reads the status of a node directly; `None` if it does not answer within `limit`.
+    pub async fn status(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        limit: Duration,
+    ) -> Option<NodeStatus> {
+        let request = self.status_request(node).or(self.ready_request(node));
+        let request = request.cloned().unwrap_or_default();
+
+        let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
+        if !self.holds_data(node) {
+            return Some(NodeStatus { replicas: Vec::new() });
+        }
+
+        let pointers = &self.description().status;
+        if let Some(id) = pointers.id.as_ref().map(|at| answer.find(at))
+            && !id.is_null()
+        {
+            topology.learn(template::plain(&id), node);
+        }
+
+        let items = self.replicas_in(&answer);
+        let replicas =
+            items.iter().filter_map(|item| ReplicaReader { pointers, item }.read(topology, node));
+        Some(NodeStatus { replicas: replicas.collect() })
+    }
+
+    /// Asks a node for its status, and returns the error if that fails.
+    pub async fn status_error(&self, topology: &Topology, node: NodeId) -> Option<String> {
+        let request = self.status_request(node).or(self.ready_request(node))?;
+        let limit = self.description().timeouts().status;
+        self.ask(request, topology, node, None, limit).await.err().map(String::from)
+    }
+
+    /// Returns the part of a status for each replica.
+    fn replicas_in(&self, status: &Response) -> Vec<Response> {
+        let Some(at) = &self.description().status.replicas else { return vec![status.clone()] };
+        let item = |json| Response { json, ..Response::default() };
+        match status.find(at) {
+            Json::Array(items) => items.into_iter().map(item).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Asks a node directly which group owns a key. The error quotes its answer.
+    pub async fn owner(
+        &self,
+        topology: &Topology,
+        node: NodeId,
+        key: &Key,
+        limit: Duration,
+    ) -> Result<GroupId, String> {
+        let request =
+            self.description().status.owner.as_ref().ok_or("the target has no `owner`")?;
+        let stored =
+            self.key_prefix(topology).map_or_else(|| key.clone(), |prefix| prefix.add(key));
+        let answer = self.ask_about(Some(&stored), request, topology, node, None, limit).await?;
+
+        let at = request.group.as_deref().unwrap_or("/group");
+        let nothing = || format!("`group: {at}` finds nothing in the answer {}", answer.excerpt());
+        group_named(&answer.find(at)).ok_or_else(nothing)
+    }
+
+    /// Reports a status pointer that matches nothing at any node. After a start timeout (`is_late`),
+    /// falls back to quoting the last status.
+    pub async fn diagnose_status(
+        &self,
+        topology: &Topology,
+        is_late: bool,
+        limit: Duration,
+    ) -> Option<String> {
+        let mut answers = Vec::new();
+        let mut last_error = None;
+        for node in NodeId::first(self.nodes()).filter(|node| self.holds_data(*node)) {
+            match self.ask(self.status_request(node)?, topology, node, None, limit).await {
+                Ok(answer) => answers.push(answer),
+                Err(why) => last_error = Some(format!("`status` of {node}: {}", String::from(why))),
+            }
+        }
+        let Some(last) = answers.last() else { return last_error };
+        let status = last.excerpt();
+
+        let items: Vec<Response> = answers.iter().flat_map(|all| self.replicas_in(all)).collect();
+        if let Some(at) = &self.description().status.replicas
+            && items.is_empty()
+        {
+            return Some(format!("`replicas: {at}` finds no replica in the status {status}"));
+        }
+        if let Some((key, at)) = self.unmatched_pointer(&items) {
+            return Some(format!("`{key}: {at}` finds nothing in the status {status}"));
+        }
+
+        if is_late { Some(format!("the last status was {status}")) } else { None }
+    }
+
+    /// Returns the key and the value of the first pointer that finds nothing in any replica's status.
+    fn unmatched_pointer(&self, items: &[Response]) -> Option<(&'static str, &str)> {
+        let Status { group, leader, role, epoch, applied, committed, lag, .. } =
+            &self.description().status;
+        let pointers = [
+            ("group", group),
+            ("leader", leader),
+            ("role", role),
+            ("epoch", epoch),
+            ("applied", applied),
+            ("committed", committed),
+            ("lag", lag),
+        ];
+
+        for (key, pointer) in pointers {
+            let Some(at) = pointer else { continue };
+            // With `role`, only followers need to name the leader.
+            let may_lack = key == "leader" && role.is_some() && self.nodes() == 1;
+            if !may_lack && items.iter().all(|item| item.find(at).is_null()) {
+                return Some((key, at.as_str()));
+            }
+        }
+        None
+    }
+}
+
+/// Reads the state of one replica from its part of a status.
+struct ReplicaReader<'a> {
+    pointers: &'a Status,
+    item: &'a Response,
+}
+
+impl ReplicaReader<'_> {
+    /// Returns the replica on `node`; `None` if the store is sharded and the status names no group.
+    /// The topology remembers the node if the replica leads.
+    fn read(&self, topology: &Topology, node: NodeId) -> Option<Replica> {
+        let pointers = self.pointers;
+        let group = match &pointers.group {
+            Some(at) => group_named(&self.item.find(at))?,
+            None => GroupId::DEFAULT,
+        };
+
+        let named_leader = self.text(&pointers.leader).and_then(|name| topology.node_of(&name));
+        let role = self.role(named_leader == Some(node));
+        let last_leader = format!("{LAST_LEADER}{}", group.suffix());
+        if role == Role::Leader {
+            topology.learn(last_leader.clone(), node);
+        }
+
+        let leader = match (&pointers.leader, role) {
+            // A leader need not name itself.
+            (Some(_), Role::Leader) => named_leader.or(Some(node)),
+            (Some(_), _) => named_leader,
+            (None, Role::Up) => None,
+            // If nodes report only their role, assume that they follow the last known leader.
+            (None, _) => topology.node_of(&last_leader),
+        };
+
+        let seconds_behind = self.decimal(&pointers.seconds_behind);
+        Some(Replica {
+            group,
+            role,
+            epoch: self.integer(&pointers.epoch),
+            leader,
+            position: self.position(role),
+            committed: self.integer(&pointers.committed),
+            reported_delay: seconds_behind.map(|seconds| Micros((seconds * 1e6) as u64)),
+        })
+    }
+
+    /// Returns the reported role, or else the one that follows from the leader that the replica names.
+    fn role(&self, names_itself_as_leader: bool) -> Role {
+        match self.text(&self.pointers.role) {
+            Some(text) => role::of(&text, &self.pointers.leader_roles),
+            None if self.pointers.leader.is_none() => Role::Up,
+            None if names_itself_as_leader => Role::Leader,
+            None => Role::Follower,
+        }
+    }
+
+    /// Returns the indices in the log, or else the lag.
+    fn position(&self, role: Role) -> Position {
+        let pointers = self.pointers;
+        if pointers.committed.is_some()
+            && let Some(applied) = self.integer(&pointers.applied)
+        {
+            // In some stores only the leader reports a commit index. Applied entries are committed.
+            let committed = self.integer(&pointers.committed).unwrap_or(applied);
+            return Position::Log { applied, committed };
+        }
+
+        match self.decimal(&pointers.lag) {
+            Some(lag) => Position::Lag(lag.ceil() as u64),
+            None if pointers.lag.is_some() && role == Role::Leader => Position::Lag(0),
+            None => Position::Unknown,
+        }
+    }
+
+    /// Returns the text at a pointer; `None` only if the description has no such pointer.
+    fn text(&self, pointer: &Option<String>) -> Option<String> {
+        pointer.as_ref().map(|at| template::plain(&self.item.find(at)))
+    }
+
+    fn integer(&self, pointer: &Option<String>) -> Option<u64> {
+        self.text(pointer)?.parse().ok()
+    }
+
+    /// Returns the number at a pointer, unless it is negative.
+    fn decimal(&self, pointer: &Option<String>) -> Option<f64> {
+        self.text(pointer)?.parse::<f64>().ok().filter(|value| *value >= 0.0)
+    }
+}
+
+/// Returns the group that a string or a number names; `None` for `null` and the empty string.
+fn group_named(name: &Json) -> Option<GroupId> {
+    Some(GroupId::named(&template::plain(name))).filter(|group| !group.is_default())
+}
